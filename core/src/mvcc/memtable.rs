@@ -4,17 +4,17 @@
 //! writes. Invariants: `log` ascends by revision; a key has at most one row in each main revision; from a key's newest row `older` leads
 //! to all others, the newest first.
 //!
-//! A write looks for the version before its own: that is what `places` is for, since a walk down the tree compares a dozen keys, each
+//! A write looks for the version before its own: that is what `places` is for, since a search by order compares a dozen keys, each
 //! somewhere else in memory.
 
 use super::VersionRef;
 use super::import::UNKNOWN;
 use super::key_hash::{Hashed, hash};
+use super::sorted_keys::SortedKeys;
 use crate::types::{KeyRange, LeaseId, Revision};
 use bytes::Bytes;
 use hashbrown::HashTable;
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
 /// One change of one key.
 #[derive(Clone, Debug)]
@@ -64,7 +64,7 @@ const NONE: u32 = u32::MAX;
 #[derive(Default)]
 pub struct Memtable {
     /// The keys in order, each with its place in `newest`.
-    keys: BTreeMap<Bytes, u32>,
+    keys: SortedKeys,
     /// The same places by the hash of the key.
     places: HashTable<u32>,
     /// For each key the index of its newest row.
@@ -92,8 +92,8 @@ impl Memtable {
         self.log.reserve(rows);
         self.older.reserve(rows);
         self.newest.reserve(rows);
-        let (log, newest) = (&self.log, &self.newest);
-        self.places.reserve(rows, |place| hash(&log[newest[*place as usize] as usize].key));
+        self.keys.reserve(rows);
+        self.places.reserve(rows, |place| hash(self.keys.key(*place)));
     }
 
     pub fn push(&mut self, row: Row) {
@@ -115,10 +115,8 @@ impl Memtable {
         let older = if let Some(place) = place {
             std::mem::replace(&mut self.newest[place as usize], at)
         } else {
-            let place = self.newest.len() as u32;
-            let (log, newest) = (&self.log, &self.newest);
-            self.places.insert_unique(hashed, place, |place| hash(&log[newest[*place as usize] as usize].key));
-            self.keys.insert(row.key.clone(), place);
+            let place = self.keys.insert(row.key.clone());
+            self.places.insert_unique(hashed, place, |place| hash(self.keys.key(*place)));
             self.newest.push(at);
             NONE
         };
@@ -140,7 +138,7 @@ impl Memtable {
 
     /// Where the rows of `key` are found.
     pub fn place(&self, hashed: u64, key: &[u8]) -> Option<u32> {
-        self.places.find(hashed, |place| self.log[self.newest[*place as usize] as usize].key == key).copied()
+        self.places.find(hashed, |place| self.keys.key(*place) == key).copied()
     }
 
     /// The rows of the key at `place`, the newest first.
@@ -161,14 +159,10 @@ impl Memtable {
 
     /// The first `max` keys of `[from, upper)` that have a row at or before `at`; true when there may be more of them.
     pub fn scan(&self, from: &[u8], upper: Option<&[u8]>, at: i64, max: usize, out: &mut Vec<(Bytes, VersionRef)>) -> bool {
-        if upper.is_some_and(|u| u <= from) {
-            return false;
-        }
-        let end = upper.map_or(Bound::Unbounded, Bound::Excluded);
         let before = out.len();
-        for (key, place) in self.keys.range::<[u8], _>((Bound::Included(from), end)) {
-            if let Some(found) = self.version(*place, at) {
-                out.push((key.clone(), found));
+        for place in self.keys.places(from).take_while(|place| upper.is_none_or(|upper| self.keys.key(*place) < upper)) {
+            if let Some(found) = self.version(place, at) {
+                out.push((self.keys.key(place).clone(), found));
                 if out.len() - before == max {
                     return true;
                 }
@@ -184,12 +178,12 @@ impl Memtable {
 
     /// The newest row of each key, in the order of the keys.
     pub fn newest_rows(&self) -> impl Iterator<Item = &Row> {
-        self.keys.values().map(|place| &self.log[self.newest[*place as usize] as usize])
+        self.keys.places(b"").map(|place| &self.log[self.newest[place as usize] as usize])
     }
 
     /// All rows in the order in which the families of durable rows sort: by key, a key's newest first.
     pub fn by_key(&self) -> impl Iterator<Item = &Row> {
-        self.keys.values().flat_map(|place| self.rows(*place))
+        self.keys.places(b"").flat_map(|place| self.rows(place))
     }
 
     pub fn sys(&self) -> &BTreeMap<Bytes, Option<Bytes>> {

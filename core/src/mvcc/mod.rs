@@ -37,6 +37,7 @@ mod read;
 mod replay;
 mod scan;
 mod seen_keys;
+mod sorted_keys;
 mod store;
 mod stored_pairs;
 mod survey;

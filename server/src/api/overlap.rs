@@ -77,13 +77,13 @@ fn writes(ops: &[entry::Op]) -> Result<WriteSet<'_>, ApiError> {
             all.absorb(failure);
         }
     }
-    for op in ops {
-        if let Some(Op::Put(put)) = &op.op
-            && (all.deletes.contains(&put.key) || !all.puts.insert(&put.key))
-        {
-            return Err(ApiError::DuplicateKey);
-        }
+    let puts = ops.iter().filter_map(|op| if let Some(Op::Put(put)) = &op.op { Some(&put.key[..]) } else { None });
+    // Collected at once they are sorted, which takes far fewer comparisons than to insert them one by one.
+    let mut own = WriteSet { puts: puts.clone().collect(), ..WriteSet::default() };
+    if own.puts.len() < puts.count() || all.overlap(&own) {
+        return Err(ApiError::DuplicateKey);
     }
+    all.puts.append(&mut own.puts);
     Ok(all)
 }
 

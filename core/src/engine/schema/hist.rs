@@ -16,11 +16,10 @@ pub struct Superseded {
 
 fn prefix(user_key: &[u8], extra: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(user_key.len() + 2 + extra);
-    let mut parts = user_key.split(|b| *b == 0);
-    out.extend_from_slice(parts.next().unwrap_or_default());
-    for part in parts {
-        out.extend_from_slice(&[0, 0xff]);
-        out.extend_from_slice(part);
+    if user_key.contains(&0) {
+        out.extend(user_key.iter().flat_map(|byte| if *byte == 0 { &[0, 0xff] } else { std::slice::from_ref(byte) }));
+    } else {
+        out.extend_from_slice(user_key);
     }
     out.extend_from_slice(&[0, 0]);
     out

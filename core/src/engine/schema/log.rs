@@ -5,7 +5,7 @@ use crate::types::Revision;
 use bytes::Bytes;
 
 pub fn key(rev: Revision, tombstone: bool) -> Bytes {
-    let mut out = Vec::with_capacity(18);
+    let mut out = Vec::with_capacity(17 + usize::from(tombstone));
     out.extend_from_slice(&rev.main.to_be_bytes());
     out.push(b'_');
     out.extend_from_slice(&rev.sub.to_be_bytes());
