@@ -96,7 +96,9 @@ impl RaftLoop {
         // What follows a view that is being sent is kept, or its receiver would need the next snapshot at once.
         let viewed = self.inner.view.lock().as_ref().map_or(u64::MAX, |v| v.applied.index);
         // Who lacks more of the log than all of the store is helped sooner by a snapshot of that.
-        let useful = self.driver.store().first_within(self.inner.store.quota_usage().max(LEAST_FOR_FOLLOWERS));
+        // So is who joins a member alone.
+        let worth = if self.driver.alone() { 0 } else { self.inner.store.quota_usage() };
+        let useful = self.driver.store().first_within(worth.max(LEAST_FOR_FOLLOWERS));
         let kept = self.durable.saturating_sub(self.catch_up_entries).max(useful.saturating_sub(1).min(self.durable));
         // Old log that cannot be read is of no use to a follower, and keeps this member from starting again.
         let is_spoilt = self.driver.store().unreadable() >= kept.max(1);
