@@ -6,6 +6,7 @@ mod receive;
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
+use std::ops::ControlFlow;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -31,7 +32,7 @@ const FULL: usize = 256 << 10;
 const READS: usize = 8;
 /// Writes before other connections have their turn.
 const TURNS: usize = 8;
-/// What one stream sends before the others of its connection have their turn.
+/// What one stream sends before the others of its connection have their turn, and one connection before the others of its thread.
 const SHARE: usize = 64 << 10;
 /// The most that a window may be.
 const MAX_WINDOW: i64 = (1 << 31) - 1;
@@ -173,7 +174,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
     /// When the connection breaks, or the client breaks the rules.
     pub async fn serve(mut self) -> io::Result<()> {
         self.take_frames();
-        std::future::poll_fn(|cx| self.poll(cx)).await?;
+        while std::future::poll_fn(|cx| self.poll_turn(cx)).await?.is_continue() {
+            // A task that wakes itself runs again dozens of times before the runtime looks at other sockets; after a yield it looks first.
+            tokio::task::yield_now().await;
+        }
         // Closed at once, with something unread, a socket would take back what was written last.
         let parting = async {
             self.io.shutdown().await?;
@@ -190,29 +194,33 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         }
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    /// Works until there is nothing to do, the connection is over, or others are to have their turn.
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<ControlFlow<()>>> {
+        let mut written = 0;
         for _ in 0..TURNS {
             let is_busy = self.work(cx)?;
             if self.phase == Phase::Last && self.streams.len() == 0 {
                 self.phase = Phase::Over;
             }
+            written += self.output.len();
             if self.output.poll_flush(Pin::new(&mut self.io), cx)?.is_pending() {
                 // With a full output it is the socket that wakes us.
                 if is_busy && self.output.len() <= FULL {
-                    cx.waker().wake_by_ref();
+                    break;
                 }
                 return Poll::Pending;
             }
             if self.phase == Phase::Over {
-                return Poll::Ready(Ok(()));
+                return Poll::Ready(Ok(ControlFlow::Break(())));
             }
             if !self.resume() && !is_busy {
                 return Poll::Pending;
             }
+            if written >= SHARE {
+                break;
+            }
         }
-        // Others have their turn.
-        cx.waker().wake_by_ref();
-        Poll::Pending
+        Poll::Ready(Ok(ControlFlow::Continue(())))
     }
 
     /// Goes on with streams that waited, each for a while, as far as there is room; true when there were any.

@@ -329,3 +329,21 @@ async fn a_client_that_is_gone() {
     let error = server.ended.await.expect("a task").expect_err("an end");
     assert!(error.kind() == std::io::ErrorKind::TimedOut && began.elapsed() >= (ping_after + ping_timeout) * 2 - ping_timeout);
 }
+
+/// A connection that always has more to send, and room for it, lets its thread look at the other sockets after each share.
+#[tokio::test]
+async fn a_long_answer_leaves_time_for_other_sockets() {
+    let (stream, server) = connect(Settings::default(), 64 << 20);
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder.initial_stream_window_size(64 << 20).initial_connection_window_size(64 << 20);
+    let (mut requests, connection) = builder.handshake(TokioIo::new(stream)).await.expect("a handshake");
+    tokio::spawn(connection);
+    let (mut other, mut its_client) = tokio::net::UnixStream::pair().expect("sockets");
+    its_client.writable().await.expect("room");
+    let request = Request::post("http://host/forever").body(Full::<Bytes>::default()).expect("a request");
+    let _answer = requests.send_request(request).await.expect("an answer");
+    its_client.write_u8(1).await.expect("room");
+    other.read_u8().await.expect("a byte");
+    let given = server.echo.given.load(Ordering::Relaxed);
+    assert!(given <= 1 << 20, "{given} bytes were sent before another socket was looked at");
+}

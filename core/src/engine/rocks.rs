@@ -4,12 +4,14 @@
 use super::rocksdb_manifest::{self, ManifestPreview};
 use super::sorted_file::SortedFile;
 use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned};
+use crate::env::scheduling;
 use bytes::Bytes;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
     DBRawIteratorWithThreadMode, FlushOptions, Options, ReadOptions, SliceTransform, WriteBatch, WriteOptions,
 };
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Budgets, in bytes, all scaled by the caller from the memory limit.
@@ -145,8 +147,24 @@ fn fail_io(dir: &Path) -> impl Fn(std::io::Error) -> EngineError {
     move |e| EngineError::Io(format!("{dir}: {e}"))
 }
 
+/// Starts RocksDB's threads, which all databases of a process share, as batch threads: they inherit that from who starts them. Where this
+/// fails, RocksDB starts them itself.
+fn start_threads(o: &RocksOptions) {
+    static STARTED: Once = Once::new();
+    let compactions = (o.background_jobs - 1).max(1);
+    let start = move || {
+        scheduling::run_as_batch();
+        if let Ok(mut env) = rocksdb::Env::new() {
+            env.set_low_priority_background_threads(compactions);
+            env.set_high_priority_background_threads(1);
+        }
+    };
+    STARTED.call_once(|| drop(std::thread::Builder::new().spawn(start).map(std::thread::JoinHandle::join)));
+}
+
 /// Opens a folder to read it; another process may have it open. Where the end of its list of files is torn, it is read without that.
 fn read_only(dir: &Path, o: RocksOptions) -> Result<(DB, Option<ManifestPreview>), EngineError> {
+    start_threads(&o);
     let mut options = Options::default();
     options.set_max_open_files(512);
     options.set_paranoid_checks(true);
@@ -223,6 +241,7 @@ impl RocksEngine {
     /// # Errors
     /// `Corrupt` when it is damaged, `Locked` when another process has it open.
     pub fn open(dir: &Path, o: RocksOptions) -> Result<Self, EngineError> {
+        start_threads(&o);
         let mut db = Options::default();
         db.create_if_missing(true);
         db.create_missing_column_families(true);

@@ -12,3 +12,4 @@ pub mod host;
 pub mod in_progress;
 pub mod memory;
 pub mod mutation;
+pub mod scheduling;

@@ -9,10 +9,11 @@ use crate::engine::schema::latest::Latest;
 use crate::engine::{ColumnFamilyId, Cursor, EngineError};
 use crate::types::KeyRange;
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 const FIRST_CHUNK: usize = 64;
-const LARGEST_CHUNK: usize = 4096;
+/// The writer waits while a chunk is read.
+const LARGEST_CHUNK: usize = 512;
 
 pub(super) struct Scan<'a> {
     store: &'a StoreVersion,
@@ -70,15 +71,13 @@ impl<'a> Scan<'a> {
     fn fill(&mut self) -> Result<Option<Bytes>, EngineError> {
         let upper = self.upper.as_deref();
         let mut bound: Option<Bytes> = None;
-        let mut merged: BTreeMap<Bytes, VersionRef> = BTreeMap::new();
+        let mut rows = Vec::new();
         let dropped;
         {
             let layers = self.store.layers.read();
             dropped = layers.dropped;
-            let mut rows = Vec::new();
             self.hidden = layers.overtaken.as_ref().and_then(|deletion| deletion.hidden(self.at)).cloned();
             for delta in layers.deltas() {
-                rows.clear();
                 if delta.scan(&self.from, upper, self.at, self.chunk_size, &mut rows) {
                     let mut next = rows.last().expect("a full chunk has a last key").0.to_vec();
                     next.push(0);
@@ -86,11 +85,14 @@ impl<'a> Scan<'a> {
                         bound = Some(next.into());
                     }
                 }
-                merged.extend(rows.drain(..));
             }
         }
         self.chunk_size = (self.chunk_size * 4).min(LARGEST_CHUNK);
-        self.chunk = merged.into_iter().take_while(|(k, _)| bound.as_ref().is_none_or(|b| k < b)).collect();
+        // The sort is stable: of a key's versions that of the newest delta comes first, and stays.
+        rows.reverse();
+        rows.sort_by(|(a, _), (b, _)| a.cmp(b));
+        rows.dedup_by(|(a, _), (b, _)| a == b);
+        self.chunk = rows.into_iter().take_while(|(k, _)| bound.as_ref().is_none_or(|b| k < b)).collect();
         if self.cursor.is_none() || self.dropped != dropped {
             self.cursor = Some(self.store.base.cursor(ColumnFamilyId::Latest, &self.from, upper)?);
             self.dropped = dropped;

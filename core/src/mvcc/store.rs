@@ -13,6 +13,7 @@ use super::{
 use crate::engine::schema::sys;
 use crate::engine::{Engine, EngineError};
 use crate::env::in_progress::InProgress;
+use crate::env::scheduling;
 use crate::types::{KeyRange, Revision};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -77,6 +78,7 @@ impl Store {
         let base = self.base();
         let work = move || {
             let _busy = busy;
+            scheduling::run_as_batch();
             let began = Instant::now();
             match base.reclaim() {
                 Ok(()) => done(began.elapsed()),

@@ -21,9 +21,9 @@ pub struct Attachment {
     pub to: LeaseId,
 }
 
-/// A part of a deletion has as many keys as a delta has times so many bytes, and never more than the largest, which takes about a millisecond.
+/// A part of a deletion has as many keys as a delta has times so many bytes, and never more than the largest, which takes a third of a millisecond.
 const PART: usize = 4096;
-const LARGEST_PART: usize = 1024;
+const LARGEST_PART: usize = 256;
 
 /// The changes of one request. Only the apply thread makes one; nothing of it is visible to readers before [`WriteTxn::finish`].
 pub struct WriteTxn {

@@ -6,6 +6,7 @@ use crate::engine::schema::log;
 use crate::engine::{ColumnFamilyId, Engine, EngineError};
 use crate::env::abort;
 use crate::env::mutation::{self, Mutation};
+use crate::env::scheduling;
 use crate::mvcc::{CompactionScan, Store};
 use crate::queue::{Receiver, Sender};
 use crate::snapshot::data_dirs::DataDirs;
@@ -102,6 +103,7 @@ impl Checkpointer {
 
     /// Runs until told to stop.
     pub fn run(mut self) {
+        scheduling::run_as_batch();
         while let Some(task) = self.next() {
             match task {
                 Some(task) => {

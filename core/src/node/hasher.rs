@@ -5,6 +5,7 @@
 
 use super::handle::{Inner, NodeHandle};
 use crate::env::in_progress::InProgress;
+use crate::env::scheduling;
 use crate::mvcc::ReadError;
 use crate::state::HistoryHashRequest;
 use quorate_proto::peer::{HashRefusal, HashResponse};
@@ -33,6 +34,7 @@ impl HashWorker {
                 let inner = inner.clone();
                 let body = move || {
                     let _busy = busy;
+                    scheduling::run_as_batch();
                     make(&inner, index, wanted);
                 };
                 if let Err(e) = std::thread::Builder::new().name("hash".into()).spawn(body) {

@@ -7,6 +7,7 @@ use super::SnapshotError;
 use super::rows::{self, ReadCursor};
 use crate::engine::schema::sys;
 use crate::engine::{ColumnFamilyId, Engine, EngineError, Pinned};
+use crate::env::scheduling;
 use bytes::Bytes;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
@@ -81,6 +82,7 @@ impl PinnedSnapshot {
         let (opened, is_open) = bounded(1);
         let (questions, asked) = bounded(QUESTIONS);
         let body = move || {
+            scheduling::run_as_batch();
             base.pinned(&mut |rows| {
                 let head = head(rows);
                 let failed = head.is_err();
@@ -142,6 +144,7 @@ impl PinnedSnapshot {
         }
         let view = self.clone();
         let body = move || {
+            scheduling::run_as_batch();
             if let PinnedState::Here(rows) = &view.held {
                 work(rows.as_ref());
             }

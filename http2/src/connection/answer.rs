@@ -50,8 +50,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
 
     /// Goes on with a stream as far as it gets.
     pub(super) fn drive(&mut self, mut stream: Box<Stream>) {
+        let mut share = SHARE;
         loop {
-            if !stream.unsent.is_empty() && !self.send(&mut stream) {
+            if !stream.unsent.is_empty() && !self.send(&mut stream, &mut share) {
                 return self.streams.put_back(stream);
             }
             match stream.then {
@@ -128,11 +129,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         }
     }
 
-    /// Sends what waits, as far as the windows and others let it; true when nothing is left.
-    fn send(&mut self, stream: &mut Stream) -> bool {
-        let mut share = SHARE;
+    /// Sends what waits, as far as the windows and what is left of its `share` let it; true when nothing is left.
+    fn send(&mut self, stream: &mut Stream, share: &mut usize) -> bool {
         while !stream.unsent.is_empty() {
-            if share == 0 || self.output.len() > FULL {
+            if *share == 0 || self.output.len() > FULL {
                 self.hold(stream);
                 return false;
             }
@@ -149,7 +149,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             frame::put_head(self.output.tail(), part.len(), kind::DATA, flags, stream.number);
             stream.send_window -= part.len() as i64;
             self.send_window -= part.len() as i64;
-            share = share.saturating_sub(part.len());
+            *share = share.saturating_sub(part.len());
             self.output.put(part);
         }
         true

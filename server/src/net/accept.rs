@@ -1,4 +1,4 @@
-//! Accepting: one task per listener, on the last net thread; it only accepts and hands on.
+//! Accepting: one task per listener, on the last net thread or, with TLS, beside the handshakes; it only accepts and hands on.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +20,8 @@ enum Source {
 }
 
 pub(super) fn spawn(set: &ListenerSet, listener: Listener, settings: Arc<ListenerConfig>) -> io::Result<()> {
-    let home = set.net.last();
+    let handshakes = listener.address().tls.then(|| set.handshakes()).transpose()?;
+    let home = handshakes.as_ref().map_or_else(|| set.net.last(), |handshakes| handshakes.thread().clone());
     let source = {
         let _registered_here = home.enter();
         match &listener.socket {
@@ -30,8 +31,7 @@ pub(super) fn spawn(set: &ListenerSet, listener: Listener, settings: Arc<Listene
     };
     let net = Arc::downgrade(&set.net);
     let (tasks, closing, cut) = (set.tasks.clone(), set.closing.clone(), set.cut.clone());
-    let handshakes = set.handshakes.clone();
-    let (tls, mixed) = (listener.address().tls, listener.mixed);
+    let mixed = listener.mixed;
     let accepting = async move {
         loop {
             let next = async {
@@ -48,7 +48,6 @@ pub(super) fn spawn(set: &ListenerSet, listener: Listener, settings: Arc<Listene
                     let arrival = AcceptedConnection {
                         raw,
                         settings: settings.clone(),
-                        tls,
                         mixed,
                         place,
                         handshakes: handshakes.clone(),

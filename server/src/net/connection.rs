@@ -18,21 +18,18 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_http2::{Answering, Answers, PREFACE};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_rustls::TlsAcceptor;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tokio_util::sync::CancellationToken;
 use tower::Service;
 
 use super::byte_counter::Metered;
+use super::handshakes::{HANDSHAKE_TIMEOUT, Handshakes};
 use super::threads::ConnectionGuard;
 use super::tls::{common_name, leads_to};
 use super::tls_errors::in_the_fields_words;
 use super::{ListenerConfig, ServerTls};
 
-/// Bounds a TLS handshake, as etcd does.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a handshake keeps others waiting: one whose client dawdles goes on, but no longer at their cost.
-const PATIENCE: Duration = Duration::from_secs(1);
 /// A TLS record that begins a handshake begins with this byte; no request of HTTP does.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// How long a connection may stay without a whole HTTP/1 head or HTTP/2 preface, as in etcd.
@@ -68,13 +65,12 @@ impl fmt::Display for Remote {
 pub(super) struct AcceptedConnection {
     pub(super) raw: RawStream,
     pub(super) settings: Arc<ListenerConfig>,
-    pub(super) tls: bool,
     /// TLS only if the first byte is that of a TLS handshake.
     pub(super) mixed: bool,
     /// Held as long as the connection.
     pub(super) place: OwnedSemaphorePermit,
-    /// Where its handshake waits for its turn.
-    pub(super) handshakes: Arc<Semaphore>,
+    /// Where its handshake is done; `None` on a listener without TLS.
+    pub(super) handshakes: Option<Arc<Handshakes>>,
     pub(super) closing: CancellationToken,
     pub(super) cut: CancellationToken,
 }
@@ -102,8 +98,8 @@ pub(super) async fn serve(arrival: AcceptedConnection, _guard: ConnectionGuard) 
 }
 
 async fn begin(arrival: AcceptedConnection, remote: Remote) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let AcceptedConnection { raw, settings, tls, mixed, place: _place, handshakes, closing, .. } = arrival;
-    let mut tls = settings.tls.clone().filter(|_| tls);
+    let AcceptedConnection { raw, settings, mixed, place: _place, handshakes, closing, .. } = arrival;
+    let mut tls = settings.tls.clone().zip(handshakes);
     match raw {
         RawStream::Tcp(s, _) => {
             let stream = tokio::net::TcpStream::from_std(s)?;
@@ -111,9 +107,9 @@ async fn begin(arrival: AcceptedConnection, remote: Remote) -> Result<(), Box<dy
             if tls.is_some() && !greets_in_tls(&stream, &closing).await? && mixed {
                 tls = None;
             }
-            meet(stream, tls, &handshakes, settings, remote, closing).await
+            meet(stream, tls, settings, remote, closing).await
         }
-        RawStream::Unix(s) => meet(tokio::net::UnixStream::from_std(s)?, tls, &handshakes, settings, remote, closing).await,
+        RawStream::Unix(s) => meet(tokio::net::UnixStream::from_std(s)?, tls, settings, remote, closing).await,
     }
 }
 
@@ -131,8 +127,7 @@ async fn greets_in_tls(stream: &tokio::net::TcpStream, closing: &CancellationTok
 
 async fn meet<S>(
     stream: S,
-    tls: Option<Arc<ServerTls>>,
-    handshakes: &Arc<Semaphore>,
+    tls: Option<(Arc<ServerTls>, Arc<Handshakes>)>,
     settings: Arc<ListenerConfig>,
     remote: Remote,
     closing: CancellationToken,
@@ -140,26 +135,16 @@ async fn meet<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let mut info = ConnInfo { listener: settings.name, remote, tls: tls.is_some(), common_name: None };
-    let Some(tls) = tls else {
+    let info = ConnInfo { listener: settings.name, remote, tls: tls.is_some(), common_name: None };
+    let Some((tls, handshakes)) = tls else {
         return talk(stream, settings, info, closing).await;
-    };
-    let greeting = async {
-        let turn = handshakes.acquire().await;
-        let late = |_| Err(io::Error::new(io::ErrorKind::TimedOut, "tls: handshake took too long"));
-        let mut shaking = pin!(tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(stream, &tls, &mut info)));
-        if let Ok(shaken) = tokio::time::timeout(PATIENCE, shaking.as_mut()).await {
-            return shaken.unwrap_or_else(late);
-        }
-        drop(turn);
-        shaking.await.unwrap_or_else(late)
     };
     let shaken = tokio::select! {
         () = closing.cancelled() => return Ok(()),
-        shaken = greeting => shaken,
+        shaken = handshakes.run(Box::pin(handshake(stream, tls, info.remote.clone()))) => shaken,
     };
     match shaken {
-        Ok(stream) => talk(stream, settings, info, closing).await,
+        Ok((stream, common_name)) => talk(stream, settings, ConnInfo { common_name, ..info }, closing).await,
         // A probe that connects and leaves says nothing of interest.
         Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
         Err(e) => {
@@ -169,18 +154,18 @@ where
     }
 }
 
-async fn handshake<S>(stream: S, tls: &ServerTls, info: &mut ConnInfo) -> io::Result<tokio_rustls::server::TlsStream<S>>
+/// Gives the stream, and the common name of the client's certificate.
+async fn handshake<S>(stream: S, tls: Arc<ServerTls>, remote: Remote) -> io::Result<(TlsStream<S>, Option<String>)>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let stream = TlsAcceptor::from(tls.config()).accept(stream).await.map_err(in_the_fields_words)?;
-    if let Some(leaf) = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first()) {
-        if let (true, Remote::Tcp(addr)) = (tls.settings().check_address, &info.remote) {
-            leads_to(leaf, addr.ip(), tls.lookup).await.map_err(|e| io::Error::new(io::ErrorKind::PermissionDenied, e))?;
-        }
-        info.common_name = Some(common_name(leaf));
+    let leaf = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+    if let (Some(leaf), true, Remote::Tcp(addr)) = (leaf, tls.settings().check_address, remote) {
+        leads_to(leaf, addr.ip(), tls.lookup).await.map_err(|e| io::Error::new(io::ErrorKind::PermissionDenied, e))?;
     }
-    Ok(stream)
+    let name = leaf.map(common_name);
+    Ok((stream, name))
 }
 
 /// Serves HTTP/1 or HTTP/2, as the client begins.

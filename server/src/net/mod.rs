@@ -7,7 +7,7 @@
 //! bounded; [`ListenerSet::close`] ends within its grace.
 //!
 //! ```text
-//! acceptor (one task a listener) --> least loaded net thread: handshake -> rules -> quorate-http2 | hyper for HTTP/1 -> grpc | http router
+//! acceptor (one task a listener) --> least loaded net thread: handshake (on a tls thread) -> quorate-http2 | hyper for HTTP/1 -> grpc | http router
 //! ```
 //! Left out: a limit on how often clients may ping, so --grpc-keepalive-min-time has no effect; a ping costs less than what a request costs.
 
@@ -16,6 +16,7 @@ mod address;
 mod byte_counter;
 mod connection;
 pub mod grpc_timeout;
+mod handshakes;
 mod limit;
 mod threads;
 pub mod tls;
@@ -34,15 +35,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use tokio::sync::Semaphore;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use handshakes::Handshakes;
+
 /// Calls that are answered without HTTP's types.
 pub type UnaryCalls = dyn quorate_http2::UnaryCalls<ConnInfo>;
-
-/// TLS handshakes under way at once; further connections that have greeted wait.
-const HANDSHAKES: usize = if cfg!(test) { 16 } else { 512 };
 
 /// What stands behind a listener.
 #[derive(Clone)]
@@ -72,7 +72,8 @@ pub struct ListenerSet {
     closing: CancellationToken,
     /// Set last: drop what still runs.
     cut: CancellationToken,
-    handshakes: Arc<Semaphore>,
+    /// From the first listener with TLS on.
+    handshakes: Mutex<Option<(Arc<Handshakes>, NetThreads)>>,
 }
 
 impl ListenerSet {
@@ -83,7 +84,7 @@ impl ListenerSet {
             tasks: TaskTracker::new(),
             closing: CancellationToken::new(),
             cut: CancellationToken::new(),
-            handshakes: Arc::new(Semaphore::new(HANDSHAKES)),
+            handshakes: Mutex::default(),
         }
     }
 
@@ -94,6 +95,16 @@ impl ListenerSet {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         }
         accept::spawn(self, listener, Arc::new(settings))
+    }
+
+    fn handshakes(&self) -> io::Result<Arc<Handshakes>> {
+        match &mut *self.handshakes.lock() {
+            Some((started, _)) => Ok(started.clone()),
+            none => {
+                let threads = NetThreads::start("tls", self.net.handles().len() / 2)?;
+                Ok(none.insert((Arc::new(Handshakes::on(&threads)), threads)).0.clone())
+            }
+        }
     }
 
     /// Connections open now, per net thread.

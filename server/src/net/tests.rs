@@ -13,6 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use super::handshakes::HANDSHAKES;
 use super::tls::testing::{Authority, self_signed_authority};
 use super::*;
 

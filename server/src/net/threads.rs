@@ -1,10 +1,9 @@
 //! Net threads: where connections live.
 //!
-//! In: connections, as futures to be run. Out: nothing; a connection's whole life (handshake, requests, answers) stays on the thread it was given
-//! to, so h2's per-connection lock is never contended.
+//! In: connections, as futures to be run. Out: nothing; a connection's requests and answers stay on the thread it was given to.
 //! Each thread is a current-thread tokio runtime. Plain `tokio::spawn` from a handler stays on its thread.
 //! On a small machine the first thread can have other work beside ([`NetThreads::share`]), which decides whether it takes connections. The last
-//! one never has: there connections are accepted.
+//! one never has: there plain connections are accepted.
 
 use std::future::Future;
 use std::io;
@@ -14,6 +13,8 @@ use std::thread::JoinHandle;
 
 use tokio::runtime::{Builder, Handle};
 use tokio_util::sync::CancellationToken;
+
+use crate::env::scheduling;
 
 /// Connections beside other work: it waits until each that has something to do has had its turn.
 const MOST_BESIDE: usize = 32;
@@ -111,7 +112,9 @@ impl NetThreads {
 
 impl NetThread {
     fn start(name: String, stop: CancellationToken) -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().enable_all().build()?;
+        // Name and hook are for the threads of its blocking pool, which do the long reads.
+        let runtime =
+            Builder::new_current_thread().enable_all().thread_name("bulk").on_thread_start(scheduling::run_as_batch).build()?;
         let handle = runtime.handle().clone();
         let join = std::thread::Builder::new().name(name).spawn(move || runtime.block_on(stop.cancelled()))?;
         Ok(Self { handle, open: Arc::default(), join: Some(join) })
