@@ -10,10 +10,16 @@ use clap::Args;
 use quorate_proto::etcdserverpb::{
     self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
 };
+use rustls::client::Resumption;
 use std::fs;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
+use tokio_rustls::TlsConnector;
 use tokio_stream::StreamExt;
 
 #[derive(Args, Debug)]
@@ -27,14 +33,17 @@ pub struct Options {
     #[arg(long, default_value_t = 23_900)]
     pub port: u16,
     /// Keys that are there, of 256 bytes each
-    #[arg(long, default_value_t = 300_000)]
+    #[arg(long, default_value_t = 1_000_000)]
     pub keys: u64,
     /// Puts per second, of all clients together
     #[arg(long, default_value_t = 200.0)]
     pub rate: f64,
-    /// How long each part lasts
-    #[arg(long, default_value_t = 10.0)]
+    /// How long each part lasts at least
+    #[arg(long, default_value_t = 5.0)]
     pub seconds: f64,
+    /// Clients that connect at once; `ulimit -n` must allow for them
+    #[arg(long, default_value_t = 10_000)]
+    pub storm: usize,
 }
 
 /// What somebody else does meanwhile.
@@ -44,17 +53,19 @@ enum Burden {
     Lists,
     SlowWatchers,
     Handshakes,
+    PeerHandshakes,
     Compaction,
     Defragmentation,
     Deletion,
 }
 
 /// In this order: the last one leaves nothing to list.
-const BURDENS: [(Burden, &str); 7] = [
+const BURDENS: [(Burden, &str); 8] = [
     (Burden::Nothing, "nothing"),
     (Burden::Lists, "four clients list everything, again and again"),
     (Burden::SlowWatchers, "50 watchers that never read"),
-    (Burden::Handshakes, "2,000 clients connect, 100 at a time"),
+    (Burden::Handshakes, "a storm of clients connects at once"),
+    (Burden::PeerHandshakes, "2,000 handshakes on the peer port, 100 at a time"),
     (Burden::Compaction, "a compaction"),
     (Burden::Defragmentation, "a defragmentation"),
     (Burden::Deletion, "everything is deleted at once"),
@@ -62,7 +73,9 @@ const BURDENS: [(Burden, &str); 7] = [
 /// All keys that are there before.
 const PREFIX: &str = "/registry/many/";
 /// The burden begins so long after the puts.
-const LATER: Duration = Duration::from_secs(1);
+const LATER: Duration = Duration::from_millis(200);
+/// No part takes longer.
+const LONGEST: Duration = Duration::from_secs(300);
 
 /// Measures and prints a table.
 pub fn run(options: &Options) -> Result<(), Failure> {
@@ -83,7 +96,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
             load::run(&many, &mut ())?.flawless()?;
         }
         for (burden, what) in BURDENS {
-            let (report, took) = measure(options, cluster.link(), burden)?;
+            let (report, took) = measure(options, &cluster, burden)?;
             let ms = |us: u32| f64::from(us) / 1e3;
             let took = took.map_or(String::new(), |took| format!("{:.2}", took.as_secs_f64()));
             println!(
@@ -99,27 +112,56 @@ pub fn run(options: &Options) -> Result<(), Failure> {
 }
 
 /// The puts, and how long the burden lasted where that has an end of its own.
-fn measure(options: &Options, link: Link, burden: Burden) -> Result<(Report, Option<Duration>), Failure> {
+fn measure(options: &Options, cluster: &Cluster, burden: Burden) -> Result<(Report, Option<Duration>), Failure> {
     let puts = Plan {
         clients: 10,
         rate: options.rate,
-        ops: (options.rate * options.seconds) as u64,
-        seconds: options.seconds * 6.0,
-        ..member::plan(Workload::Put, link.clone())
+        ops: u64::MAX,
+        seconds: LONGEST.as_secs_f64(),
+        ..member::plan(Workload::Put, cluster.link())
     };
+    let stop = puts.stop.clone();
     let puts = std::thread::spawn(move || load::run(&puts, &mut ()));
     std::thread::sleep(LATER);
-    let until = Instant::now() + Duration::from_secs_f64(options.seconds).saturating_sub(2 * LATER);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let began = Instant::now();
-    let has_end = runtime.block_on(bear(&link, burden, until))?;
+    let until = began + Duration::from_secs_f64(options.seconds);
+    let has_end = runtime.block_on(async { tokio::time::timeout(LONGEST, bear(options, cluster, burden, until)).await? })?;
     let took = has_end.then(|| began.elapsed());
+    stop.get_or_init(|| until.max(Instant::now()));
     let report = puts.join().map_err(|_| "a load thread panicked")??;
     Ok((report.flawless()?, took))
 }
 
+/// So many clients connect at once, each with a full handshake, and leave when all are through.
+async fn storm(link: &Link, clients: usize) -> Result<(), Failure> {
+    let address: SocketAddr = Link::address(&link.endpoints[0])?.0.parse()?;
+    let mut tls = link.tls()?;
+    tls.resumption = Resumption::disabled();
+    // Peers begin with HTTP/1.
+    tls.alpn_protocols.push(b"http/1.1".to_vec());
+    let tls = TlsConnector::from(Arc::new(tls));
+    let mut dialed = JoinSet::new();
+    for _ in 0..clients {
+        let tls = tls.clone();
+        dialed.spawn(async move {
+            loop {
+                match tls.connect(address.ip().into(), TcpStream::connect(address).await?).await {
+                    // A server gives up on handshakes that take long, and clients come again.
+                    Err(e) if matches!(e.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => {
+                    }
+                    outcome => return outcome,
+                }
+            }
+        });
+    }
+    let connected: Result<Vec<_>, _> = dialed.join_all().await.into_iter().collect();
+    connected.map(drop).map_err(|e| format!("{clients} clients cannot connect at once: {e}; see `ulimit -n` and --storm").into())
+}
+
 /// Does it; true when it came to an end by itself.
-async fn bear(link: &Link, burden: Burden, until: Instant) -> Result<bool, Failure> {
+async fn bear(options: &Options, cluster: &Cluster, burden: Burden, until: Instant) -> Result<bool, Failure> {
+    let link = &cluster.link();
     let everything = || (PREFIX.as_bytes().to_vec(), b"/registry/many0".to_vec());
     match burden {
         Burden::Nothing => Ok(false),
@@ -153,15 +195,12 @@ async fn bear(link: &Link, burden: Burden, until: Instant) -> Result<bool, Failu
             Ok(false)
         }
         Burden::Handshakes => {
+            storm(link, options.storm).await?;
+            Ok(true)
+        }
+        Burden::PeerHandshakes => {
             for _ in 0..20 {
-                let mut dialed = JoinSet::new();
-                for n in 0..100 {
-                    let link = link.clone();
-                    dialed.spawn(async move { link.connect(n).await });
-                }
-                while let Some(channel) = dialed.join_next().await {
-                    channel??;
-                }
+                storm(&cluster.peer_link(), 100).await?;
             }
             Ok(true)
         }

@@ -76,7 +76,8 @@ impl Link {
         Ok(endpoint.connect_with_connector(dial).await?)
     }
 
-    fn tls(&self) -> Result<ClientConfig, Failure> {
+    /// What a client of these endpoints shakes hands with.
+    pub fn tls(&self) -> Result<ClientConfig, Failure> {
         let mut roots = RootCertStore::empty();
         let cacert = self.cacert.as_ref().ok_or("https needs --cacert")?;
         for certificate in CertificateDer::pem_file_iter(cacert)? {

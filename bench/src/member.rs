@@ -121,6 +121,11 @@ impl Cluster {
         }
     }
 
+    /// How to reach their ports for peers.
+    pub fn peer_link(&self) -> Link {
+        Link { endpoints: (0..self.members.len()).map(|i| self.peer_url(i)).collect(), ..self.link() }
+    }
+
     fn wait_ready(&mut self) -> Result<(), Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         (0..self.members.len()).try_for_each(|i| self.wait_for(&runtime, i))
@@ -283,5 +288,6 @@ pub fn plan(workload: load::Workload, link: Link) -> load::Plan {
         limit: 500,
         watchers: 100,
         seed: 1,
+        stop: Default::default(),
     }
 }

@@ -16,7 +16,7 @@ use crate::{Failure, keys};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Barrier, Mutex};
+use std::sync::{Arc, Barrier, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -94,6 +94,9 @@ pub struct Plan {
     /// Makes fresh keys and random choices differ between runs
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
+    /// Once it is set, operations that are due later are left out
+    #[arg(skip)]
+    pub stop: Arc<OnceLock<Instant>>,
 }
 
 /// Hears the edges of the measured part.
@@ -131,6 +134,7 @@ pub struct Tickets {
     rate: f64,
     begin: Mutex<Instant>,
     seconds: f64,
+    stop: Arc<OnceLock<Instant>>,
 }
 
 /// One operation: its number, and when it was due.
@@ -141,7 +145,14 @@ pub struct Ticket {
 
 impl Tickets {
     fn new(plan: &Plan) -> Self {
-        Self { next: AtomicU64::new(0), ops: plan.ops, rate: plan.rate, begin: Mutex::new(Instant::now()), seconds: plan.seconds }
+        Self {
+            next: AtomicU64::new(0),
+            ops: plan.ops,
+            rate: plan.rate,
+            begin: Mutex::new(Instant::now()),
+            seconds: plan.seconds,
+            stop: plan.stop.clone(),
+        }
     }
 
     fn start(&self) {
@@ -159,10 +170,10 @@ impl Tickets {
         if number >= self.ops || now.duration_since(began).as_secs_f64() > self.seconds {
             return None;
         }
-        if self.rate <= 0.0 {
-            return Some(Ticket { number, due: now });
+        let due = if self.rate <= 0.0 { now } else { began + Duration::from_secs_f64(number as f64 / self.rate) };
+        if self.stop.get().is_some_and(|stop| due > *stop) {
+            return None;
         }
-        let due = began + Duration::from_secs_f64(number as f64 / self.rate);
         if due > now {
             tokio::time::sleep_until(due.into()).await;
         }
