@@ -139,9 +139,7 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     listeners::open(&client_listeners, sockets.client, &client)?;
 
     let node = member.node.handle();
-    let urls = config.advertise_client_urls.iter().map(|u| u.to_string()).collect();
     let mut upkeep = JoinSet::new();
-    upkeep.spawn(announce::publish(node.clone(), config.name.clone(), urls));
     upkeep.spawn(version_monitor::run(node.clone(), sockets.dial.clone(), member.version, config.downgrade_check_interval));
     upkeep.spawn(crate::compactor::run(node.clone(), config.auto_compaction));
     upkeep.spawn(crate::nospace_alarm::run(node.clone(), config.quota_bytes));

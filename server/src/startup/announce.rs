@@ -1,5 +1,6 @@
 //! Who is told that this member serves: the service manager, and the cluster.
 
+use crate::config::Config;
 use crate::node::{NodeHandle, ProposeError};
 use quorate_proto::entry::{self, Command, command::Op};
 use std::os::linux::net::SocketAddrExt;
@@ -25,7 +26,9 @@ pub(crate) fn notify_ready() {
 const PUBLISH: Duration = Duration::from_secs(1);
 
 /// Tells the cluster this member's name and where clients find it, until it is heard.
-pub(super) async fn publish(node: NodeHandle, name: String, client_urls: Vec<String>) {
+pub(super) async fn publish(node: &NodeHandle, config: &Config) {
+    let name = config.name.clone();
+    let client_urls: Vec<_> = config.advertise_client_urls.iter().map(ToString::to_string).collect();
     loop {
         let member = node.status().member_id;
         let known = node.shared().members().iter().any(|m| m.id == member && m.name == name && m.client_urls == client_urls);

@@ -1,14 +1,15 @@
-//! First state: a member that has just started waits for a leader, and for the state that it serves.
+//! First state: a member that has just started waits for a leader, for the state that it serves, and until the member list names it.
 
-use super::ExitError;
 use super::join::{self, ClientListeners};
 use super::member::Member;
 use super::services::Services;
+use super::{ExitError, announce};
 use crate::config::Config;
 use crate::gateway;
 use crate::membership::removal;
 use crate::net::ListenerSet;
 use crate::node::NodeHandle;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -23,12 +24,13 @@ pub(super) async fn wait(
 ) -> Result<bool, ExitError> {
     let node = member.node.handle();
     let has_state = async {
-        if tokio::time::timeout(join::SILENT, state(node)).await.is_err() {
+        let mut state = pin!(state(node, config));
+        if tokio::time::timeout(join::SILENT, &mut state).await.is_err() {
             // Alive is not the same as able to serve: probes are answered while a quorum, or this member's first state, is awaited.
             join::leave(waiting.take()).await;
             waiting = Some(join::open_clients(clients, answers(node, services))?);
+            state.await;
         }
-        state(node).await;
         Ok::<(), ExitError>(())
     };
     tokio::select! {
@@ -48,10 +50,12 @@ fn answers(node: &NodeHandle, services: &Services) -> join::Answers {
         return join::Answers::refusing("no leader", Some(&services.status));
     }
     sign_out(node);
-    tracing::warn!(
-        revision = node.store().revision(),
-        "no leader: serving only serializable reads, status and snapshots; other members may have newer data"
-    );
+    if *node.leader_changes().borrow() == 0 {
+        tracing::warn!(
+            revision = node.store().revision(),
+            "no leader: serving only serializable reads, status and snapshots; other members may have newer data"
+        );
+    }
     let metrics = gateway::metrics_routes(&services.status);
     join::Answers { grpc: services.grpc.clone(), http: services.http.clone(), metrics }
 }
@@ -62,10 +66,12 @@ fn sign_out(node: &NodeHandle) {
 }
 
 /// Waits until the cluster has a leader, and a member that joins has its state: before that there is nothing to serve clients with.
-async fn state(node: &NodeHandle) {
+/// Then it publishes the member, as etcd does before it is ready: scripts look a ready member up by its name.
+async fn state(node: &NodeHandle, config: &Config) {
     let mut leader = node.leader_changes();
     let _ = leader.wait_for(|l| *l != 0).await;
     while node.shared().applied_index() == 0 {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+    announce::publish(node, config).await;
 }
