@@ -155,7 +155,8 @@ pub trait Engine: Send + Sync + 'static {
         self.cursor(family, lower, upper)
     }
     fn write(&self, batch: Batch) -> Result<(), EngineError>;
-    /// Writes rows of one family that come in its order, each key once. They may be many, and are not atomic.
+    /// Writes rows of one family that come in its order, each key once. They may be many, and are not atomic; none is durable before
+    /// what was written earlier.
     fn write_sorted(&self, family: ColumnFamilyId, rows: &mut dyn Iterator<Item = (Bytes, Bytes)>) -> Result<(), EngineError> {
         loop {
             let batch = Batch::of(family, rows);

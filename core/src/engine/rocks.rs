@@ -426,6 +426,8 @@ impl Engine for RocksEngine {
             {
                 let options = family_options(family, &self.options, &self.cache, Writer::Checkpoint);
                 file.fill(&options, batch, rows).map_err(fail)?;
+                // The file is durable at once, so what was written before it must be, in every family.
+                self.flush()?;
                 return file.add_to(&self.db, self.cf(family)).map_err(fail);
             }
             self.write(batch)?;
@@ -575,6 +577,20 @@ mod tests {
         files.filter(|path| path.is_symlink()).for_each(|path| std::fs::remove_file(path).unwrap());
         let base = RocksEngine::open(&folder, RocksOptions::default()).unwrap();
         assert_eq!([3, 4, 5, 6, 8999].map(|n| round(&base, n)), [Some(3), Some(1), None, Some(3), Some(1)]);
+    }
+
+    /// What a crash leaves is a prefix of what was written: a file does not overtake the few rows of another family before it.
+    #[test]
+    fn a_file_is_durable_after_the_rows_before_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let base = RocksEngine::open(dir.path(), RocksOptions::default()).unwrap();
+        let families = [ColumnFamilyId::Hist, ColumnFamilyId::Latest];
+        for (family, count) in families.into_iter().zip([1u32, 9000]) {
+            let mut rows = (0..count).map(|n| (Bytes::copy_from_slice(&n.to_be_bytes()), Bytes::from(vec![0; 400])));
+            base.write_sorted(family, &mut rows).unwrap();
+        }
+        let on_disk = RocksEngine::open_read_only(dir.path(), RocksOptions::default()).unwrap();
+        assert_eq!(families.map(|family| on_disk.get(family, &[0; 4]).unwrap().is_some()), [true, true]);
     }
 
     /// The space of deleted rows comes back, and what is kept stays.
