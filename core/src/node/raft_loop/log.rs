@@ -4,6 +4,15 @@ use super::*;
 
 /// As much of the log is kept for followers however small the store is, bytes.
 const LEAST_FOR_FOLLOWERS: u64 = 64 << 20;
+/// Bytes that the entries kept for followers have on average, at most: a start reads them all.
+const AVERAGE_ENTRY: u64 = 128 << 10;
+
+/// Bytes of applied log that are kept for followers at most. Who lacks more than all of the store is helped sooner by a snapshot, and so is who
+/// joins a member alone.
+fn bytes_for_followers(is_alone: bool, store_bytes: u64, catch_up_entries: u64) -> u64 {
+    let useful = if is_alone { 0 } else { store_bytes.min(catch_up_entries.saturating_mul(AVERAGE_ENTRY)) };
+    useful.max(LEAST_FOR_FOLLOWERS)
+}
 
 /// After a write that took longer the loop leaves the log to its own thread for so many times as long: of a disk that is slow, or hangs, it waits
 /// for little.
@@ -95,10 +104,8 @@ impl RaftLoop {
         self.look_at_applied();
         // What follows a view that is being sent is kept, or its receiver would need the next snapshot at once.
         let viewed = self.inner.view.lock().as_ref().map_or(u64::MAX, |v| v.applied.index);
-        // Who lacks more of the log than all of the store is helped sooner by a snapshot of that.
-        // So is who joins a member alone.
-        let worth = if self.driver.alone() { 0 } else { self.inner.store.quota_usage() };
-        let useful = self.driver.store().first_within(worth.max(LEAST_FOR_FOLLOWERS));
+        let bytes = bytes_for_followers(self.driver.alone(), self.inner.store.quota_usage(), self.catch_up_entries);
+        let useful = self.driver.store().first_within(bytes);
         let kept = self.durable.saturating_sub(self.catch_up_entries).max(useful.saturating_sub(1).min(self.durable));
         // Old log that cannot be read is of no use to a follower, and keeps this member from starting again.
         let is_spoilt = self.driver.store().unreadable() >= kept.max(1);
@@ -118,5 +125,20 @@ impl RaftLoop {
         failpoint::visit(Failpoint::AfterMark);
         self.wal.purge(index);
         self.driver.store().compact(index, term);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The log that a start reads does not grow with the store beyond what the flag asks for.
+    #[test]
+    fn log_for_followers_is_bounded() {
+        let kept =
+            |is_alone, entries| [0, 300, 10_000, 100_000].map(|mib: u64| bytes_for_followers(is_alone, mib << 20, entries) >> 20);
+        assert_eq!(kept(false, 5_000), [64, 300, 625, 625]);
+        assert_eq!(kept(false, u64::MAX), [64, 300, 10_000, 100_000]);
+        assert_eq!(kept(true, 5_000), [64; 4]);
     }
 }
