@@ -70,7 +70,7 @@ pub struct Batch {
 }
 
 /// Row bytes of one of many batches.
-const BATCH: usize = 1 << 20;
+const BATCH: usize = 128 << 10;
 
 impl Batch {
     /// The next of many rows, as many as one batch should have.

@@ -4,7 +4,7 @@
 use super::rocksdb_manifest::{self, ManifestPreview};
 use super::sorted_file::SortedFile;
 use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned};
-use crate::env::scheduling;
+use crate::env::{failpoint, scheduling};
 use bytes::Bytes;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
@@ -40,6 +40,11 @@ const UNJOINED_FILES: i32 = 8;
 
 /// How soon LZ4 gives up on bytes that do not compress: four times as soon as usual. It then takes a third of the time, for two hundredths more bytes.
 const LZ4_LEVEL: i32 = -4;
+
+/// Row bytes from which sorted rows become a file. It shrinks with the deltas of crash tests, which then meet files too.
+fn least_file() -> usize {
+    failpoint::delta_bytes().map_or(BATCH, |delta| BATCH.min(delta as usize / 64))
+}
 
 /// Rows in a RocksDB folder.
 pub struct RocksEngine {
@@ -421,7 +426,7 @@ impl Engine for RocksEngine {
     fn write_sorted(&self, family: ColumnFamilyId, rows: &mut dyn Iterator<Item = (Bytes, Bytes)>) -> Result<(), EngineError> {
         let mut batch = Batch::of(family, rows);
         while !batch.is_empty() {
-            if batch.size() >= BATCH
+            if batch.size() >= least_file()
                 && let Some(file) = SortedFile::new()
             {
                 let options = family_options(family, &self.options, &self.cache, Writer::Checkpoint);

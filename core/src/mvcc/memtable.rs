@@ -4,8 +4,7 @@
 //! writes. Invariants: `log` ascends by revision; a key has at most one row in each main revision; from a key's newest row `older` leads
 //! to all others, the newest first.
 //!
-//! A write looks for the version before its own: that is what `places` is for, since a search by order compares a dozen keys, each
-//! somewhere else in memory.
+//! A write looks for the version before its own: that is what `places` is for, since a search by order compares a dozen keys.
 
 use super::VersionRef;
 use super::import::UNKNOWN;
@@ -55,8 +54,8 @@ impl Row {
     }
 }
 
-/// Rough bytes of memory a row costs beside its KeyValue.
-const ROW_COST: usize = 200;
+/// Rough bytes of memory a row costs beside its KeyValue and the copy of its key.
+const ROW_COST: usize = 184;
 
 /// Where a chain of rows ends.
 const NONE: u32 = u32::MAX;
@@ -115,7 +114,8 @@ impl Memtable {
         let older = if let Some(place) = place {
             std::mem::replace(&mut self.newest[place as usize], at)
         } else {
-            let place = self.keys.insert(row.key.clone());
+            self.row_bytes += row.key.len();
+            let place = self.keys.insert(&row.key);
             self.places.insert_unique(hashed, place, |place| hash(self.keys.key(*place)));
             self.newest.push(at);
             NONE
@@ -161,8 +161,8 @@ impl Memtable {
     pub fn scan(&self, from: &[u8], upper: Option<&[u8]>, at: i64, max: usize, out: &mut Vec<(Bytes, VersionRef)>) -> bool {
         let before = out.len();
         for place in self.keys.places(from).take_while(|place| upper.is_none_or(|upper| self.keys.key(*place) < upper)) {
-            if let Some(found) = self.version(place, at) {
-                out.push((self.keys.key(place).clone(), found));
+            if let Some(row) = self.rows(place).find(|row| row.rev.main <= at) {
+                out.push((row.key.clone(), row.found()));
                 if out.len() - before == max {
                     return true;
                 }

@@ -1,10 +1,11 @@
 //! The keys of a memtable: each has a place, the number it came as, and the places are kept in the order of the keys.
 //!
-//! Keys share long prefixes and lie all over memory, so comparisons are what an insertion costs. Binary search over blocks takes half of those of
-//! a `BTreeMap`, which searches its nodes linearly, and a key that follows the one inserted before it takes two.
+//! Keys share long prefixes, so comparisons are what an insertion costs. Binary search over blocks takes half of those of a `BTreeMap`, which
+//! searches its nodes linearly, and a key that follows the one inserted before it takes two. Keys are copied side by side: where they lie among
+//! their values, each comparison misses the processor's caches.
 //! Invariant: no block is empty.
 
-use bytes::Bytes;
+use std::ops::Range;
 
 /// Places at which a block is split.
 const BLOCK: usize = if cfg!(test) { 4 } else { 256 };
@@ -14,8 +15,9 @@ type Position = (usize, usize);
 
 #[derive(Default)]
 pub(super) struct SortedKeys {
-    /// By place.
-    keys: Vec<Bytes>,
+    bytes: Vec<u8>,
+    /// Where each key is among the bytes, by place.
+    keys: Vec<Range<usize>>,
     blocks: Vec<Vec<u32>>,
     /// Just behind the key that came last.
     hint: Position,
@@ -26,17 +28,18 @@ impl SortedKeys {
         self.keys.reserve(keys);
     }
 
-    pub fn key(&self, place: u32) -> &Bytes {
-        &self.keys[place as usize]
+    pub fn key(&self, place: u32) -> &[u8] {
+        &self.bytes[self.keys[place as usize].clone()]
     }
 
     /// Adds a key that is not there, and gives its place.
-    pub fn insert(&mut self, key: Bytes) -> u32 {
-        let follows = self.keys.last().is_some_and(|last| *last < key)
-            && self.starting_at(self.hint).next().is_none_or(|next| key < self.key(next));
-        let (block, at) = if follows { self.hint } else { self.seek(&key) };
+    pub fn insert(&mut self, key: &[u8]) -> u32 {
         let place = self.keys.len() as u32;
-        self.keys.push(key);
+        let follows = place.checked_sub(1).is_some_and(|last| self.key(last) < key)
+            && self.starting_at(self.hint).next().is_none_or(|next| key < self.key(next));
+        let (block, at) = if follows { self.hint } else { self.seek(key) };
+        self.keys.push(self.bytes.len()..self.bytes.len() + key.len());
+        self.bytes.extend_from_slice(key);
         if self.blocks.is_empty() {
             self.blocks.push(Vec::new());
         }
@@ -59,7 +62,7 @@ impl SortedKeys {
 
     /// Just behind the keys below `key`.
     fn seek(&self, key: &[u8]) -> Position {
-        let is_below = |place: &u32| &self.key(*place)[..] < key;
+        let is_below = |place: &u32| self.key(*place) < key;
         match self.blocks.partition_point(|block| is_below(&block[0])).checked_sub(1) {
             Some(block) => (block, self.blocks[block].partition_point(is_below)),
             None => (0, 0),
@@ -85,8 +88,8 @@ mod tests {
         fn as_a_map(runs in prop::collection::vec((0u8..=255, 1usize..9, 1usize..12), 0..30)) {
             let (mut sorted, mut map) = (SortedKeys::default(), BTreeMap::new());
             for key in runs.into_iter().flat_map(|(first, step, count)| (first..=255).step_by(step).take(count)) {
-                let place = *map.entry(key).or_insert_with(|| sorted.insert(vec![key].into()));
-                prop_assert_eq!(&sorted.key(place)[..], [key]);
+                let place = *map.entry(key).or_insert_with(|| sorted.insert(&[key]));
+                prop_assert_eq!(sorted.key(place), [key]);
             }
             for from in 0..=255 {
                 prop_assert!(sorted.places(&[from]).eq(map.range(from..).map(|(_, place)| *place)), "from {}", from);

@@ -63,7 +63,7 @@ impl Default for Options {
 /// A segment whose syncs cover so many bytes each on average is written in bulk. To fill its successor with zeros first would write every byte
 /// twice, and spare a commit of the file system's journal for each sync, which is little beside that. It is not used again either: the page
 /// cache keeps large writes in large folios, of which each small write after that would write the whole.
-pub(super) const IN_BULK: u64 = 64 << 10;
+pub(super) const IN_BULK: u64 = 32 << 10;
 
 /// What an append did.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
