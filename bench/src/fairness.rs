@@ -6,21 +6,23 @@ use crate::link::Link;
 use crate::load::{self, Plan, Workload};
 use crate::member::{self, Cluster, Program};
 use crate::{Failure, summary::Report};
-use clap::Args;
+use clap::{Args, ValueEnum};
+use hyper_util::rt::TokioIo;
+use quorate_core::env::scheduling;
 use quorate_proto::etcdserverpb::{
     self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
 };
 use rustls::client::Resumption;
 use std::fs;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio_rustls::TlsConnector;
+use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_stream::StreamExt;
+use tonic::transport::{Channel, Endpoint};
 
 #[derive(Args, Debug)]
 pub struct Options {
@@ -44,10 +46,13 @@ pub struct Options {
     /// Clients that connect at once; `ulimit -n` must allow for them
     #[arg(long, default_value_t = 10_000)]
     pub storm: usize,
+    /// Only these parts, comma separated
+    #[arg(long, value_enum, value_delimiter = ',')]
+    only: Vec<Burden>,
 }
 
 /// What somebody else does meanwhile.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Burden {
     Nothing,
     Lists,
@@ -74,6 +79,8 @@ const BURDENS: [(Burden, &str); 8] = [
 const PREFIX: &str = "/registry/many/";
 /// The burden begins so long after the puts.
 const LATER: Duration = Duration::from_millis(200);
+/// A server gives up on handshakes that take long; a client connects so often at most.
+const ATTEMPTS: usize = 10;
 /// No part takes longer.
 const LONGEST: Duration = Duration::from_secs(300);
 
@@ -95,7 +102,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
         for _ in 0..2 {
             load::run(&many, &mut ())?.flawless()?;
         }
-        for (burden, what) in BURDENS {
+        for (burden, what) in BURDENS.into_iter().filter(|(burden, _)| options.only.is_empty() || options.only.contains(burden)) {
             let (report, took) = measure(options, &cluster, burden)?;
             let ms = |us: u32| f64::from(us) / 1e3;
             let took = took.map_or(String::new(), |took| format!("{:.2}", took.as_secs_f64()));
@@ -126,15 +133,23 @@ fn measure(options: &Options, cluster: &Cluster, burden: Burden) -> Result<(Repo
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let began = Instant::now();
     let until = began + Duration::from_secs_f64(options.seconds);
-    let has_end = runtime.block_on(async { tokio::time::timeout(LONGEST, bear(options, cluster, burden, until)).await? })?;
+    let client = || {
+        // It stands for another machine: it keeps its share of this one, but is not to hold up the clients that are timed.
+        scheduling::run_as_batch();
+        runtime.block_on(async { tokio::time::timeout(LONGEST, bear(options, cluster, burden, until)).await? })
+    };
+    let has_end = std::thread::scope(|scope| scope.spawn(client).join()).map_err(|_| "a load thread panicked")??;
     let took = has_end.then(|| began.elapsed());
     stop.get_or_init(|| until.max(Instant::now()));
     let report = puts.join().map_err(|_| "a load thread panicked")??;
     Ok((report.flawless()?, took))
 }
 
-/// So many clients connect at once, each with a full handshake, and leave when all are through.
-async fn storm(link: &Link, clients: usize) -> Result<(), Failure> {
+/// So many clients connect at once, each with a full handshake, do what `then` says, and leave when all are through.
+async fn storm<T: Send + 'static, F>(link: &Link, clients: usize, then: fn(TlsStream<TcpStream>) -> F) -> Result<(), Failure>
+where
+    F: Future<Output = Result<T, Failure>> + Send + 'static,
+{
     let address: SocketAddr = Link::address(&link.endpoints[0])?.0.parse()?;
     let mut tls = link.tls()?;
     tls.resumption = Resumption::disabled();
@@ -145,18 +160,28 @@ async fn storm(link: &Link, clients: usize) -> Result<(), Failure> {
     for _ in 0..clients {
         let tls = tls.clone();
         dialed.spawn(async move {
+            let mut attempts = 1..ATTEMPTS;
             loop {
-                match tls.connect(address.ip().into(), TcpStream::connect(address).await?).await {
-                    // A server gives up on handshakes that take long, and clients come again.
-                    Err(e) if matches!(e.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => {
-                    }
-                    outcome => return outcome,
+                let socket = TcpStream::connect(address).await?;
+                socket.set_nodelay(true)?;
+                let outcome = async { then(tls.connect(address.ip().into(), socket).await?).await }.await;
+                if outcome.is_ok() || attempts.next().is_none() {
+                    return outcome;
                 }
             }
         });
     }
     let connected: Result<Vec<_>, _> = dialed.join_all().await.into_iter().collect();
     connected.map(drop).map_err(|e| format!("{clients} clients cannot connect at once: {e}; see `ulimit -n` and --storm").into())
+}
+
+/// Reads one key over a new connection, which stays open.
+async fn first_get(stream: TlsStream<TcpStream>) -> Result<Channel, Failure> {
+    let mut stream = Some(TokioIo::new(stream));
+    let dial = tower::service_fn(move |_: http::Uri| std::future::ready(stream.take().ok_or("the connection is closed")));
+    let channel = Endpoint::from_static("http://localhost").connect_with_connector(dial).await?;
+    KvClient::new(channel.clone()).range(pb::RangeRequest { key: PREFIX.into(), ..Default::default() }).await?;
+    Ok(channel)
 }
 
 /// Does it; true when it came to an end by itself.
@@ -195,12 +220,12 @@ async fn bear(options: &Options, cluster: &Cluster, burden: Burden, until: Insta
             Ok(false)
         }
         Burden::Handshakes => {
-            storm(link, options.storm).await?;
+            storm(link, options.storm, first_get).await?;
             Ok(true)
         }
         Burden::PeerHandshakes => {
             for _ in 0..20 {
-                storm(&cluster.peer_link(), 100).await?;
+                storm(&cluster.peer_link(), 100, |stream| std::future::ready(Ok(stream))).await?;
             }
             Ok(true)
         }

@@ -215,7 +215,11 @@ impl Runner {
             return;
         }
         let mut clusters = Vec::new();
-        for which in 0..2 {
+        for which in [0, 1].repeat(self.pairs()) {
+            // Each pair fills fresh members; those of the last stay.
+            if which == 0 {
+                clusters.clear();
+            }
             let program = self.programs[which].clone();
             let filled = (|| {
                 let cluster = self.cluster(&program, which, 1, false)?;
