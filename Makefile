@@ -7,6 +7,8 @@ PORT ?= 2379
 DATA ?= quorate.data
 SEEDS ?= 1..2000
 ARGS ?=
+# A server for another architecture cannot be trained here.
+PGO ?= $(if $(CROSS),no,yes)
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(TARGET)/release
 DIST := $(TARGET)/dist
@@ -22,8 +24,9 @@ setup: ## the packages that a build needs
 build: setup ## the programs, optimised
 	$(CARGO) build --release --workspace --bins
 
-ship: setup ## the programs as they are shipped: optimised across crates too
+ship: setup ## the programs as they are shipped: optimised across crates, the server by a profile too (PGO=no spares that)
 	$(CARGO) build --profile dist -p quorate -p quoratectl -p quorate-operator -p kubectl-quorate -p quorate-bench --bins
+	$(if $(filter no 0 false,$(PGO)),,scripts/libraries.sh scripts/pgo.sh $(DIST))
 
 run: ## one member on PORT (2379) in the foreground, built quickly
 	@scripts/setup.sh curl ca-certificates unzip

@@ -45,5 +45,13 @@ fn end(code: i32) -> ! {
 /// As when the process is killed: nothing is flushed, no destructor of any thread runs, and none of the program's statics.
 #[expect(unsafe_code, reason = "one system call that does not return")]
 pub fn exit(code: i32) -> ! {
+    // The instrumented build of `scripts/pgo.sh` would write its profile from an exit handler.
+    #[cfg(pgo_training)]
+    {
+        unsafe extern "C" {
+            safe fn __llvm_profile_write_file() -> i32;
+        }
+        __llvm_profile_write_file();
+    }
     unsafe { libc::_exit(code) }
 }
