@@ -4,6 +4,7 @@ use crate::Failure;
 use crate::load::{self, Plan, Workload};
 use crate::member::{self, Cluster, Program};
 use clap::Args;
+use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::{RangeRequest, kv_client::KvClient};
 use std::fs;
 use std::path::PathBuf;
@@ -33,8 +34,10 @@ pub struct Options {
 
 /// Measures and prints a table: the peak under each load, on a fresh store each time.
 pub fn run(options: &Options) -> Result<(), Failure> {
-    println!("| limit, MiB | all at once | {LARGE_PUTS} clients put values of 1 MB | {LISTS} clients list {LISTED} MB each |");
-    println!("|---|---|---|---|");
+    println!(
+        "| limit, MiB | all at once | {LARGE_PUTS} clients put values of 1 MB | {LISTS} clients list {LISTED} MB each | the same sorted, filtered or limited |"
+    );
+    println!("|---|---|---|---|---|");
     let flags = |more: Option<String>| more.into_iter().chain(["--quota-backend-bytes=68719476736".to_owned()]).collect();
     let limited = |limit: &u64| {
         let extra = flags(Some(format!("--memory-limit={limit}MiB")));
@@ -46,7 +49,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     });
     for (limit, program) in options.limits.iter().map(limited).chain(etcd) {
         let mut peaks = Vec::new();
-        for burden in [everything, large_puts, lists] {
+        for burden in [everything, large_puts, whole_lists, lists_with_options] {
             let dir = std::path::absolute(&options.data)?.join("memory");
             let _ = fs::remove_dir_all(&dir);
             let cluster = Cluster::start(&program, &dir, options.members, options.port, None)?;
@@ -70,18 +73,33 @@ fn large_puts(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
     Ok(())
 }
 
-fn lists(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
+fn all_keys() -> RangeRequest {
+    RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() }
+}
+
+fn whole_lists(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
+    lists(cluster, &[all_keys()])
+}
+
+fn lists_with_options(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
+    let newest_first = RangeRequest { sort_target: SortTarget::Mod.into(), sort_order: SortOrder::Descend.into(), ..all_keys() };
+    let newest = RangeRequest { limit: 1, ..newest_first.clone() };
+    let long_page = RangeRequest { limit: LISTED as i64 * 900, ..all_keys() };
+    lists(cluster, &[newest_first, newest, long_page, RangeRequest { min_create_revision: 3, ..all_keys() }])
+}
+
+/// Each client asks one of the queries, twice.
+fn lists(cluster: &Cluster, queries: &[RangeRequest]) -> Result<(), Failure> {
     let plan = member::plan(Workload::Fill, cluster.link());
     load::run(&Plan { value_size: 1_000, key_space: LISTED * 1_000, ..plan }, &mut ())?.flawless()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut clients = JoinSet::new();
-        for n in 0..LISTS {
+        for (n, query) in queries.iter().cloned().cycle().take(LISTS).enumerate() {
             let mut kv = KvClient::new(cluster.link().connect(n).await?).max_decoding_message_size(usize::MAX);
             clients.spawn(async move {
-                let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() };
                 for _ in 0..2 {
-                    kv.range(all.clone()).await?;
+                    kv.range(query.clone()).await?;
                 }
                 Ok::<_, Failure>(())
             });

@@ -22,7 +22,7 @@ pub(super) enum At {
 #[derive(Default)]
 pub(super) struct Hooked {
     rows: Arc<MemEngine>,
-    /// Values asked for several at a time.
+    /// Values asked for.
     pub asked: AtomicUsize,
     work: Mutex<Option<(At, usize, Work)>>,
 }
@@ -59,6 +59,7 @@ impl Hooked {
 
 impl Engine for Arc<Hooked> {
     fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.asked.fetch_add(usize::from(family == ColumnFamilyId::Log), Ordering::SeqCst);
         self.rows.get(family, key)
     }
 

@@ -10,9 +10,8 @@
 //! copied rows back, [`import`] takes up those of another store. [`kv_cache`] keeps durable pairs that are read often in memory,
 //! [`gap`] knows where there are none. [`overtaken`] lets writes pass a deletion of many keys.
 //! [`interval_counts`] spares counts most of their walk, [`counts`] remembers them.
-//! [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the durable rows; [`compact`] forgets
-//! superseded versions; [`hash`] is etcd's HashKV;
-//! [`survey`] tells what the rows are there for.
+//! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
+//! durable rows; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
 
 mod checkpoint;
 mod compact;
@@ -37,10 +36,12 @@ mod read;
 mod replay;
 mod scan;
 mod seen_keys;
+mod selection;
 mod sorted_keys;
 mod store;
 mod stored_pairs;
 mod survey;
+mod versions;
 mod write;
 
 pub use compact::CompactionScan;

@@ -1,15 +1,13 @@
 //! Range: etcd's one read, with its options, and pages for streams.
 
 use super::scan::Scan;
-use super::{ReadError, StoreVersion, VersionRef, counts, encode};
+use super::selection::Selection;
+use super::{ReadError, StoreVersion, VersionRef, encode};
 use crate::env::mutation::{self, Mutation};
 use crate::types::KeyRange;
 use bytes::Bytes;
-use prost::Message;
 use quorate_proto::RawKv;
 use quorate_proto::entry;
-use quorate_proto::mvccpb::KeyValue;
-use std::cmp::Ordering as Order;
 use std::sync::atomic::Ordering;
 
 /// The answer to a range.
@@ -30,24 +28,6 @@ pub struct Page {
     pub kvs: Vec<RawKv>,
     /// Where the next page starts; `None` at the end.
     pub next: Option<Bytes>,
-}
-
-/// Keeps etcd's order of steps: with a sort or a filter the limit applies after them.
-struct Plan {
-    sorted: bool,
-    filtered: bool,
-    /// Versions to collect; `usize::MAX` for all.
-    collect: usize,
-}
-
-impl Plan {
-    fn of(q: &entry::Range) -> Self {
-        let filtered =
-            [q.min_mod_revision, q.max_mod_revision, q.min_create_revision, q.max_create_revision].iter().any(|v| *v != 0);
-        let sorted = q.sort_order() != entry::SortOrder::None;
-        let collect = if q.limit > 0 && !filtered && !sorted { (q.limit as usize).saturating_add(1) } else { usize::MAX };
-        Self { sorted, filtered, collect: if q.count_only { 0 } else { collect } }
-    }
 }
 
 /// How often a walk at the newest revision begins anew when a sweep overtakes it; each time the sweep is a newer one.
@@ -99,78 +79,22 @@ impl StoreVersion {
         Ok(at)
     }
 
-    fn collect(&self, q: &entry::Range, range: &KeyRange, at: i64, current: i64) -> Result<RangeResult, ReadError> {
+    fn collect(&self, q: &entry::Range, range: &KeyRange, at: i64, revision: i64) -> Result<RangeResult, ReadError> {
+        let counted = |count| RangeResult { kvs: Vec::new(), more: false, count, revision };
         if range.is_single() {
             let numbers_only = q.count_only || q.keys_only;
             let found = if numbers_only { self.get_at(&range.start, at)? } else { self.get_whole(&range.start, at)? };
-            let found = found.filter(|f| !f.tombstone);
-            let count = found.is_some() as i64;
-            let found: Vec<_> = if q.count_only { Vec::new() } else { found.into_iter().collect() };
-            return self.finish(q, &Plan::of(q), vec![range.start.clone()], found, count, current);
-        }
-        let plan = Plan::of(q);
-        let (mut keys, mut found) = (Vec::new(), Vec::new());
-        let (mut first, mut past) = (None, None);
-        if plan.collect > 0 {
-            Scan::new(self, range, at).each(|key, f| {
-                if found.len() == plan.collect {
-                    past = Some(Bytes::copy_from_slice(key));
-                    return false;
-                }
-                if found.is_empty() {
-                    first = Some(Bytes::copy_from_slice(key));
-                }
-                if q.keys_only || plan.sorted {
-                    keys.push(Bytes::copy_from_slice(key));
-                }
-                found.push(f);
-                true
-            })?;
-        }
-        let count = match past {
-            None if plan.collect > 0 => found.len() as i64,
-            None => self.count_at(range, at, None)?,
-            Some(past) => {
-                let first = first.as_ref().expect("a page that is full has a first key");
-                self.count_at(range, at, Some(counts::Page { first, keys: found.len() as i64, past }))?
-            }
-        };
-        self.finish(q, &plan, keys, found, count, current)
-    }
-
-    fn finish(
-        &self,
-        q: &entry::Range,
-        plan: &Plan,
-        keys: Vec<Bytes>,
-        found: Vec<VersionRef>,
-        count: i64,
-        current: i64,
-    ) -> Result<RangeResult, ReadError> {
-        if q.count_only {
-            return Ok(RangeResult { kvs: Vec::new(), more: false, count, revision: current });
-        }
-        let limit = if q.limit > 0 { q.limit as usize } else { usize::MAX };
-        // etcd sorts by a target other than the key even when no order is asked for, ascending and after the limit's cut.
-        let sorted = plan.sorted || q.sort_target() != entry::SortTarget::Key;
-        let by_value = q.sort_target() == entry::SortTarget::Value;
-        if q.keys_only && !by_value && found.iter().all(|f| f.numbers.is_some()) && !keys.is_empty() {
-            let rows = keys.iter().zip(&found).map(|(key, f)| {
-                let (create, version, _) = f.numbers.expect("checked above");
-                KeyValue { key: key.clone(), create_revision: create, mod_revision: f.rev.main, version, ..Default::default() }
+            return Ok(match found.filter(|found| !found.tombstone) {
+                None => counted(0),
+                Some(found) if q.count_only || !self.passes(q, &found)? => counted(1),
+                Some(found) => RangeResult { kvs: vec![self.load(&self.as_shown(q, &range.start, found)?)?], ..counted(1) },
             });
-            return Ok(cut(q, sorted, plan.filtered, rows.collect(), limit, count, current));
         }
-        let kvs = self.load_all(&found)?;
-        if !sorted && !plan.filtered && !q.keys_only {
-            let more = kvs.len() > limit;
-            let mut kvs = kvs;
-            kvs.truncate(limit);
-            return Ok(RangeResult { kvs, more, count, revision: current });
+        if q.count_only {
+            return Ok(counted(self.count_at(range, at, None)?));
         }
-        let rows: Result<Vec<KeyValue>, _> = kvs.iter().map(|kv| KeyValue::decode(kv.0.clone())).collect();
-        let rows = rows.map_err(|e| ReadError::Corrupt(format!("a KeyValue of the history: {e}")))?;
-        Ok(cut(q, sorted, plan.filtered, rows, limit, count, current))
+        let Selection { mut versions, count, more } = self.select(q, range, at)?;
+        Ok(RangeResult { kvs: self.load_all(&versions.read(usize::MAX))?, more, count, revision })
     }
 
     /// Live keys of `range` as of `at`.
@@ -194,9 +118,9 @@ impl StoreVersion {
 
     /// The pairs of these keys without their values, which are read only where nothing else tells the rest.
     fn without_values(&self, keys: &[Bytes], found: &[VersionRef]) -> Result<Vec<RawKv>, ReadError> {
-        let pair = |(key, found): (&Bytes, &VersionRef)| match found.numbers {
-            Some((create, version, _)) => Ok(RawKv(encode::key_value(key, create, found.rev.main, version, &[], 0).0)),
-            None => without_value(&self.load(found)?),
+        let pair = |(key, found): (&Bytes, &VersionRef)| {
+            let (create, version, _) = self.numbers(found)?;
+            Ok(RawKv(encode::key_value(key, create, found.rev.main, version, &[], 0).0))
         };
         keys.iter().zip(found).map(pair).collect()
     }
@@ -245,59 +169,6 @@ impl StoreVersion {
 
 /// Values that a page loads first, before it knows how large they are.
 const LOAD_FIRST: usize = 16;
-
-fn without_value(kv: &RawKv) -> Result<RawKv, ReadError> {
-    let mut kv = KeyValue::decode(kv.0.clone()).map_err(|e| ReadError::Corrupt(format!("a KeyValue of the history: {e}")))?;
-    (kv.value, kv.lease) = (Bytes::new(), 0);
-    Ok(RawKv(kv.encode_to_vec().into()))
-}
-
-/// Filters, sorts, limits and, for keys only, strips the rows, in etcd's order.
-fn cut(
-    q: &entry::Range,
-    sorted: bool,
-    filtered: bool,
-    mut rows: Vec<KeyValue>,
-    limit: usize,
-    count: i64,
-    current: i64,
-) -> RangeResult {
-    if filtered {
-        let within = |v: i64, min: i64, max: i64| (min == 0 || v >= min) && (max == 0 || v <= max);
-        rows.retain(|kv| {
-            within(kv.mod_revision, q.min_mod_revision, q.max_mod_revision)
-                && within(kv.create_revision, q.min_create_revision, q.max_create_revision)
-        });
-    }
-    if sorted {
-        let compare = |a: &KeyValue, b: &KeyValue| -> Order {
-            match q.sort_target() {
-                entry::SortTarget::Key => a.key.cmp(&b.key),
-                entry::SortTarget::Version => a.version.cmp(&b.version),
-                entry::SortTarget::Create => a.create_revision.cmp(&b.create_revision),
-                entry::SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-                entry::SortTarget::Value => a.value.cmp(&b.value),
-            }
-        };
-        match q.sort_order() {
-            entry::SortOrder::Descend => rows.sort_by(|a, b| compare(b, a)),
-            _ => rows.sort_by(compare),
-        }
-    }
-    let more = rows.len() > limit;
-    rows.truncate(limit);
-    let kvs = rows.into_iter().map(|mut kv| {
-        if q.keys_only {
-            kv.value = Bytes::new();
-            // etcd answers keys only out of its index, which has no lease; to sort by value it must read the rows, lease and all.
-            if q.sort_target() != entry::SortTarget::Value {
-                kv.lease = 0;
-            }
-        }
-        RawKv(kv.encode_to_vec().into())
-    });
-    RangeResult { kvs: kvs.collect(), more, count, revision: current }
-}
 
 #[cfg(test)]
 mod tests {

@@ -5,9 +5,10 @@ use super::{ReadError, StoreVersion, VersionRef};
 use crate::engine::schema::{hist, latest::Latest, log};
 use crate::engine::{ColumnFamilyId, EngineError};
 use crate::env::mutation::{self, Mutation};
-use crate::types::Revision;
+use crate::types::{LeaseId, Revision};
 use bytes::Bytes;
 use quorate_proto::RawKv;
+use quorate_proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
 
 pub(super) fn corrupt(what: &str, key: &[u8]) -> EngineError {
@@ -110,6 +111,18 @@ impl StoreVersion {
             return Ok(RawKv(kv.clone()));
         }
         self.base.get(ColumnFamilyId::Log, &log::key(found.rev, found.tombstone))?.map(RawKv).ok_or_else(|| missing(found.rev))
+    }
+
+    pub(super) fn load_decoded(&self, found: &VersionRef) -> Result<KeyValue, EngineError> {
+        self.load(found)?.decode().map_err(|e| EngineError::Corrupt(format!("a KeyValue of the history: {e}")))
+    }
+
+    /// (create, version, lease) of a live version; its row is read only where nothing else tells.
+    pub(super) fn numbers(&self, found: &VersionRef) -> Result<(i64, i64, LeaseId), EngineError> {
+        match found.numbers {
+            Some(numbers) => Ok(numbers),
+            None => self.load_decoded(found).map(|kv| (kv.create_revision, kv.version, kv.lease)),
+        }
     }
 
     /// The KeyValues of several versions, in order.

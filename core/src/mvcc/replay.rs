@@ -23,24 +23,14 @@ impl StoreVersion {
     pub(super) fn replay(&self, row: &HistoryRow, from_mark: bool) -> Result<(), ReadError> {
         let HistoryRow { revision: rev, tombstone, kv } = row;
         let wrong = |why: &str| ReadError::Corrupt(format!("revision {}: {why}", rev.main));
-        let decode = |kv: &Bytes| KeyValue::decode(kv.clone()).map_err(|e| wrong(&e.to_string()));
-        let found = decode(kv)?;
+        let found = KeyValue::decode(kv.clone()).map_err(|e| wrong(&e.to_string()))?;
         let newest = self.get_at(&found.key, rev.main)?.filter(|f| f.rev != UNKNOWN);
         let prev = newest.as_ref().map(|f| (f.rev, f.tombstone)).or((from_mark && *tombstone).then_some((UNKNOWN, false)));
         if prev.is_some_and(|(before, _)| before >= *rev) {
             return Err(wrong("its key was changed later"));
         }
         // (create, version, lease) of what it replaces.
-        let live = match newest.filter(|f| !f.tombstone) {
-            None => None,
-            Some(f) => Some(match f.numbers {
-                Some(numbers) => numbers,
-                None => {
-                    let kv = decode(&self.load(&f)?.0)?;
-                    (kv.create_revision, kv.version, kv.lease)
-                }
-            }),
-        };
+        let live = newest.filter(|f| !f.tombstone).map(|f| self.numbers(&f)).transpose()?;
         let old_lease = live.map_or(0, |l| l.2);
         if from_mark {
             // What there was of the key before need not be known.

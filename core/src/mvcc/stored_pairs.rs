@@ -1,16 +1,17 @@
-//! Lists of all keys of an interval, however long: their pairs are in memory as far as there is room, else they stay where they are until they are
+//! Lists, however long: their pairs are in memory as far as there is room, else they stay where they are until they are
 //! wanted, and are read a second time then.
 //!
 //! Invariant: what is read later is what there was at the list's revision, or an error. A compaction beyond that revision may take it.
 
 use super::range::RangeResult;
-use super::scan::Scan;
-use super::{ReadError, StoreVersion, VersionRef};
-use crate::types::{KeyRange, Revision};
+use super::selection::{Selection, selects_all};
+use super::versions::Versions;
+use super::{ReadError, StoreVersion};
+use crate::types::KeyRange;
 use bytes::Bytes;
-use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
+use prost::encoding::encoded_len_varint;
 use quorate_proto::RawKv;
-use quorate_proto::entry::{Range, SortOrder, SortTarget};
+use quorate_proto::entry::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -28,67 +29,9 @@ pub struct StoredPairs {
 
 /// Where the pairs are.
 enum Listed {
-    Whole(ByRevision),
-    /// Without values, as the newest versions say: from the next key on, if there is one.
+    Selected(Versions),
+    /// All keys without values, as the newest versions say: from the next key on, if there is one.
     KeysOnly(KeyRange, Option<Bytes>),
-}
-
-/// Pairs in the order of their keys.
-#[derive(Default)]
-struct ByRevision {
-    revisions: Revisions,
-    /// Those that were in a delta, which may be gone by now: by their place, in order.
-    recent: Vec<(usize, Bytes)>,
-    next: Place,
-    next_recent: usize,
-}
-
-impl ByRevision {
-    fn next(&mut self) -> Option<VersionRef> {
-        let place = self.next.count;
-        let rev = self.revisions.next(&mut self.next)?;
-        let recent = self.recent.get(self.next_recent).filter(|(recent, _)| *recent == place);
-        self.next_recent += usize::from(recent.is_some());
-        Some(VersionRef { rev, tombstone: false, numbers: None, kv: recent.map(|(_, kv)| kv.clone()) })
-    }
-}
-
-/// Revisions in the order of their keys, in a few bytes each: how far the next is from the one before.
-#[derive(Default)]
-struct Revisions {
-    bytes: Vec<u8>,
-    last: i64,
-    count: usize,
-}
-
-/// How far a reader of them has come.
-#[derive(Clone, Copy, Default)]
-struct Place {
-    byte: usize,
-    last: i64,
-    count: usize,
-}
-
-impl Revisions {
-    fn push(&mut self, Revision { main, sub }: Revision) {
-        let step = main - self.last;
-        // The sign goes last, so that a step back is as short as one ahead.
-        encode_varint((step << 1 ^ step >> 63).cast_unsigned(), &mut self.bytes);
-        encode_varint(sub.cast_unsigned(), &mut self.bytes);
-        self.last = main;
-        self.count += 1;
-    }
-
-    /// The revision at `place`, which moves on; `None` at the end.
-    fn next(&self, place: &mut Place) -> Option<Revision> {
-        let mut rest = self.bytes.get(place.byte..)?;
-        let step = decode_varint(&mut rest).ok()?;
-        let sub = decode_varint(&mut rest).ok()?.cast_signed();
-        place.last += (step >> 1).cast_signed() ^ -(step & 1).cast_signed();
-        place.byte = self.bytes.len() - rest.len();
-        place.count += 1;
-        Some(Revision { main: place.last, sub })
-    }
 }
 
 /// Pairs read together before it is known how large they are.
@@ -105,10 +48,7 @@ impl StoredPairs {
     /// When a compaction has taken them, or the disk fails.
     pub fn read(&mut self, bytes: usize) -> Result<Vec<RawKv>, ReadError> {
         let read = match &mut self.pairs {
-            Listed::Whole(pairs) => {
-                let found: Vec<VersionRef> = std::iter::from_fn(|| pairs.next()).take(self.group).collect();
-                self.store.load_all(&found).map_err(ReadError::from)
-            }
+            Listed::Selected(versions) => self.store.load_all(&versions.read(self.group)).map_err(ReadError::from),
             Listed::KeysOnly(range, next) => next.take().map_or(Ok(Vec::new()), |start| {
                 let rest = KeyRange { start, ..range.clone() };
                 let page = self.store.page_at(&rest, self.at, self.group, usize::MAX, true)?;
@@ -136,7 +76,7 @@ impl StoredPairs {
     fn rewind(&mut self) {
         self.group = FIRST_GROUP;
         match &mut self.pairs {
-            Listed::Whole(pairs) => (pairs.next, pairs.next_recent) = (Place::default(), 0),
+            Listed::Selected(versions) => versions.rewind(),
             Listed::KeysOnly(range, next) => *next = Some(range.start.clone()),
         }
     }
@@ -165,62 +105,45 @@ impl StoredPairs {
     }
 }
 
-/// Whether a query is for all keys of an interval, with their values or without.
-fn wants_all(q: &Range) -> bool {
-    let filters = [q.min_mod_revision, q.max_mod_revision, q.min_create_revision, q.max_create_revision];
-    !q.range_end.is_empty()
-        && q.limit <= 0
-        && !q.count_only
-        && q.sort_order() == SortOrder::None
-        && q.sort_target() == SortTarget::Key
-        && filters == [0; 4]
-}
-
 impl StoreVersion {
-    /// Executes a range. Of a list of everything the pairs are in the result only if `keep`, which is asked for their bytes, has room for them;
-    /// else they come beside it.
+    /// Executes a range. The pairs of a list are in the result only if `keep`, which is asked for their bytes, has room for them; else they come
+    /// beside it.
     pub fn range_sparing(
         self: &Arc<Self>,
         q: &Range,
         keep: &mut dyn FnMut(usize) -> bool,
     ) -> Result<(RangeResult, Option<StoredPairs>), ReadError> {
-        if !wants_all(q) {
+        if q.range_end.is_empty() || q.count_only {
             return Ok((self.range(q)?, None));
         }
         self.stats.ranges.fetch_add(1, Ordering::Relaxed);
         self.at_newest(q, |current| {
             let at = self.check_revision(q.revision, current)?;
-            let listed = self.list(&KeyRange::from_request(&q.key, &q.range_end), at, q.keys_only, keep);
+            let listed = self.list(q, at, current, keep);
             self.check_overtaken(q.revision, at)?;
-            let (kvs, stored) = listed?;
-            let result = RangeResult { kvs: Vec::new(), more: false, count: stored.count as i64, revision: current };
-            Ok(match kvs {
-                Some(kvs) => (RangeResult { kvs, ..result }, None),
-                None => (result, Some(stored)),
-            })
+            listed
         })
     }
 
     fn list(
         self: &Arc<Self>,
-        range: &KeyRange,
+        q: &Range,
         at: i64,
-        keys_only: bool,
+        revision: i64,
         keep: &mut dyn FnMut(usize) -> bool,
-    ) -> Result<(Option<Vec<RawKv>>, StoredPairs), ReadError> {
-        let pairs = if keys_only {
-            Listed::KeysOnly(range.clone(), Some(range.start.clone()))
+    ) -> Result<(RangeResult, Option<StoredPairs>), ReadError> {
+        let range = KeyRange::from_request(&q.key, &q.range_end);
+        let (pairs, count, more) = if q.keys_only && selects_all(q) {
+            (Listed::KeysOnly(range.clone(), Some(range.start)), None, false)
         } else {
-            let mut pairs = ByRevision::default();
-            Scan::new(self, range, at).each(|_, found| {
-                pairs.recent.extend(found.kv.map(|kv| (pairs.revisions.count, kv)));
-                pairs.revisions.push(found.rev);
-                true
-            })?;
-            Listed::Whole(pairs)
+            let Selection { versions, count, more } = self.select(q, &range, at)?;
+            (Listed::Selected(versions), Some(count), more)
         };
         let mut stored = StoredPairs { store: self.clone(), at, pairs, count: 0, group: FIRST_GROUP, encoded_len: 0 };
-        Ok((stored.load(keep)?, stored))
+        let kvs = stored.load(keep)?;
+        let count = count.unwrap_or(stored.count as i64);
+        let stored = kvs.is_none().then_some(stored);
+        Ok((RangeResult { kvs: kvs.unwrap_or_default(), more, count, revision }, stored))
     }
 }
 
@@ -241,18 +164,6 @@ mod tests {
     fn save(store: &Store) {
         store.freeze();
         store.checkpoint(true).unwrap();
-    }
-
-    /// Revisions come back as they were put, however far apart and in whatever direction.
-    #[test]
-    fn revisions_in_a_few_bytes() {
-        let all = [(2, 0), (3, 0), (1, 7), (i64::MAX, i64::MAX), (0, 0), (1 << 40, 1), (1 << 40, 0)];
-        let mut revisions = Revisions::default();
-        all.iter().for_each(|(main, sub)| revisions.push(Revision::new(*main, *sub)));
-        let mut place = Place::default();
-        let back: Vec<_> = std::iter::from_fn(|| revisions.next(&mut place)).map(|rev| (rev.main, rev.sub)).collect();
-        assert_eq!(back, all);
-        assert_eq!((place.count, revisions.count), (all.len(), all.len()));
     }
 
     /// With room for its pairs or without, a list is the same: durable pairs, recent ones and what was deleted between them, read after the deltas

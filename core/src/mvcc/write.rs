@@ -33,6 +33,9 @@ pub struct WriteTxn {
     is_overtaken: bool,
     /// Changes so far.
     changes: i64,
+    /// Puts so far, and the bytes of their keys and values.
+    puts: u64,
+    put_bytes: u64,
     events: Vec<Event>,
     attachments: Vec<Attachment>,
 }
@@ -41,7 +44,16 @@ impl StoreVersion {
     /// Starts the changes that follow the newest published revision. The caller is the only writer.
     pub fn write(self: &Arc<Self>) -> WriteTxn {
         let main = self.revision() + 1;
-        WriteTxn { store: self.clone(), main, is_overtaken: false, changes: 0, events: Vec::new(), attachments: Vec::new() }
+        WriteTxn {
+            store: self.clone(),
+            main,
+            is_overtaken: false,
+            changes: 0,
+            puts: 0,
+            put_bytes: 0,
+            events: Vec::new(),
+            attachments: Vec::new(),
+        }
     }
 
     /// Writes or deletes a row of the `sys` family; durable with the next checkpoint, together with the applied position.
@@ -147,7 +159,7 @@ impl WriteTxn {
         let prev = newest.as_ref().map(|f| (f.rev, f.tombstone));
         let live = newest.filter(|f| !f.tombstone);
         let (create, version, old_lease) = match &live {
-            Some(found) => self.numbers(found)?,
+            Some(found) => self.store.numbers(found)?,
             None => (self.main, 0, 0),
         };
         let rev = self.next_revision();
@@ -166,11 +178,10 @@ impl WriteTxn {
             has_prev: live.is_some(),
             lease,
         });
-        let bytes = (key.len() + value.len()) as u64;
+        self.puts += 1;
+        self.put_bytes += (key.len() + value.len()) as u64;
         let row = Row { key, rev, tombstone: false, create, version, lease, kv, prev };
         self.store.layers.write().table(self.main).push_at(place, row, hashed.hash);
-        self.store.stats.puts.fetch_add(1, Ordering::Relaxed);
-        self.store.stats.put_bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(live)
     }
 
@@ -192,15 +203,6 @@ impl WriteTxn {
     /// The keys so far that moved from one lease to another, which are no longer among those of [`WriteTxn::finish`].
     pub fn take_attachments(&mut self) -> Vec<Attachment> {
         std::mem::take(&mut self.attachments)
-    }
-
-    fn numbers(&self, found: &VersionRef) -> Result<(i64, i64, LeaseId), EngineError> {
-        if let Some(numbers) = found.numbers {
-            return Ok(numbers);
-        }
-        let kv = self.store.load(found)?;
-        let kv = kv.decode().map_err(|e| EngineError::Corrupt(format!("a KeyValue of the history: {e}")))?;
-        Ok((kv.create_revision, kv.version, kv.lease))
     }
 
     /// Deletes every live key of `range`, in key order; returns how many.
@@ -252,7 +254,7 @@ impl WriteTxn {
         self.store.layers.write().table(self.main).reserve(doomed.len());
         let mut deleted = Vec::with_capacity(doomed.len());
         for (Deletion { event, kept, key }, found) in doomed {
-            let (_, _, lease) = self.numbers(&found)?;
+            let (_, _, lease) = self.store.numbers(&found)?;
             let rev = self.next_revision();
             if lease != 0 {
                 self.attachments.push(Attachment { key: key.clone(), from: lease, to: 0 });
@@ -279,6 +281,8 @@ impl WriteTxn {
         if self.changes == 0 {
             return (None, self.attachments);
         }
+        self.store.stats.puts.fetch_add(self.puts, Ordering::Relaxed);
+        self.store.stats.put_bytes.fetch_add(self.put_bytes, Ordering::Relaxed);
         if self.is_overtaken {
             self.store.end_overtaking();
         } else {

@@ -319,8 +319,6 @@ pub async fn compact(ctx: &ApiContext, caller: Caller, request: pb::CompactionRe
     Ok(pb::CompactionResponse { header: Some(ctx.header_now()) })
 }
 
-/// Streams a range in chunks, in memory bounded by one chunk however large the range is. All chunks are read at the revision the stream began
-/// with; header, `more` and `count` come with the last.
 /// A target other than the key sorts within each chunk, even though no order was asked for: an old habit of etcd's ranges, which its stream
 /// applies to a chunk at a time.
 fn sorted_chunk(kvs: Vec<RawKv>, target: entry::SortTarget, keys_only: bool) -> Result<Vec<RawKv>, Status> {
@@ -346,6 +344,8 @@ fn sorted_chunk(kvs: Vec<RawKv>, target: entry::SortTarget, keys_only: bool) -> 
     Ok(rows.into_iter().map(strip).collect())
 }
 
+/// Streams a range in chunks, in memory bounded by one chunk however large the range is. All chunks are read at the revision the stream began
+/// with; header, `more` and `count` come with the last.
 async fn range_stream(
     ctx: &ApiContext,
     caller: Caller,

@@ -1,0 +1,85 @@
+//! The versions of a list, in its order and in a few bytes each, to be read once or twice.
+
+use super::VersionRef;
+use crate::types::Revision;
+use bytes::Bytes;
+use prost::encoding::{decode_varint, encode_varint};
+
+#[derive(Default)]
+pub(super) struct Versions {
+    /// Of each, how far its revision is from the one before.
+    steps: Vec<u8>,
+    /// The pairs that are in memory, for a delta may be gone when they are read: by their place in the list, ascending.
+    held: Vec<(usize, Bytes)>,
+    len: usize,
+    last: i64,
+    next: Place,
+}
+
+/// How far the reader has come.
+#[derive(Default)]
+struct Place {
+    byte: usize,
+    held: usize,
+    read: usize,
+    last: i64,
+}
+
+impl Versions {
+    pub fn push(&mut self, Revision { main, sub }: Revision, kv: Option<Bytes>) {
+        let step = main - self.last;
+        // The sign goes last, so that a step back is as short as one ahead.
+        encode_varint((step << 1 ^ step >> 63).cast_unsigned(), &mut self.steps);
+        encode_varint(sub.cast_unsigned(), &mut self.steps);
+        self.held.extend(kv.map(|kv| (self.len, kv)));
+        self.last = main;
+        self.len += 1;
+    }
+
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    /// The next `most` of them; none at the end.
+    pub fn read(&mut self, most: usize) -> Vec<VersionRef> {
+        let mut out = Vec::with_capacity(most.min(self.len - self.next.read));
+        out.extend(std::iter::from_fn(|| self.read_one()).take(most));
+        out
+    }
+
+    pub fn rewind(&mut self) {
+        self.next = Place::default();
+    }
+
+    fn read_one(&mut self) -> Option<VersionRef> {
+        let next = &mut self.next;
+        let mut rest = self.steps.get(next.byte..).filter(|rest| !rest.is_empty())?;
+        let step = decode_varint(&mut rest).ok()?;
+        let sub = decode_varint(&mut rest).ok()?.cast_signed();
+        let kv = self.held.get(next.held).filter(|(place, _)| *place == next.read).map(|(_, kv)| kv.clone());
+        next.last += (step >> 1).cast_signed() ^ -(step & 1).cast_signed();
+        next.byte = self.steps.len() - rest.len();
+        next.held += usize::from(kv.is_some());
+        next.read += 1;
+        Some(VersionRef { rev: Revision { main: next.last, sub }, tombstone: false, numbers: None, kv })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Revisions come back as they were put, however far apart and in whatever direction, each with its own pair.
+    #[test]
+    fn they_come_back() {
+        let all = [(2, 0), (3, 0), (1, 7), (i64::MAX, i64::MAX), (0, 0), (1 << 40, 1), (1 << 40, 0)];
+        let all = all.map(|(main, sub)| (Revision::new(main, sub), (sub % 2 == 1).then(|| Bytes::from(sub.to_string()))));
+        let mut versions = Versions::default();
+        all.iter().for_each(|(rev, kv)| versions.push(*rev, kv.clone()));
+        for _ in 0..2 {
+            let back = [versions.read(3), versions.read(usize::MAX), versions.read(1)].concat();
+            assert_eq!(back.into_iter().map(|found| (found.rev, found.kv)).collect::<Vec<_>>(), all);
+            versions.rewind();
+        }
+    }
+}
