@@ -69,34 +69,40 @@ mod tests {
 
     const KEYS: usize = 300;
 
-    fn entries() -> Vec<Vec<Op>> {
-        let put = |key: String| Op::Put(Put { key: key.into(), value: vec![b'v'; 40].into(), ..Put::default() });
-        let puts = (0..KEYS).step_by(10).map(|first| (first..first + 10).map(|n| put(format!("k{n:04}"))).collect());
-        let delete = Op::DeleteRange(DeleteRange { key: "k".into(), range_end: "l".into(), prev_kv: false });
-        let around = vec![put("k0007".into()), put("a".into()), delete, put("k0001".into())];
-        std::iter::once(vec![Op::DigestBegin(DigestBegin {})]).chain(puts).chain([around, vec![put("z".into())]]).collect()
+    fn put(key: impl Into<Bytes>) -> Put {
+        Put { key: key.into(), value: vec![b'v'; 40].into(), ..Put::default() }
     }
 
-    /// Applies what the machine has not applied; gives the number of deleted keys.
-    fn run(machine: &mut StateMachine, host: &dyn ApplyHost) -> Option<i64> {
-        let mut deleted = None;
-        for (ops, index) in entries().into_iter().zip(1..).skip(machine.position().index as usize) {
-            for result in machine.apply(index, 1, entry(ops), host).unwrap().results {
-                if let Ok(ApplyResult::DeleteRange { deleted: some, .. }) = result.answer.result {
-                    deleted = Some(some);
-                }
-            }
+    fn delete(key: &'static str, range_end: &'static str) -> DeleteRange {
+        DeleteRange { key: key.into(), range_end: range_end.into(), prev_kv: false }
+    }
+
+    fn txn(ops: impl IntoIterator<Item = op::Op>) -> Op {
+        let success = ops.into_iter().map(|op| quorate_proto::entry::Op { op: Some(op) }).collect();
+        Op::Txn(Txn { success, ..Txn::default() })
+    }
+
+    /// Applies what the machine has not applied of a log that fills keys from `k` on and has `deletion` between other writes; gives the answers to
+    /// that entry.
+    fn run(machine: &mut StateMachine, deletion: &Op, host: &dyn ApplyHost) -> Vec<String> {
+        let puts = (0..KEYS).step_by(10).map(|first| (first..first + 10).map(|n| Op::Put(put(format!("k{n:04}")))).collect());
+        let around = vec![Op::Put(put("k0007")), Op::Put(put("a")), deletion.clone(), Op::Put(put("k0001"))];
+        let entries = std::iter::once(vec![Op::DigestBegin(DigestBegin {})]).chain(puts).chain([around, vec![Op::Put(put("z"))]]);
+        let mut answers = Vec::new();
+        for (ops, index) in entries.zip(1..).skip(machine.position().index as usize) {
+            let is_asked = ops.contains(deletion);
+            let results = machine.apply(index, 1, entry(ops), host).unwrap().results;
+            answers.extend(results.iter().filter(|_| is_asked).map(|result| format!("{:?}", result.answer)));
             if machine.settle(false) {
                 machine.store().checkpoint(true).unwrap();
             }
         }
-        deleted
+        answers
     }
 
-    /// A deletion of more rows than memory may hold is one revision like any other, on a member that writes them on the way, and on one that
-    /// ends in the middle of it.
-    #[test]
-    fn a_deletion_larger_than_memory() {
+    /// Holds members with little memory, some of which end in the middle of the deletion, against one with much; gives how often the first wrote
+    /// rows on the way.
+    fn same_with_little_memory(deletion: &Op, other_events: usize) -> usize {
         let open = |base: &Arc<MemEngine>, freeze_bytes| {
             let policy = FlushPolicy { freeze_bytes, has_keeper: false };
             StateMachine::open(Arc::new(Store::open(Arc::new(base.clone()), policy).unwrap())).unwrap()
@@ -104,24 +110,53 @@ mod tests {
         let state = |machine: &StateMachine| {
             let store = machine.store();
             let history = store.events(2, i64::MAX, usize::MAX, &|_| true).unwrap();
-            assert_eq!(history.iter().map(|revision| revision.events.len()).sum::<usize>(), 2 * KEYS + 4);
+            assert_eq!(history.iter().map(|revision| revision.events.len()).sum::<usize>(), 2 * KEYS + 4 + other_events);
             let hash = store.hash_kv(store.revision()).unwrap().hash;
             (machine.position(), store.revision(), store.live_keys(), store.quota_usage(), hash, history)
         };
         let mut large = open(&Arc::default(), 1 << 20);
-        assert_eq!(run(&mut large, &()), Some(KEYS as i64));
-        for ends_after in 0..8 {
+        let answers = run(&mut large, deletion, &());
+        assert_eq!(answers.len(), 4);
+        let times = |ends_after| {
             let base = Arc::default();
             let host = Small { times: Cell::new(0), ends_after };
             let mut machine = open(&base, 6 << 10);
-            let ended = catch_unwind(AssertUnwindSafe(|| run(&mut machine, &host)));
+            let ended = catch_unwind(AssertUnwindSafe(|| run(&mut machine, deletion, &host)));
             assert_eq!(ended.is_err(), ends_after > 0);
-            if ends_after > 0 {
+            let found = ended.unwrap_or_else(|_| {
                 machine = open(&base, 6 << 10);
-                assert_eq!(run(&mut machine, &host), Some(KEYS as i64));
-            }
-            assert!(host.times.get() > 8, "{} times", host.times.get());
+                run(&mut machine, deletion, &host)
+            });
+            assert_eq!(found, answers, "ended after {ends_after}");
             assert!(state(&machine) == state(&large), "ended after {ends_after}");
+            host.times.get()
+        };
+        let whole = times(0);
+        (1..=whole).for_each(|ends_after| _ = times(ends_after));
+        whole
+    }
+
+    /// A deletion of more rows than memory may hold is one revision like any other, on a member that writes them on the way, and on one that
+    /// ends in the middle of it.
+    #[test]
+    fn a_deletion_larger_than_memory() {
+        assert!(same_with_little_memory(&Op::DeleteRange(delete("k", "l")), 0) > 8);
+    }
+
+    /// So is a transaction with such deletions, between reads and writes of other keys.
+    #[test]
+    fn a_transaction_larger_than_memory() {
+        let list = |key: &'static str, range_end: &'static str| {
+            op::Op::Range(Range { key: key.into(), range_end: range_end.into(), ..Range::default() })
+        };
+        let (high, low) = (op::Op::DeleteRange(delete("k0100", "l")), op::Op::DeleteRange(delete("k", "k0100")));
+        let ops = [list("k", "l"), op::Op::Put(put("a")), high.clone(), op::Op::Put(put("b")), low, list("c", "k")];
+        assert!(same_with_little_memory(&txn(ops), 2) > 8);
+        // One that reads what it wrote sees that, and keeps its rows in memory for it.
+        let all = op::Op::DeleteRange(delete("k", "l"));
+        let nested = Txn { success: vec![quorate_proto::entry::Op { op: Some(list("k", "l")) }], ..Txn::default() };
+        for after in [list("k0299", ""), list("b", "\0"), high, op::Op::Txn(nested)] {
+            assert_eq!(same_with_little_memory(&txn([all.clone(), after]), 0), 0);
         }
     }
 

@@ -6,7 +6,7 @@ mod long_write;
 mod users;
 
 use self::deletion::{Change, Deletion};
-use self::long_write::LongWrite;
+use self::long_write::{LongWrite, Relieved};
 use super::digest;
 use super::fences::{self, Fence};
 use super::host::ApplyHost;
@@ -284,7 +284,7 @@ impl StateMachine {
         match op {
             Op::Put(put) => self.put(&put, &awaited, applied),
             Op::DeleteRange(d) => self.delete(&d, &awaited, applied),
-            Op::Txn(t) => self.txn(&t, &awaited, applied),
+            Op::Txn(t) => self.txn(&t, &awaited, host, applied),
             Op::Range(_) if !awaited() => Ok(ApplyResult::Range(RangeResult::default())),
             Op::Range(q) => Ok(ApplyResult::Range(self.store.range(&q)?)),
             Op::Compact(c) => {
@@ -374,13 +374,27 @@ impl StateMachine {
         Ok(ApplyResult::DeleteRange { deleted, prev })
     }
 
-    fn txn(&mut self, t: &entry::Txn, awaited: &dyn Fn() -> bool, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
-        let store = self.store.clone();
-        let mut write = store.write();
-        let outcome = txn::run_txn(&self.store, &self.shared.leases.read(), &mut write, t, awaited)?;
+    fn txn(
+        &mut self,
+        t: &entry::Txn,
+        awaited: &dyn Fn() -> bool,
+        host: &dyn ApplyHost,
+        applied: &mut Applied,
+    ) -> Result<ApplyResult, ApplyFailure> {
+        let path = txn::prepare(&self.store, &self.shared.leases.read(), t)?;
+        let outcome;
+        if txn::is_long(t, &path) {
+            let mut long = Relieved { write: LongWrite::begin(&self.store, self.position.digest), store: &self.store, host };
+            outcome = txn::run_branch(&self.store, &mut long, t, &path, awaited)?;
+            let write = long.write;
+            self.finish_long(write, applied);
+        } else {
+            let mut write = self.store.write();
+            outcome = txn::run_branch(&self.store, &mut write, t, &path, awaited)?;
+            self.finish(write, applied);
+        }
         let (compares, steps) = txn::walked(t, &outcome);
         txn::count(&self.store, &[compares, steps]);
-        self.finish(write, applied);
         Ok(ApplyResult::Txn(outcome))
     }
 

@@ -16,7 +16,7 @@ use quorate_proto::mvccpb::KeyValue;
 use std::cmp::Ordering;
 
 /// The branches taken by a transaction and those nested in its taken branch, in order.
-struct Path {
+pub(super) struct Path {
     succeeded: bool,
     nested: Vec<Path>,
 }
@@ -256,14 +256,29 @@ pub(super) fn run_put(write: &mut WriteTxn, put: &entry::Put, awaited: &dyn Fn()
     }
 }
 
+/// Where a command's changes go.
+pub(super) trait Changes {
+    fn txn(&mut self) -> &mut WriteTxn;
+    /// A part of a deletion is done, and more follow.
+    fn between_parts(&mut self) {}
+}
+
+impl Changes for WriteTxn {
+    fn txn(&mut self) -> &mut WriteTxn {
+        self
+    }
+}
+
 /// Executes a deletion at once.
 pub(super) fn run_delete(
-    write: &mut WriteTxn,
+    write: &mut impl Changes,
     delete: &entry::DeleteRange,
     awaited: &dyn Fn() -> bool,
 ) -> Result<(i64, Vec<RawKv>), EngineError> {
     let mut deletion = Deletion::new(delete, delete.prev_kv && awaited());
-    while deletion.next(write)? {}
+    while deletion.next(write.txn())? {
+        write.between_parts();
+    }
     Ok(deletion.done())
 }
 
@@ -304,23 +319,36 @@ impl Deletion {
     }
 }
 
-/// Executes a transaction, whole or not at all.
-pub(super) fn run_txn(
-    store: &Store,
-    leases: &LeaseTable,
-    write: &mut WriteTxn,
-    txn: &entry::Txn,
-    awaited: &dyn Fn() -> bool,
-) -> Result<TxnOutcome, ApplyFailure> {
+/// Chooses the branches of a transaction and checks them; after that nothing refuses it.
+pub(super) fn prepare(store: &Store, leases: &LeaseTable, txn: &entry::Txn) -> Result<Path, ApplyFailure> {
     let at = store.revision();
     let path = choose(store, txn, at)?;
     check_branch(store, leases, txn, &path, at)?;
-    run_branch(store, write, txn, &path, awaited)
+    Ok(path)
 }
 
-fn run_branch(
+/// True when the branch taken deletes a range and its rows may be written on the way. Those are hidden until the revision is published, from the
+/// transaction too: so no operation may touch a key that another before it may have written.
+pub(super) fn is_long(txn: &entry::Txn, path: &Path) -> bool {
+    let ops = || branch(txn, path.succeeded).iter().flat_map(|op| &op.op);
+    if !ops().any(|op| matches!(op, Op::DeleteRange(delete) if !delete.range_end.is_empty())) {
+        return false;
+    }
+    let keys = |op: &Op| match op {
+        Op::Range(range) => KeyRange::from_request(&range.key, &range.range_end),
+        Op::Put(put) => KeyRange::from_request(&put.key, &Bytes::new()),
+        Op::DeleteRange(delete) => KeyRange::from_request(&delete.key, &delete.range_end),
+        Op::Txn(_) => KeyRange::all(),
+    };
+    let mut touched: Vec<_> = ops().skip_while(|op| matches!(op, Op::Range(_))).map(keys).filter(|keys| !keys.is_empty()).collect();
+    touched.sort_by(|a, b| a.start.cmp(&b.start));
+    touched.windows(2).all(|pair| !pair[0].contains(&pair[1].start))
+}
+
+/// Executes the operations of a transaction that was prepared.
+pub(super) fn run_branch(
     store: &Store,
-    write: &mut WriteTxn,
+    write: &mut impl Changes,
     txn: &entry::Txn,
     path: &Path,
     awaited: &dyn Fn() -> bool,
@@ -330,19 +358,19 @@ fn run_branch(
     for op in branch(txn, path.succeeded) {
         ops.push(match &op.op {
             Some(Op::Range(_)) if !awaited() => TxnOpOutcome::Range(RangeResult::default()),
-            Some(Op::Range(q)) => TxnOpOutcome::Range(store.range_at(q, write.revision())?),
+            Some(Op::Range(q)) => TxnOpOutcome::Range(store.range_at(q, write.txn().revision())?),
             Some(Op::Put(put)) => {
-                let prev = run_put(write, put, awaited)?;
-                TxnOpOutcome::Put { prev, revision: write.revision() }
+                let prev = run_put(write.txn(), put, awaited)?;
+                TxnOpOutcome::Put { prev, revision: write.txn().revision() }
             }
             Some(Op::DeleteRange(d)) => {
                 let (deleted, prev) = run_delete(write, d, awaited)?;
-                TxnOpOutcome::DeleteRange { deleted, prev, revision: write.revision() }
+                TxnOpOutcome::DeleteRange { deleted, prev, revision: write.txn().revision() }
             }
             Some(Op::Txn(inner)) => {
                 let path = nested.next().expect("a path for each nested transaction");
                 let outcome = run_branch(store, write, inner, path, awaited)?;
-                TxnOpOutcome::Txn(outcome, write.revision())
+                TxnOpOutcome::Txn(outcome, write.txn().revision())
             }
             None => continue,
         });

@@ -194,10 +194,16 @@ impl Simulation {
         success.push(get(key((first + 3) % KEYS)));
         let mut failure = vec![get(compared)];
         if chance.chance(30) {
-            failure.push(put(second));
+            failure.push(put(second.clone()));
         }
         if chance.chance(20) {
-            failure.push(wrap(op::Op::DeleteRange(DeleteRange { key: third, ..Default::default() })));
+            // Some delete all keys from there on, but for the one that may be put.
+            let range_end = match first % 2 {
+                0 => Bytes::new(),
+                _ if third < second => second,
+                _ => Bytes::from_static(b"c"),
+            };
+            failure.push(wrap(op::Op::DeleteRange(DeleteRange { key: third, range_end, ..Default::default() })));
         }
         Txn { compare: vec![compare], success, failure }
     }

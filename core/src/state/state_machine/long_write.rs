@@ -5,6 +5,7 @@ use crate::lease::LeaseTable;
 use crate::mvcc::{Store, WriteTxn};
 use crate::state::digest::EventsDigest;
 use crate::state::host::ApplyHost;
+use crate::state::txn::Changes;
 
 /// Events of one revision that are kept for watchers. Of a longer one the history tells them.
 const MOST_EVENTS: usize = 16_384;
@@ -42,6 +43,23 @@ impl LongWrite {
         if store.wants_freeze() {
             host.make_room(store);
         }
+    }
+}
+
+/// A long write that is relieved between the parts of its deletions.
+pub(super) struct Relieved<'a> {
+    pub write: LongWrite,
+    pub store: &'a Store,
+    pub host: &'a dyn ApplyHost,
+}
+
+impl Changes for Relieved<'_> {
+    fn txn(&mut self) -> &mut WriteTxn {
+        &mut self.write.txn
+    }
+
+    fn between_parts(&mut self) {
+        self.write.relieve(self.store, self.host);
     }
 }
 
