@@ -14,6 +14,7 @@ pub use mem::MemEngine;
 pub use rocks::{RocksEngine, RocksOptions};
 
 use bytes::Bytes;
+use std::borrow::Cow;
 
 /// A family of rows with its own order and tuning.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
@@ -69,17 +70,20 @@ pub struct Batch {
     bytes: usize,
 }
 
+/// Rows of one family in its order, each key once.
+pub type SortedRows<'a> = dyn Iterator<Item = (Cow<'a, [u8]>, Cow<'a, [u8]>)> + 'a;
+
 /// Row bytes of one of many batches.
 const BATCH: usize = 128 << 10;
 
 impl Batch {
     /// The next of many rows, as many as one batch should have.
-    fn of(family: ColumnFamilyId, rows: &mut dyn Iterator<Item = (Bytes, Bytes)>) -> Self {
+    fn of(family: ColumnFamilyId, rows: &mut SortedRows) -> Self {
         let mut batch = Self::default();
         while batch.size() < BATCH
             && let Some((key, value)) = rows.next()
         {
-            batch.put(family, key, value);
+            batch.put(family, key.into_owned(), value.into_owned());
         }
         batch
     }
@@ -155,9 +159,8 @@ pub trait Engine: Send + Sync + 'static {
         self.cursor(family, lower, upper)
     }
     fn write(&self, batch: Batch) -> Result<(), EngineError>;
-    /// Writes rows of one family that come in its order, each key once. They may be many, and are not atomic; none is durable before
-    /// what was written earlier.
-    fn write_sorted(&self, family: ColumnFamilyId, rows: &mut dyn Iterator<Item = (Bytes, Bytes)>) -> Result<(), EngineError> {
+    /// Writes rows that may be many, and not atomically; none is durable before what was written earlier.
+    fn write_sorted(&self, family: ColumnFamilyId, rows: &mut SortedRows) -> Result<(), EngineError> {
         loop {
             let batch = Batch::of(family, rows);
             if batch.is_empty() {

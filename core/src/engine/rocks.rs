@@ -3,7 +3,7 @@
 
 use super::rocksdb_manifest::{self, ManifestPreview};
 use super::sorted_file::SortedFile;
-use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned};
+use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned, SortedRows};
 use crate::env::{failpoint, scheduling};
 use bytes::Bytes;
 use rocksdb::{
@@ -423,7 +423,7 @@ impl Engine for RocksEngine {
         self.db.write_opt(rows, &opts).map_err(fail)
     }
 
-    fn write_sorted(&self, family: ColumnFamilyId, rows: &mut dyn Iterator<Item = (Bytes, Bytes)>) -> Result<(), EngineError> {
+    fn write_sorted(&self, family: ColumnFamilyId, rows: &mut SortedRows) -> Result<(), EngineError> {
         let mut batch = Batch::of(family, rows);
         while !batch.is_empty() {
             if batch.size() >= least_file()
@@ -558,7 +558,7 @@ mod tests {
         let folder = dir.path().join("db");
         let base = RocksEngine::open(&folder, RocksOptions::default()).unwrap();
         let key = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
-        let rows = |round: u8, step: usize| (0..9000).step_by(step).map(move |n| (key(n), Bytes::from(vec![round; 400])));
+        let rows = |round: u8, step: usize| (0..9000).step_by(step).map(move |n| (key(n).to_vec().into(), vec![round; 400].into()));
         let write = |round, step| base.write_sorted(ColumnFamilyId::Latest, &mut rows(round, step));
         let round = |base: &RocksEngine, n| base.get(ColumnFamilyId::Latest, &key(n)).unwrap().map(|value| value[0]);
         write(1, 1).unwrap();
@@ -591,7 +591,7 @@ mod tests {
         let base = RocksEngine::open(dir.path(), RocksOptions::default()).unwrap();
         let families = [ColumnFamilyId::Hist, ColumnFamilyId::Latest];
         for (family, count) in families.into_iter().zip([1u32, 9000]) {
-            let mut rows = (0..count).map(|n| (Bytes::copy_from_slice(&n.to_be_bytes()), Bytes::from(vec![0; 400])));
+            let mut rows = (0..count).map(|n| (n.to_be_bytes().to_vec().into(), vec![0; 400].into()));
             base.write_sorted(family, &mut rows).unwrap();
         }
         let on_disk = RocksEngine::open_read_only(dir.path(), RocksOptions::default()).unwrap();

@@ -4,8 +4,7 @@
 //! [`SstFileWriter`] writes to a disk it drops from the page cache, and the next reader of those rows would wait for that disk. The database
 //! makes its own copy, which stays there.
 
-use super::Batch;
-use bytes::Bytes;
+use super::{Batch, SortedRows};
 use rocksdb::{ColumnFamily, DB, IngestExternalFileOptions, Options, SstFileWriter};
 use rustix::fs::{MemfdFlags, memfd_create};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -27,17 +26,15 @@ impl SortedFile {
     }
 
     /// Writes the rows of a batch, then those that follow them, by the options of their family.
-    pub fn fill(
-        &self,
-        options: &Options,
-        first: Batch,
-        rest: &mut dyn Iterator<Item = (Bytes, Bytes)>,
-    ) -> Result<(), rocksdb::Error> {
+    pub fn fill(&self, options: &Options, first: Batch, rest: &mut SortedRows) -> Result<(), rocksdb::Error> {
         let mut file = SstFileWriter::create(options);
         file.open(self.path())?;
-        let first = first.rows.into_iter().filter_map(|(_, key, value)| Some((key, value?)));
-        for (key, value) in first.chain(rest) {
-            file.put(&key, &value)?;
+        let first = first.rows.iter().filter_map(|(_, key, value)| Some((key, value.as_ref()?)));
+        for (key, value) in first {
+            file.put(key, value)?;
+        }
+        for (key, value) in rest {
+            file.put(key, value)?;
         }
         file.finish()
     }

@@ -14,6 +14,7 @@ use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
 use crate::env::failpoint::{self, Failpoint};
 use crate::types::KeyRange;
 use bytes::Bytes;
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -42,7 +43,7 @@ impl StoreVersion {
             self.base.flush()?;
             failpoint::visit(Failpoint::CheckpointFlushed);
         }
-        self.pairs.renew(delta.newest_rows());
+        self.pairs.renew(delta.newest_rows(b""));
         {
             let mut layers = self.layers.write();
             layers.frozen.remove(0);
@@ -63,18 +64,20 @@ impl StoreVersion {
     /// Gives the counts of keys with this delta's.
     fn write_rows(&self, delta: &Memtable, wrote: &mut dyn FnMut(Duration)) -> Result<IntervalCounts, EngineError> {
         let base = self.base.as_ref();
-        let history = delta.log_from(i64::MIN).iter();
-        base.write_sorted(ColumnFamilyId::Log, &mut history.map(|row| (log::key(row.rev, row.tombstone), row.kv.clone())))?;
+        let counts = self.counts_with(delta)?;
+        let mut history =
+            delta.log_from(i64::MIN).iter().map(|row| (Vec::from(log::key(row.rev, row.tombstone)).into(), Cow::from(&row.kv[..])));
+        base.write_sorted(ColumnFamilyId::Log, &mut history)?;
         reach(base, Failpoint::CheckpointLog)?;
         let mut superseded = delta.by_key().filter_map(|row| {
             let (rev, tombstone) = row.prev?;
-            Some((hist::key(&row.key, rev), hist::value(tombstone, row.rev)))
+            Some((hist::key(&row.key, rev).into(), hist::value(tombstone, row.rev).into()))
         });
         base.write_sorted(ColumnFamilyId::Hist, &mut superseded)?;
         reach(base, Failpoint::CheckpointHist)?;
-        let mut latest = delta.newest_rows().map(|row| {
+        let mut latest = delta.newest_rows(b"").map(|row| {
             let Row { rev, tombstone, create, version, lease, .. } = *row;
-            (row.key.clone(), Latest { rev, tombstone, create, version, lease }.encode().into())
+            (Cow::from(&row.key[..]), Latest { rev, tombstone, create, version, lease }.encode().into())
         });
         base.write_sorted(ColumnFamilyId::Latest, &mut latest)?;
         reach(base, Failpoint::CheckpointLatest)?;
@@ -89,11 +92,7 @@ impl StoreVersion {
         last.put(ColumnFamilyId::Sys, sys::single(sys::USAGE), Bytes::copy_from_slice(&usage.to_be_bytes()));
         let live = self.base_live.load(Ordering::Relaxed) + delta.live();
         last.put(ColumnFamilyId::Sys, sys::single(sys::LIVE), Bytes::copy_from_slice(&live.to_be_bytes()));
-        let mut counts = self.layers.read().counts.as_ref().clone();
-        counts.add(delta.by_key());
-        // In the middle of an entry there is no revision to read as of.
         if !delta.is_part() {
-            counts.tend(&|range, visit| self.walk_durable(range, delta.revision(), visit))?;
             last.put(ColumnFamilyId::Sys, sys::single(sys::INTERVAL_COUNTS), counts.encode(delta.revision()));
         }
         // Where the store falls behind, RocksDB holds up this one.
@@ -103,18 +102,40 @@ impl StoreVersion {
         Ok(counts)
     }
 
-    /// Gives the keys that are alive as of `at`, in order, until `visit` returns false. All rows up to there must be durable.
-    fn walk_durable(&self, range: &KeyRange, at: i64, visit: &mut dyn FnMut(&[u8]) -> bool) -> Result<(), EngineError> {
-        let mut cursor = self.base.passing_cursor(ColumnFamilyId::Latest, &range.start, range.upper().as_deref())?;
-        while let Some((key, row)) = cursor.row() {
-            let latest = Latest::decode(row).ok_or_else(|| corrupt("latest", key))?;
-            let is_alive = self.resolve(key, latest, at)?.is_some_and(|found| !found.tombstone);
-            if is_alive && !visit(key) {
-                break;
-            }
-            cursor.advance()?;
+    /// The counts of keys once `delta` is durable. Before it is written, its own keys are walked in memory alone.
+    fn counts_with(&self, delta: &Memtable) -> Result<IntervalCounts, EngineError> {
+        let mut counts = self.layers.read().counts.as_ref().clone();
+        counts.add(delta.by_key());
+        // In the middle of an entry there is no revision to read as of.
+        if !delta.is_part() {
+            counts.tend(&|range, visit| self.walk_with(delta, range, visit))?;
         }
-        Ok(())
+        Ok(counts)
+    }
+
+    /// Gives the keys that are alive as of the revision of the oldest delta, in order, until `visit` returns false.
+    fn walk_with(&self, delta: &Memtable, range: &KeyRange, visit: &mut dyn FnMut(&[u8]) -> bool) -> Result<(), EngineError> {
+        let upper = range.upper();
+        let mut cursor = self.base.passing_cursor(ColumnFamilyId::Latest, &range.start, upper.as_deref())?;
+        let mut changed =
+            delta.newest_rows(&range.start).take_while(|row| upper.as_ref().is_none_or(|upper| row.key < upper)).peekable();
+        loop {
+            let durable = cursor.row();
+            let (key, is_alive) = match (changed.next_if(|row| durable.is_none_or(|(key, _)| row.key <= key)), durable) {
+                (Some(row), _) => (&row.key[..], !row.tombstone),
+                (None, Some((key, row))) => {
+                    let latest = Latest::decode(row).ok_or_else(|| corrupt("latest", key))?;
+                    (key, self.resolve(key, latest, delta.revision())?.is_some_and(|found| !found.tombstone))
+                }
+                (None, None) => return Ok(()),
+            };
+            if is_alive && !visit(key) {
+                return Ok(());
+            }
+            if durable.is_some_and(|(durable, _)| durable == key) {
+                cursor.advance()?;
+            }
+        }
     }
 
     /// Deletes durable rows of the history and keeps the usage in step, in one batch.

@@ -139,7 +139,8 @@ impl KvCache {
         if mutation::is(Mutation::StalePair) {
             return;
         }
-        for row in rows {
+        // Of a key that had no version before, nothing is kept.
+        for row in rows.filter(|row| row.prev.is_some()) {
             let hashed = Hashed::of(&row.key);
             let mut shard = self.shard(hashed).lock();
             let (key, was_read) = match shard.remove(hashed) {

@@ -176,9 +176,9 @@ impl Memtable {
         &self.log[self.log.partition_point(|r| r.rev.main < from)..]
     }
 
-    /// The newest row of each key, in the order of the keys.
-    pub fn newest_rows(&self) -> impl Iterator<Item = &Row> {
-        self.keys.places(b"").map(|place| &self.log[self.newest[place as usize] as usize])
+    /// The newest row of each key at or after `from`, in the order of the keys.
+    pub fn newest_rows(&self, from: &[u8]) -> impl Iterator<Item = &Row> + use<'_> {
+        self.keys.places(from).map(|place| &self.log[self.newest[place as usize] as usize])
     }
 
     /// All rows in the order in which the families of durable rows sort: by key, a key's newest first.
@@ -285,7 +285,7 @@ mod tests {
             sorted.sort_unstable_by_key(|(key, main)| (*key, -main));
             prop_assert_eq!(table.by_key().map(|row| (row.key[0], row.rev.main)).collect::<Vec<_>>(), sorted.clone());
             sorted.dedup_by_key(|(key, _)| *key);
-            prop_assert_eq!(table.newest_rows().map(|row| (row.key[0], row.rev.main)).collect::<Vec<_>>(), sorted);
+            prop_assert_eq!(table.newest_rows(b"").map(|row| (row.key[0], row.rev.main)).collect::<Vec<_>>(), sorted);
         }
     }
 }

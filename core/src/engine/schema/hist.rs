@@ -4,7 +4,6 @@
 
 use super::{put_varint, take_varint};
 use crate::types::Revision;
-use bytes::Bytes;
 
 /// A superseded version and what came after it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,7 +26,7 @@ fn prefix(user_key: &[u8], extra: usize) -> Vec<u8> {
 
 /// Where to seek for the newest superseded version of `user_key` with main revision at or below `at`.
 pub fn seek_key(user_key: &[u8], at: i64) -> Vec<u8> {
-    key_of(user_key, Revision { main: at, sub: i64::MAX })
+    key(user_key, Revision { main: at, sub: i64::MAX })
 }
 
 /// Past the last row of `user_key`.
@@ -37,22 +36,19 @@ pub fn upper(user_key: &[u8]) -> Vec<u8> {
     out
 }
 
-fn key_of(user_key: &[u8], rev: Revision) -> Vec<u8> {
+pub fn key(user_key: &[u8], rev: Revision) -> Vec<u8> {
     let mut out = prefix(user_key, 16);
     out.extend_from_slice(&(!(rev.main as u64)).to_be_bytes());
     out.extend_from_slice(&(!(rev.sub as u64)).to_be_bytes());
     out
 }
 
-pub fn key(user_key: &[u8], rev: Revision) -> Bytes {
-    key_of(user_key, rev).into()
-}
-
-pub fn value(tombstone: bool, next: Revision) -> Bytes {
-    let mut out = vec![tombstone as u8];
+pub fn value(tombstone: bool, next: Revision) -> Vec<u8> {
+    let mut out = Vec::with_capacity(16);
+    out.push(tombstone as u8);
     put_varint(&mut out, next.main as u64);
     put_varint(&mut out, next.sub as u64);
-    out.into()
+    out
 }
 
 /// Reads a whole row: the user key and the version it tells of.
@@ -98,8 +94,8 @@ mod tests {
         for (row, k, main) in &rows {
             let (user_key, s) = parse(row, &value(true, Revision::new(*main + 1, 0))).unwrap();
             assert_eq!((user_key.as_slice(), s.rev, s.tombstone), (*k, Revision::new(*main, 1), true));
-            assert!(row.as_ref() < upper(k).as_slice() && seek_key(k, *main).as_slice() <= row.as_ref());
-            assert!(seek_key(k, *main - 1).as_slice() > row.as_ref());
+            assert!(row.as_slice() < upper(k).as_slice() && seek_key(k, *main).as_slice() <= row.as_slice());
+            assert!(seek_key(k, *main - 1).as_slice() > row.as_slice());
         }
     }
 }
