@@ -82,11 +82,10 @@ fn measure(options: &Options, runtime: &tokio::runtime::Runtime, cluster: &mut C
         let (value_size, zeros) = (options.value_size, !options.random);
         let plan =
             Plan { clients: 4, key_space: keys, value_size, zeros, seconds: 1e6, ..member::plan(Workload::Fill, link.clone()) };
-        let began = Instant::now();
-        load::run(&plan, &mut ())?.flawless()?;
-        Ok::<_, Failure>(began.elapsed())
+        load::run(&plan, &mut ())?.flawless().map(drop)
     };
-    tell(cluster, "filled", fill(keys)?, None)?;
+    let (took, others) = runtime.block_on(beside(&link, async { tokio::task::block_in_place(|| fill(keys)) }))?;
+    tell(cluster, "filled", took, Some(others))?;
     let (took, others) = runtime.block_on(beside(&link, async {
         tokio::time::sleep(QUIET).await;
         Ok(())
