@@ -192,10 +192,8 @@ impl Simulation {
                 if sharers.watches.iter().any(|w| w.id == Some(id)) {
                     return Err(format!("watch {id} was created twice"));
                 }
-                if revision > history.head() {
-                    return Err(format!("created at revision {revision}, which nobody published"));
-                }
                 sharers.watches[watch].id = Some(id);
+                self.check_created(stream.at, revision)?;
                 self.watch_told(stream.at, revision);
             }
             WatchMessage::Refused { reason, .. } => return Err(format!("refused: {reason}")),

@@ -14,6 +14,19 @@ use quorate::state::ApplyError;
 use quorate_proto::entry::command::Op;
 
 impl Simulation {
+    /// A watch is created at a revision that was published. Readers see a deletion that is under way, and what overtook it, before there are
+    /// events of those: then the member must have all before the deletion published.
+    pub fn check_created(&self, at: usize, revision: i64) -> Result<(), String> {
+        let head = self.history.head();
+        let store = self.members[at].running.as_ref().map(|running| running.node.handle().store());
+        let awaits_deletion = store.is_some_and(|store| store.complete_revision() <= head && revision <= store.revision());
+        if revision <= head || awaits_deletion {
+            Ok(())
+        } else {
+            Err(format!("created at revision {revision}, which nobody published"))
+        }
+    }
+
     /// A member told a watcher of a revision.
     pub fn watch_told(&mut self, at: usize, revision: i64) {
         self.watched = self.watched.max(revision);

@@ -154,9 +154,7 @@ impl Simulation {
         match message {
             WatchMessage::Created { id, revision } => {
                 s.id = Some(id);
-                if revision > self.history.head() {
-                    return Err(format!("created at revision {revision}, which nobody published"));
-                }
+                self.check_created(s.at, revision)?;
                 self.watch_told(s.at, revision);
                 if self.watchers[watcher].follow.next == 0 {
                     self.watchers[watcher].follow.next = revision + 1;
