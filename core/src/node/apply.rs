@@ -107,9 +107,6 @@ pub(super) fn ask_loop(inbox: Sender<LoopEvent>) -> Reconfigure {
 
 /// Pause of a deletion that waits for the disk, if nobody wants anything else.
 const DISK_PAUSE: Duration = Duration::from_millis(1);
-/// Pause after each part of a deletion while others write, about as long as the part. A thread that never sleeps is kept off a busy processor for
-/// tens of milliseconds at a time, and their writes with it.
-const OVERTAKEN_PAUSE: Duration = Duration::from_micros(300);
 
 /// Does tasks until told to stop; then leaves a checkpoint, so that the next start has nothing to replay. Between two tasks, and while there is
 /// none, it goes on with a deletion.
@@ -206,7 +203,7 @@ impl Applier {
         if self.deleting.is_none() {
             self.settle(false);
         }
-        self.deleting.map(|_| if self.machine.is_overtaken() { OVERTAKEN_PAUSE } else { Duration::ZERO })
+        self.deleting.map(|_| Duration::ZERO)
     }
 
     fn delete_part(&mut self) {

@@ -75,11 +75,6 @@ impl StateMachine {
         self.deletion.is_some()
     }
 
-    /// True when others have written past the deletion that is under way.
-    pub fn is_overtaken(&self) -> bool {
-        self.deletion.as_ref().is_some_and(|deletion| !deletion.overtook.is_empty())
-    }
-
     /// True when commands may be applied without having a deletion completed first.
     pub fn may_apply<'a>(&self, ops: impl IntoIterator<Item = &'a Op>) -> bool {
         let Some(deletion) = &self.deletion else { return true };
