@@ -178,8 +178,8 @@ impl EventBlock {
     }
 
     /// The block's encoding, made by `encode` at its first use and shared by everyone who sends this block.
-    pub fn encoded(&self, encode: impl FnOnce(&Self) -> Bytes) -> &Bytes {
-        self.encoded.get_or_init(|| encode(self))
+    pub fn encoded(&self, encode: impl FnOnce(&Self) -> Bytes) -> Bytes {
+        self.encoded.get_or_init(|| encode(self)).clone()
     }
 
     /// Main revision of the first event.

@@ -70,7 +70,7 @@ async fn serve(
                     // A put that many watches of a stream see comes as many messages at once.
                     while let Some(message) = next {
                         claims.told(&message);
-                        let (revision, response, events) = answer(&message);
+                        let (revision, response, events) = answer(message);
                         frames.add(revision, &response, events, messages.taken());
                         next = if frames.is_full() { None } else { messages.next_taken() };
                     }
@@ -157,24 +157,23 @@ fn create(request: &pb::WatchCreateRequest) -> CreateWatch {
 }
 
 /// A message as etcd's answer: the revision for its header, the answer without that, and its events.
-fn answer(message: &WatchMessage) -> (i64, pb::WatchResponse, &Bytes) {
-    static NO_EVENTS: Bytes = Bytes::new();
+fn answer(message: WatchMessage) -> (i64, pb::WatchResponse, Bytes) {
     let plain = |watch_id| pb::WatchResponse { watch_id, ..Default::default() };
-    match *message {
+    match message {
         // Created and canceled at once, under no id.
         WatchMessage::Refused { revision, reason } => {
             let refused = pb::WatchResponse { created: true, canceled: true, cancel_reason: reason.to_string(), ..plain(NO_WATCH) };
-            (revision, refused, &NO_EVENTS)
+            (revision, refused, Bytes::new())
         }
-        WatchMessage::Created { id, revision } => (revision, pb::WatchResponse { created: true, ..plain(id) }, &NO_EVENTS),
-        WatchMessage::Canceled { id, revision, compact_revision, ref reason } => {
-            let canceled = pb::WatchResponse { canceled: true, compact_revision, cancel_reason: reason.clone(), ..plain(id) };
-            (revision, canceled, &NO_EVENTS)
+        WatchMessage::Created { id, revision } => (revision, pb::WatchResponse { created: true, ..plain(id) }, Bytes::new()),
+        WatchMessage::Canceled { id, revision, compact_revision, reason } => {
+            let canceled = pb::WatchResponse { canceled: true, compact_revision, cancel_reason: reason, ..plain(id) };
+            (revision, canceled, Bytes::new())
         }
-        WatchMessage::Events { id, ref events, revision, fragment } => {
-            (revision, pb::WatchResponse { fragment, ..plain(id) }, encoded(events))
+        WatchMessage::Events { id, events, revision, fragment } => {
+            (revision, pb::WatchResponse { fragment, ..plain(id) }, encoded(&events))
         }
-        WatchMessage::Progress { id, revision } => (revision, plain(id), &NO_EVENTS),
+        WatchMessage::Progress { id, revision } => (revision, plain(id), Bytes::new()),
     }
 }
 

@@ -41,14 +41,14 @@ impl Frames {
 
     /// Adds an answer as of `revision`: `response`, which has neither header nor events, and `events`, which are encoded. As many as `others`
     /// like it may follow.
-    pub fn add(&mut self, revision: i64, response: &pb::WatchResponse, events: &Bytes, others: usize) {
+    pub fn add(&mut self, revision: i64, response: &pb::WatchResponse, events: Bytes, others: usize) {
         if self.header_field.is_empty() || self.header.revision != revision {
             self.header.revision = revision;
             self.header_field.clear();
             prost::encoding::message::encode(HEADER, &self.header, &mut self.header_field);
         }
         let length = self.header_field.len() + response.encoded_len() + events.len();
-        let (copied, shared) = if events.len() < SHARED_EVENTS { (&events[..], None) } else { (&[][..], Some(events.clone())) };
+        let (copied, shared) = if events.len() < SHARED_EVENTS { (events, None) } else { (Bytes::new(), Some(events)) };
         let room = BESIDE_EVENTS + copied.len();
         if self.out.capacity() - self.out.len() < room {
             self.out.reserve(room * (1 + others.min(MOST_ANSWERS)));
@@ -57,7 +57,7 @@ impl Frames {
         self.out.put_u32(length as u32);
         self.out.put_slice(&self.header_field);
         response.encode(&mut self.out).expect("the buffer grows");
-        self.out.put_slice(copied);
+        self.out.put_slice(&copied);
         self.shared = shared;
         self.answers += 1;
     }
@@ -79,7 +79,7 @@ impl Frames {
 }
 
 /// The encoded events of a block, made at most once.
-pub fn encoded(block: &EventBlock) -> &Bytes {
+pub fn encoded(block: &EventBlock) -> Bytes {
     block.encoded(|block| {
         let mut out = BytesMut::with_capacity(block.iter().map(|event| event_field_len(event.delete, event.kv, event.prev)).sum());
         for event in block.iter() {
@@ -148,7 +148,7 @@ mod tests {
             put_event(&mut events, delete, &kv, prev.as_ref());
             assert_eq!(events.len(), event_field_len(delete, &kv, prev.as_ref()));
             let answer = pb::WatchResponse { watch_id: revision * 2, ..Default::default() };
-            frames.add(revision, &answer, &events.freeze(), 1);
+            frames.add(revision, &answer, events.freeze(), 1);
             let kind = if delete { EventType::Delete } else { EventType::Put };
             let event = Event { r#type: kind.into(), kv: Some(kv), prev_kv: prev };
             let header = pb::ResponseHeader { member_id: 5, revision, ..Default::default() };
