@@ -33,6 +33,7 @@ mod tests {
     use super::*;
     use crate::engine::MemEngine;
     use crate::mvcc::FlushPolicy;
+    use crate::state::outcome::ApplyResponse;
     use crate::state::{ApplyResult, StateMachine, TxnOpOutcome};
     use bytes::Bytes;
     use prost::Message;
@@ -84,7 +85,7 @@ mod tests {
 
     /// Applies what the machine has not applied of a log that fills keys from `k` on and has `deletion` between other writes; gives the answers to
     /// that entry.
-    fn run(machine: &mut StateMachine, deletion: &Op, host: &dyn ApplyHost) -> Vec<String> {
+    fn run(machine: &mut StateMachine, deletion: &Op, host: &dyn ApplyHost) -> Vec<ApplyResponse> {
         let puts = (0..KEYS).step_by(10).map(|first| (first..first + 10).map(|n| Op::Put(put(format!("k{n:04}")))).collect());
         let around = vec![Op::Put(put("k0007")), Op::Put(put("a")), deletion.clone(), Op::Put(put("k0001"))];
         let entries = std::iter::once(vec![Op::DigestBegin(DigestBegin {})]).chain(puts).chain([around, vec![Op::Put(put("z"))]]);
@@ -92,7 +93,7 @@ mod tests {
         for (ops, index) in entries.zip(1..).skip(machine.position().index as usize) {
             let is_asked = ops.contains(deletion);
             let results = machine.apply(index, 1, entry(ops), host).unwrap().results;
-            answers.extend(results.iter().filter(|_| is_asked).map(|result| format!("{:?}", result.answer)));
+            answers.extend(results.into_iter().filter(|_| is_asked).map(|result| result.answer));
             if machine.settle(false) {
                 machine.store().checkpoint(true).unwrap();
             }
@@ -117,6 +118,13 @@ mod tests {
         let mut large = open(&Arc::default(), 1 << 20);
         let answers = run(&mut large, deletion, &());
         assert_eq!(answers.len(), 4);
+        let deleted_by = |op: &TxnOpOutcome| if let TxnOpOutcome::DeleteRange { deleted, .. } = op { *deleted } else { 0 };
+        let deleted = match &answers[2].result {
+            Ok(ApplyResult::DeleteRange { deleted, .. }) => *deleted,
+            Ok(ApplyResult::Txn(outcome)) => outcome.ops.iter().map(deleted_by).sum(),
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(deleted, KEYS as i64);
         let times = |ends_after| {
             let base = Arc::default();
             let host = Small { times: Cell::new(0), ends_after };
@@ -127,12 +135,12 @@ mod tests {
                 machine = open(&base, 6 << 10);
                 run(&mut machine, deletion, &host)
             });
-            assert_eq!(found, answers, "ended after {ends_after}");
+            assert_eq!(format!("{found:?}"), format!("{answers:?}"), "ended after {ends_after}");
             assert!(state(&machine) == state(&large), "ended after {ends_after}");
             host.times.get()
         };
         let whole = times(0);
-        (1..=whole).for_each(|ends_after| _ = times(ends_after));
+        (1..=whole).map(times).for_each(|times| assert!(times > 8, "{times} times"));
         whole
     }
 
