@@ -18,6 +18,8 @@ use crate::env::scheduling;
 
 /// Connections beside other work: it waits until each that has something to do has had its turn.
 const MOST_BESIDE: usize = 32;
+/// So many stay beside it before the other thread gets any: to wake that one for each write costs a tenth of a put, or of a watch's event.
+const FIRST_BESIDE: usize = 16;
 /// Threads of a machine that is small: there a change of threads costs more than they do side by side.
 const FEW: usize = 2;
 
@@ -98,8 +100,7 @@ impl NetThreads {
         let thread = match (self.threads.as_slice(), self.has_time.get()) {
             ([first, others @ ..], Some(has_time)) => {
                 let other = others.iter().min_by_key(open);
-                // Beside the other work is the better place: one connection that is about to close there is no reason to go elsewhere.
-                let is_light = other.is_none_or(|other| open(&first) <= open(&other) + 1);
+                let is_light = open(&first) < FIRST_BESIDE || other.is_none_or(|other| open(&first) <= open(&other));
                 if is_light && open(&first) < MOST_BESIDE && has_time() { Some(first) } else { other }
             }
             (threads, _) => threads.iter().min_by_key(open),
@@ -169,7 +170,7 @@ mod tests {
         assert_eq!(net.open(), [2, 2]);
     }
 
-    /// Where the first thread has other work, it takes few connections, and none while that has no time for them.
+    /// Where the first thread has other work, it takes the first connections, few in all, and none while that has no time for them.
     #[test]
     fn few_connections_beside_other_work() {
         let net = NetThreads::start("t", 2).expect("threads");
@@ -189,7 +190,9 @@ mod tests {
         (0..3).for_each(|_| net.run(keep));
         assert_eq!(net.open(), [2, 3]);
         has_time.store(true, Ordering::Relaxed);
+        (2..FIRST_BESIDE + 5).for_each(|_| net.run(keep));
+        assert_eq!(net.open(), [FIRST_BESIDE, 8]);
         (0..100).for_each(|_| net.run(keep));
-        assert_eq!(net.open(), [MOST_BESIDE, 105 - MOST_BESIDE]);
+        assert_eq!(net.open(), [MOST_BESIDE, FIRST_BESIDE + 108 - MOST_BESIDE]);
     }
 }
