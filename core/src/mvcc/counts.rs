@@ -224,7 +224,7 @@ mod tests {
         let store = store(1100);
         let mut write = store.write();
         write.put(b"y", b"", 0).unwrap();
-        let during = store.range_at(&page(b"\0", 1, 0), write.revision()).unwrap();
+        let during = store.range_at(&page(b"\0", 1, 0), write.revision(), &mut |_| true).unwrap();
         assert_eq!(during.count, 1101);
         write.put(b"z", b"", 0).unwrap();
         write.finish();

@@ -43,7 +43,8 @@ impl StoreVersion {
             let layers = self.layers.read();
             'layers: for delta in layers.frozen.iter().map(|d| d.as_ref()).chain([&layers.active]) {
                 first = first.or(delta.first());
-                for row in delta.log_from(from.main).iter().filter(|row| row.rev >= from) {
+                let rows = delta.log_from(from.main);
+                for row in &rows[rows.partition_point(|row| row.rev < from)..] {
                     if row.rev.main > to {
                         break 'layers;
                     }

@@ -45,14 +45,14 @@ mod versions;
 mod write;
 
 pub use compact::CompactionScan;
-pub use events::{Event, EventSink, KeyFilter, RevisionEvents};
+pub use events::{Event, EventPage, EventSink, RevisionEvents};
 pub use hash::HashKv;
 pub use history::{History, HistoryRow};
 pub use import::HistoryImport;
 pub use meta_changes::MetaChangeCursor;
 pub use range::{Page, RangeResult};
 pub use store::Store;
-pub use stored_pairs::StoredPairs;
+pub use stored_pairs::{Keep, StoredPairs};
 pub use survey::{Survey, SurveyedRow};
 pub use write::{Attachment, WriteTxn};
 
@@ -191,6 +191,8 @@ pub(crate) struct StoreVersion {
     /// Live keys of the durable rows, kept beside them.
     base_live: AtomicI64,
     frozen_changed: Condvar,
+    /// Held while a long list is sorted.
+    sorting: Mutex<()>,
     frozen_gate: Mutex<FreezeState>,
     counts: Mutex<counts::CountCache>,
     pairs: kv_cache::KvCache,
@@ -258,6 +260,7 @@ impl StoreVersion {
             base_usage: AtomicI64::new(usage),
             base_live: AtomicI64::new(live),
             frozen_changed: Condvar::new(),
+            sorting: Mutex::default(),
             frozen_gate: Mutex::default(),
             counts: Mutex::default(),
             pairs: kv_cache::KvCache::new(2 * policy.freeze_bytes),

@@ -2,7 +2,7 @@
 
 use super::scan::Scan;
 use super::selection::Selection;
-use super::{ReadError, StoreVersion, VersionRef, encode};
+use super::{ReadError, StoreVersion, StoredPairs, VersionRef, encode};
 use crate::env::mutation::{self, Mutation};
 use crate::types::KeyRange;
 use bytes::Bytes;
@@ -14,6 +14,8 @@ use std::sync::atomic::Ordering;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RangeResult {
     pub kvs: Vec<RawKv>,
+    /// Pairs that follow `kvs`. Only where the caller had no room for them.
+    pub stored: Option<Box<StoredPairs>>,
     /// The limit cut something off.
     pub more: bool,
     /// Keys in the whole interval, whatever the limit and filters.
@@ -55,7 +57,7 @@ impl StoreVersion {
     }
 
     /// Executes a range as seen by a transaction whose newest revision is `current`.
-    pub fn range_at(&self, q: &entry::Range, current: i64) -> Result<RangeResult, ReadError> {
+    pub(super) fn range_at(&self, q: &entry::Range, current: i64) -> Result<RangeResult, ReadError> {
         let at = self.check_revision(q.revision, current)?;
         let range = KeyRange::from_request(&q.key, &q.range_end);
         let result = self.collect(q, &range, at, current);
@@ -80,7 +82,7 @@ impl StoreVersion {
     }
 
     fn collect(&self, q: &entry::Range, range: &KeyRange, at: i64, revision: i64) -> Result<RangeResult, ReadError> {
-        let counted = |count| RangeResult { kvs: Vec::new(), more: false, count, revision };
+        let counted = |count| RangeResult { count, revision, ..RangeResult::default() };
         if range.is_single() {
             let numbers_only = q.count_only || q.keys_only;
             let found = if numbers_only { self.get_at(&range.start, at)? } else { self.get_whole(&range.start, at)? };
@@ -94,7 +96,7 @@ impl StoreVersion {
             return Ok(counted(self.count_at(range, at, None)?));
         }
         let Selection { mut versions, count, more } = self.select(q, range, at)?;
-        Ok(RangeResult { kvs: self.load_all(&versions.read(usize::MAX))?, more, count, revision })
+        Ok(RangeResult { kvs: self.load_all(&versions.read(usize::MAX))?, more, ..counted(count) })
     }
 
     /// Live keys of `range` as of `at`.

@@ -10,6 +10,9 @@ use crate::types::{KeyRange, Revision};
 use bytes::Bytes;
 use quorate_proto::entry::{Range, SortOrder, SortTarget};
 
+/// Rankings of more versions take turns, so that their memory does not add up.
+const LONG_RANKING: usize = 16_384;
+
 /// What a range answers with, before values are read.
 pub(super) struct Selection {
     pub versions: Versions,
@@ -101,7 +104,11 @@ impl StoreVersion {
         let most = if q.sort_order() == SortOrder::None && !is_filtered(q) { limit(q).saturating_add(1) } else { usize::MAX };
         let mut ranking =
             Ranking { best: Vec::new(), limit: limit(q), descends: q.sort_order() == SortOrder::Descend, more: false };
+        let mut turn = None;
         let count = self.walk_filtered(q, range, at, most, |key, found| {
+            if ranking.best.len() >= LONG_RANKING {
+                turn.get_or_insert_with(|| self.sorting.lock());
+            }
             ranking.push(rank(&found)?, self.as_shown(q, key, found)?);
             Ok(())
         })?;
@@ -253,10 +260,10 @@ mod tests {
                 let whole = store.range(&q).unwrap();
                 prop_assert_eq!((decoded(&whole.kvs), whole.more), by_steps(&q, pairs.clone()), "{:?}", q);
                 prop_assert_eq!(whole.count, pairs.len() as i64);
-                prop_assert_eq!(&store.range_sparing(&q, &mut |_| true).unwrap().0, &whole);
-                let (mut sent, stored) = store.range_sparing(&q, &mut |_| false).unwrap();
-                prop_assert!(sent.kvs.is_empty());
-                if let Some(mut stored) = stored {
+                prop_assert_eq!(&store.range_sparing(&q, &mut |_| true).unwrap(), &whole);
+                let mut sent = store.range_sparing(&q, &mut |_| false).unwrap();
+                prop_assert!(sent.kvs.is_empty() || q.limit == 1);
+                if let Some(mut stored) = sent.stored.take() {
                     sent.kvs = std::iter::repeat_with(|| stored.read(20).unwrap()).take_while(|kvs| !kvs.is_empty()).flatten().collect();
                 }
                 prop_assert_eq!(sent, whole);

@@ -7,8 +7,8 @@ use super::compact::CompactionScan;
 use super::gc_hold::GcHolds;
 use super::meta_changes::{MetaChangeCursor, MetaChangeLog};
 use super::{
-    FlushPolicy, HashKv, History, HistoryRow, KeyFilter, Page, RangeResult, ReadError, RevisionEvents, Sizes, Stats, StoreVersion,
-    StoredPairs, VersionRef, WriteTxn,
+    EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, Sizes, Stats, StoreVersion,
+    VersionRef, WriteTxn,
 };
 use crate::engine::schema::sys;
 use crate::engine::{Engine, EngineError};
@@ -162,18 +162,15 @@ impl Store {
         self.rows.load_full().range(q)
     }
 
-    /// As [`Store::range`], with the pairs of a long list beside the result when `keep`, which is asked for their bytes, has no room for them.
-    pub fn range_sparing(
-        &self,
-        q: &entry::Range,
-        keep: &mut dyn FnMut(usize) -> bool,
-    ) -> Result<(RangeResult, Option<StoredPairs>), ReadError> {
+    /// As [`Store::range`]; the pairs of a list that `keep` has no room for stay in the store, and are measured.
+    pub fn range_sparing(&self, q: &entry::Range, keep: Keep) -> Result<RangeResult, ReadError> {
         self.rows.load_full().range_sparing(q, keep)
     }
 
-    /// Executes a range as seen by a transaction whose newest revision is `current`.
-    pub fn range_at(&self, q: &entry::Range, current: i64) -> Result<RangeResult, ReadError> {
-        self.rows.load_full().range_at(q, current)
+    /// Executes a range as seen by a transaction whose newest revision is `current`. The pairs of a list that `keep` has no room for stay in the
+    /// store, and are not measured yet.
+    pub fn range_at(&self, q: &entry::Range, current: i64, keep: Keep) -> Result<RangeResult, ReadError> {
+        self.rows.load_full().range_sparing_at(q, current, keep)
     }
 
     /// Refuses what was read at `at`, which was the newest revision then, if rows may have gone from under it, or others took the place
@@ -197,10 +194,9 @@ impl Store {
         self.rows.load_full().previous(key, before)
     }
 
-    /// The events of revisions `from..=to`, whole revisions in order, stopping after about `max_bytes` of KeyValues; see
-    /// [`StoreVersion::events`].
-    pub fn events(&self, from: i64, to: i64, max_bytes: usize, wanted: KeyFilter) -> Result<Vec<RevisionEvents>, ReadError> {
-        self.rows.load_full().events(from, to, max_bytes, wanted)
+    /// The events from `from` on, up to main revision `to`, until their KeyValues make about `max_bytes`.
+    pub fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {
+        self.rows.load_full().events(from, to, max_bytes)
     }
 
     /// Hashes the history up to `rev`; 0 means the newest revision.

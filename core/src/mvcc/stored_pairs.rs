@@ -6,28 +6,35 @@
 use super::range::RangeResult;
 use super::selection::{Selection, selects_all};
 use super::versions::Versions;
-use super::{ReadError, StoreVersion};
+use super::{ReadError, StoreVersion, VersionRef};
 use crate::types::KeyRange;
 use bytes::Bytes;
 use prost::encoding::encoded_len_varint;
 use quorate_proto::RawKv;
 use quorate_proto::entry::Range;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// A list that is read while it is sent.
+/// Is asked whether there is room for so many bytes of pairs more.
+pub type Keep<'a> = &'a mut dyn FnMut(usize) -> bool;
+
+/// A list that is read while it is sent: first measured, then read.
+#[derive(Clone)]
 pub struct StoredPairs {
     store: Arc<StoreVersion>,
-    /// The list's revision.
+    /// A compaction beyond this revision may take them.
     at: i64,
     pairs: Listed,
-    count: usize,
     /// How many are read together.
     group: usize,
+    /// Of the pairs that were measured so far.
     encoded_len: u64,
+    is_measured: bool,
 }
 
 /// Where the pairs are.
+#[derive(Clone, PartialEq)]
 enum Listed {
     Selected(Versions),
     /// All keys without values, as the newest versions say: from the next key on, if there is one.
@@ -41,7 +48,34 @@ const GROUP: usize = 256 << 10;
 /// Bytes that a pair takes beside its own.
 const BESIDE: usize = 64;
 
+impl fmt::Debug for StoredPairs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoredPairs").field("at", &self.at).finish_non_exhaustive()
+    }
+}
+
+impl PartialEq for StoredPairs {
+    fn eq(&self, other: &Self) -> bool {
+        self.at == other.at && self.pairs == other.pairs
+    }
+}
+
 impl StoredPairs {
+    fn new(store: &Arc<StoreVersion>, at: i64, pairs: Listed) -> Box<Self> {
+        Box::new(Self { store: store.clone(), at, pairs, group: FIRST_GROUP, encoded_len: 0, is_measured: false })
+    }
+
+    /// None yet, of those that are alive at revision `at`.
+    pub(super) fn empty(store: &Arc<StoreVersion>, at: i64) -> Box<Self> {
+        Self::new(store, at, Listed::Selected(Versions::default()))
+    }
+
+    /// Adds a version to those that began [`StoredPairs::empty`].
+    pub(crate) fn push(&mut self, found: VersionRef) {
+        let Listed::Selected(versions) = &mut self.pairs else { unreachable!("a walk over keys has no list") };
+        versions.push(found.rev, found.kv);
+    }
+
     /// The next pairs, about `bytes` of them; none at the end.
     ///
     /// # Errors
@@ -67,10 +101,34 @@ impl StoredPairs {
         Ok(out)
     }
 
+    /// Reads those whose size is not known yet, and goes back to the first.
+    ///
+    /// # Errors
+    /// As [`StoredPairs::read`].
+    pub fn measure(&mut self) -> Result<(), ReadError> {
+        while !self.is_measured {
+            if self.measure_some()?.is_empty() {
+                self.is_measured = true;
+                self.rewind();
+            }
+        }
+        Ok(())
+    }
+
     /// Bytes of all pairs as a repeated field of a message, whose number is below 16.
+    ///
+    /// # Panics
+    /// Before they are measured.
     #[must_use]
     pub fn encoded_len(&self) -> u64 {
+        assert!(self.is_measured);
         self.encoded_len
+    }
+
+    fn measure_some(&mut self) -> Result<Vec<RawKv>, ReadError> {
+        let pairs = self.read(GROUP)?;
+        self.encoded_len += pairs.iter().map(|kv| (1 + encoded_len_varint(kv.0.len() as u64) + kv.0.len()) as u64).sum::<u64>();
+        Ok(pairs)
     }
 
     fn rewind(&mut self) {
@@ -81,69 +139,61 @@ impl StoredPairs {
         }
     }
 
-    /// Reads all that `keep` has room for, which is asked for the bytes of some pairs at a time; `None` when that was not all.
-    fn load(&mut self, keep: &mut dyn FnMut(usize) -> bool) -> Result<Option<Vec<RawKv>>, ReadError> {
-        let mut kept = Some(Vec::new());
-        self.encoded_len = 0;
+    /// All of them, or `None` as soon as `keep` has no room.
+    fn load(&mut self, keep: Keep) -> Result<Option<Vec<RawKv>>, ReadError> {
+        let mut all = Vec::new();
         loop {
-            let pairs = self.read(GROUP)?;
+            let pairs = self.measure_some()?;
             if pairs.is_empty() {
-                self.rewind();
-                return Ok(kept);
+                return Ok(Some(all));
             }
-            self.count += pairs.len();
-            let bytes: usize = pairs.iter().map(|kv| kv.0.len()).sum();
-            self.encoded_len += pairs.iter().map(|kv| 1 + encoded_len_varint(kv.0.len() as u64) as u64).sum::<u64>() + bytes as u64;
-            if let Some(all) = &mut kept
-                && keep(bytes + pairs.len() * BESIDE)
-            {
-                all.extend(pairs);
-            } else {
-                kept = None;
+            if !keep(pairs.iter().map(|kv| kv.0.len() + BESIDE).sum()) {
+                return Ok(None);
             }
+            all.extend(pairs);
         }
     }
 }
 
 impl StoreVersion {
-    /// Executes a range. The pairs of a list are in the result only if `keep`, which is asked for their bytes, has room for them; else they come
-    /// beside it.
-    pub fn range_sparing(
-        self: &Arc<Self>,
-        q: &Range,
-        keep: &mut dyn FnMut(usize) -> bool,
-    ) -> Result<(RangeResult, Option<StoredPairs>), ReadError> {
-        if q.range_end.is_empty() || q.count_only {
-            return Ok((self.range(q)?, None));
-        }
+    /// See [`super::Store::range_sparing`].
+    pub(super) fn range_sparing(self: &Arc<Self>, q: &Range, keep: Keep) -> Result<RangeResult, ReadError> {
         self.stats.ranges.fetch_add(1, Ordering::Relaxed);
         self.at_newest(q, |current| {
-            let at = self.check_revision(q.revision, current)?;
-            let listed = self.list(q, at, current, keep);
-            self.check_overtaken(q.revision, at)?;
-            listed
+            let mut result = self.range_sparing_at(q, current, keep)?;
+            result.stored.iter_mut().try_for_each(|stored| stored.measure())?;
+            Ok(result)
         })
     }
 
-    fn list(
-        self: &Arc<Self>,
-        q: &Range,
-        at: i64,
-        revision: i64,
-        keep: &mut dyn FnMut(usize) -> bool,
-    ) -> Result<(RangeResult, Option<StoredPairs>), ReadError> {
+    /// See [`super::Store::range_at`]. A lone pair is always in the result.
+    pub(super) fn range_sparing_at(self: &Arc<Self>, q: &Range, current: i64, keep: Keep) -> Result<RangeResult, ReadError> {
+        if q.range_end.is_empty() || q.count_only || q.limit == 1 {
+            return self.range_at(q, current);
+        }
+        let at = self.check_revision(q.revision, current)?;
+        let listed = self.list(q, at, current, keep);
+        self.check_overtaken(q.revision, at)?;
+        listed
+    }
+
+    fn list(self: &Arc<Self>, q: &Range, at: i64, revision: i64, keep: Keep) -> Result<RangeResult, ReadError> {
         let range = KeyRange::from_request(&q.key, &q.range_end);
-        let (pairs, count, more) = if q.keys_only && selects_all(q) {
-            (Listed::KeysOnly(range.clone(), Some(range.start)), None, false)
+        // A transaction that has written sees a revision that is not over: later it is another.
+        let published = at.min(self.revision());
+        let (pairs, count, more) = if q.keys_only && selects_all(q) && at == published {
+            (Listed::KeysOnly(range.clone(), Some(range.start.clone())), None, false)
         } else {
             let Selection { versions, count, more } = self.select(q, &range, at)?;
             (Listed::Selected(versions), Some(count), more)
         };
-        let mut stored = StoredPairs { store: self.clone(), at, pairs, count: 0, group: FIRST_GROUP, encoded_len: 0 };
+        let mut stored = StoredPairs::new(self, published, pairs);
         let kvs = stored.load(keep)?;
-        let count = count.unwrap_or(stored.count as i64);
-        let stored = kvs.is_none().then_some(stored);
-        Ok((RangeResult { kvs: kvs.unwrap_or_default(), more, count, revision }, stored))
+        let count = match count.or(kvs.as_ref().map(|kvs| kvs.len() as i64)) {
+            Some(count) => count,
+            None => self.count_at(&range, at, None)?,
+        };
+        Ok(RangeResult { stored: kvs.is_none().then_some(stored), kvs: kvs.unwrap_or_default(), more, count, revision })
     }
 }
 
@@ -181,8 +231,7 @@ mod tests {
         let all = Range { key: "0".into(), range_end: "1".into(), ..Default::default() };
         let expected = store.range(&all).unwrap();
         let mut asked = 0;
-        let (whole, stored) = store.range_sparing(&all, &mut |bytes| (asked += bytes, true).1).unwrap();
-        assert!(whole == expected && stored.is_none());
+        assert!(store.range_sparing(&all, &mut |bytes| (asked += bytes, true).1).unwrap() == expected);
         assert_eq!(asked, expected.kvs.iter().map(|kv| kv.0.len() + BESIDE).sum::<usize>());
 
         // The keys alone, too, now and as they were before.
@@ -190,9 +239,9 @@ mod tests {
         let older = Range { revision: 600, ..keys.clone() };
         let lists = [all, keys, older].map(|query| {
             let expected = store.range(&query).unwrap();
-            assert!(store.range_sparing(&query, &mut |_| true).unwrap().0 == expected);
-            let (result, stored) = store.range_sparing(&query, &mut |_| false).unwrap();
-            let stored = stored.expect("no room");
+            assert!(store.range_sparing(&query, &mut |_| true).unwrap() == expected);
+            let result = store.range_sparing(&query, &mut |_| false).unwrap();
+            let stored = result.stored.expect("no room");
             assert_eq!((result.count, result.kvs.len(), result.revision), (expected.count, 0, expected.revision));
             let message = RangeResponse { kvs: expected.kvs.clone(), ..Default::default() };
             assert_eq!(stored.encoded_len(), message.encoded_len() as u64);
@@ -222,7 +271,7 @@ mod tests {
         save(&store);
         let all = Range { key: "0".into(), range_end: "1".into(), ..Default::default() };
         let keys = Range { keys_only: true, ..all.clone() };
-        let stored = [all, keys].map(|query| store.range_sparing(&query, &mut |_| false).unwrap().1.expect("no room"));
+        let stored = [all, keys].map(|query| store.range_sparing(&query, &mut |_| false).unwrap().stored.expect("no room"));
         (0..50).for_each(|key| put(&store, key, b"new"));
         store.compact(store.revision()).unwrap();
         save(&store);

@@ -5,7 +5,7 @@ use crate::types::Revision;
 use bytes::Bytes;
 use prost::encoding::{decode_varint, encode_varint};
 
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct Versions {
     /// Of each, how far its revision is from the one before.
     steps: Vec<u8>,
@@ -17,7 +17,7 @@ pub(super) struct Versions {
 }
 
 /// How far the reader has come.
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq)]
 struct Place {
     byte: usize,
     held: usize,

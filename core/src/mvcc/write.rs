@@ -4,11 +4,12 @@ use super::encode::{self, Deletion};
 use super::key_hash::Hashed;
 use super::memtable::{Memtable, Row};
 use super::scan::Scan;
-use super::{Event, MAX_FROZEN, RevisionEvents, StoreVersion, VersionRef};
+use super::{Event, MAX_FROZEN, RevisionEvents, StoreVersion, StoredPairs, VersionRef};
 use crate::engine::EngineError;
 use crate::types::{KeyRange, LeaseId, Revision};
 use bytes::Bytes;
 use quorate_proto::RawKv;
+use quorate_proto::mvccpb::KeyValue;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -150,6 +151,15 @@ impl WriteTxn {
 
     pub fn load(&self, found: &VersionRef) -> Result<RawKv, EngineError> {
         self.store.load(found)
+    }
+
+    pub fn load_decoded(&self, found: &VersionRef) -> Result<KeyValue, EngineError> {
+        self.store.load_decoded(found)
+    }
+
+    /// An empty list, for versions that this transaction supersedes.
+    pub fn stored_pairs(&self) -> Box<StoredPairs> {
+        StoredPairs::empty(&self.store, self.main - 1)
     }
 
     /// Writes `key`; returns the version it replaced, if one was alive.

@@ -35,6 +35,7 @@ mod tests {
     use crate::mvcc::FlushPolicy;
     use crate::state::outcome::ApplyResponse;
     use crate::state::{ApplyResult, StateMachine, TxnOpOutcome};
+    use crate::types::Revision;
     use bytes::Bytes;
     use prost::Message;
     use quorate_proto::entry::{Batch, Command, DeleteRange, DigestBegin, Proposal, Put, Range, Txn, command::Op, op};
@@ -110,17 +111,17 @@ mod tests {
         };
         let state = |machine: &StateMachine| {
             let store = machine.store();
-            let history = store.events(2, i64::MAX, usize::MAX, &|_| true).unwrap();
-            assert_eq!(history.iter().map(|revision| revision.events.len()).sum::<usize>(), 2 * KEYS + 4 + other_events);
+            let history = store.events(Revision::new(2, 0), i64::MAX, usize::MAX).unwrap().events;
+            assert_eq!(history.len(), 2 * KEYS + 4 + other_events);
             let hash = store.hash_kv(store.revision()).unwrap().hash;
             (machine.position(), store.revision(), store.live_keys(), store.quota_usage(), hash, history)
         };
         let mut large = open(&Arc::default(), 1 << 20);
         let answers = run(&mut large, deletion, &());
         assert_eq!(answers.len(), 4);
-        let deleted_by = |op: &TxnOpOutcome| if let TxnOpOutcome::DeleteRange { deleted, .. } = op { *deleted } else { 0 };
+        let deleted_by = |op: &TxnOpOutcome| if let TxnOpOutcome::DeleteRange(deleted, _) = op { deleted.count } else { 0 };
         let deleted = match &answers[2].result {
-            Ok(ApplyResult::DeleteRange { deleted, .. }) => *deleted,
+            Ok(ApplyResult::DeleteRange(deleted)) => deleted.count,
             Ok(ApplyResult::Txn(outcome)) => outcome.ops.iter().map(deleted_by).sum(),
             other => panic!("{other:?}"),
         };

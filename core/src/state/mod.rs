@@ -23,7 +23,7 @@ pub use feature_level::{AUTH_LEVEL, COMMON_LEVEL, FEATURE_LEVEL, FENCE_LEVEL, IM
 pub use fences::{Fence, Fences};
 pub use host::ApplyHost;
 pub use members::MemberRefusal;
-pub use outcome::{AlarmEntry, ApplyError, ApplyResponse, ApplyResult, TxnOpOutcome, TxnOutcome, op_name};
+pub use outcome::{AlarmEntry, ApplyError, ApplyResponse, ApplyResult, Deleted, TxnOpOutcome, TxnOutcome, op_name};
 pub use shared::Shared;
 pub use state_machine::{Applied, AppliedPosition, EntryResult, HistoryHashRequest, LeaseChange, StateMachine};
 pub use txn::read_txn;

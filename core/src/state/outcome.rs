@@ -2,7 +2,7 @@
 
 use crate::auth::AuthError;
 use crate::engine::EngineError;
-use crate::mvcc::{RangeResult, ReadError};
+use crate::mvcc::{RangeResult, ReadError, StoredPairs};
 use quorate_proto::RawKv;
 use quorate_proto::entry::{self, AlarmKind, auth, command::Op};
 use quorate_proto::state::Member;
@@ -29,10 +29,7 @@ pub enum ApplyResult {
     Put {
         prev: Option<RawKv>,
     },
-    DeleteRange {
-        deleted: i64,
-        prev: Vec<RawKv>,
-    },
+    DeleteRange(Deleted),
     Range(RangeResult),
     Txn(TxnOutcome),
     Compact,
@@ -50,6 +47,16 @@ pub enum ApplyResult {
     Done,
 }
 
+/// What a deletion took.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Deleted {
+    pub count: i64,
+    /// What the keys held, if that was asked for.
+    pub prev: Vec<RawKv>,
+    /// Pairs that follow `prev`, where that is long. They are not measured yet.
+    pub stored: Option<Box<StoredPairs>>,
+}
+
 /// A transaction's course.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TxnOutcome {
@@ -62,7 +69,7 @@ pub struct TxnOutcome {
 pub enum TxnOpOutcome {
     Range(RangeResult),
     Put { prev: Option<RawKv>, revision: i64 },
-    DeleteRange { deleted: i64, prev: Vec<RawKv>, revision: i64 },
+    DeleteRange(Deleted, i64),
     Txn(TxnOutcome, i64),
 }
 

@@ -368,10 +368,10 @@ impl StateMachine {
         applied: &mut Applied,
     ) -> Result<ApplyResult, ApplyFailure> {
         let mut write = self.store.write();
-        let (deleted, prev) = txn::run_delete(&mut write, d, awaited)?;
+        let deleted = txn::run_delete(&mut write, d, awaited)?;
         txn::count(&self.store, &[txn::delete_steps(d)]);
         self.finish(write, applied);
-        Ok(ApplyResult::DeleteRange { deleted, prev })
+        Ok(ApplyResult::DeleteRange(deleted))
     }
 
     fn txn(

@@ -3,11 +3,11 @@
 //! All comparisons, nested ones too, are made before the first write, and everything that could refuse is checked on the branches
 //! taken before the first write: a transaction happens whole or not at all.
 
-use super::outcome::{ApplyError, ApplyFailure, TxnOpOutcome, TxnOutcome};
+use super::outcome::{ApplyError, ApplyFailure, Deleted, TxnOpOutcome, TxnOutcome};
 use crate::engine::EngineError;
 use crate::env::mutation::{self, Mutation};
 use crate::lease::LeaseTable;
-use crate::mvcc::{RangeResult, ReadError, Store, WriteTxn};
+use crate::mvcc::{Keep, RangeResult, ReadError, Store, WriteTxn};
 use crate::types::KeyRange;
 use bytes::Bytes;
 use quorate_proto::RawKv;
@@ -57,7 +57,7 @@ fn compare(store: &Store, compare: &entry::Compare, at: i64) -> Result<bool, Rea
     }
     let decoded = |row: &RawKv| row.decode().map_err(|e| ReadError::Corrupt(format!("a KeyValue of the history: {e}")));
     if compare.range_end.is_empty() {
-        let pairs = store.range_at(&entry::Range { key: compare.key.clone(), ..Default::default() }, at)?.kvs;
+        let pairs = store.range_at(&entry::Range { key: compare.key.clone(), ..Default::default() }, at, &mut |_| true)?.kvs;
         return Ok(holds(compare, pairs.first().map(decoded).transpose()?.as_ref()));
     }
     // In pages, of which most comparisons need only the first.
@@ -116,13 +116,13 @@ pub(super) fn has_put(txn: &entry::Txn) -> bool {
 const MAX_READS: u32 = 100;
 
 /// Executes a transaction that only reads, all of it at the newest published revision. Writing operations are refused as corrupt
-/// input: the API layer sends them through the log.
-pub fn read_txn(store: &Store, txn: &entry::Txn) -> Result<TxnOutcome, ReadError> {
+/// input: the API layer sends them through the log. Lists that `keep` has no room for stay in the store, and are measured.
+pub fn read_txn(store: &Store, txn: &entry::Txn, keep: Keep) -> Result<TxnOutcome, ReadError> {
     let mut left = MAX_READS;
     loop {
         left -= 1;
         let at = store.revision();
-        match read_at(store, txn, at) {
+        match read_at(store, txn, at, keep) {
             // Nobody asked for this revision, which was the newest: it is another by now.
             Err(ReadError::Compacted) if at < store.compact_revision() && left > 0 => {}
             result => return result,
@@ -130,9 +130,9 @@ pub fn read_txn(store: &Store, txn: &entry::Txn) -> Result<TxnOutcome, ReadError
     }
 }
 
-fn read_at(store: &Store, txn: &entry::Txn, at: i64) -> Result<TxnOutcome, ReadError> {
+fn read_at(store: &Store, txn: &entry::Txn, at: i64, keep: Keep) -> Result<TxnOutcome, ReadError> {
     let path = choose(store, txn, at)?;
-    let outcome = read_branch(store, txn, &path, at)?;
+    let outcome = read_branch(store, txn, &path, at, keep)?;
     // Comparisons look at single rows, and a snapshot may have been installed between two steps.
     store.check_whole(at)?;
     let (compares, steps) = walked(txn, &outcome);
@@ -177,18 +177,20 @@ pub(super) fn delete_steps(delete: &entry::DeleteRange) -> usize {
     1 + usize::from(delete.prev_kv)
 }
 
-fn read_branch(store: &Store, txn: &entry::Txn, path: &Path, at: i64) -> Result<TxnOutcome, ReadError> {
+fn read_branch(store: &Store, txn: &entry::Txn, path: &Path, at: i64, keep: Keep) -> Result<TxnOutcome, ReadError> {
     let mut nested = path.nested.iter();
     let mut ops = Vec::new();
     for op in branch(txn, path.succeeded) {
         ops.push(match &op.op {
             Some(Op::Range(q)) => {
                 check_range(store, q, at)?;
-                TxnOpOutcome::Range(store.range_at(q, at)?)
+                let mut result = store.range_at(q, at, keep)?;
+                result.stored.iter_mut().try_for_each(|stored| stored.measure())?;
+                TxnOpOutcome::Range(result)
             }
             Some(Op::Txn(inner)) => {
                 let path = nested.next().expect("a path for each nested transaction");
-                TxnOpOutcome::Txn(read_branch(store, inner, path, at)?, at)
+                TxnOpOutcome::Txn(read_branch(store, inner, path, at, keep)?, at)
             }
             _ => return Err(ReadError::Corrupt("a write in a read-only transaction".into())),
         });
@@ -234,27 +236,18 @@ fn check_branch(store: &Store, leases: &LeaseTable, txn: &entry::Txn, path: &Pat
 
 /// Executes a put that was checked. Here and below, what only an answer shows is read if it is `awaited`.
 pub(super) fn run_put(write: &mut WriteTxn, put: &entry::Put, awaited: &dyn Fn() -> bool) -> Result<Option<RawKv>, EngineError> {
-    let mut prev = None;
-    let (mut value, mut lease) = (put.value.clone(), put.lease);
+    let mut old = KeyValue::default();
     if put.ignore_value || put.ignore_lease {
         let found = write.current(&put.key)?.ok_or_else(|| EngineError::Corrupt("a checked key is gone".into()))?;
-        let raw = write.load(&found)?;
-        let kv = raw.decode().map_err(|e| EngineError::Corrupt(format!("a KeyValue of the history: {e}")))?;
-        if put.ignore_value {
-            value = kv.value;
-        }
-        if put.ignore_lease {
-            lease = kv.lease;
-        }
-        prev = Some(raw);
+        old = write.load_decoded(&found)?;
     }
-    let replaced = write.put(&put.key, &value, lease)?;
-    match (put.prev_kv && awaited(), replaced) {
-        (true, Some(found)) if prev.is_none() => Ok(Some(write.load(&found)?)),
-        (true, _) => Ok(prev),
-        (false, _) => Ok(None),
-    }
+    let value = if put.ignore_value { &old.value } else { &put.value };
+    let replaced = write.put(&put.key, value, if put.ignore_lease { old.lease } else { put.lease })?;
+    replaced.filter(|_| put.prev_kv && awaited()).map(|found| write.load(&found)).transpose()
 }
+
+/// Bytes of pairs that are read for one operation while it is applied. More are read when its answer is sent, by another thread.
+const HELD: usize = 1 << 20;
 
 /// Where a command's changes go.
 pub(super) trait Changes {
@@ -274,7 +267,7 @@ pub(super) fn run_delete(
     write: &mut impl Changes,
     delete: &entry::DeleteRange,
     awaited: &dyn Fn() -> bool,
-) -> Result<(i64, Vec<RawKv>), EngineError> {
+) -> Result<Deleted, EngineError> {
     let mut deletion = Deletion::new(delete, delete.prev_kv && awaited());
     while deletion.next(write.txn())? {
         write.between_parts();
@@ -289,14 +282,15 @@ pub(super) struct Deletion {
     next: Bytes,
     /// Its answer tells what was deleted.
     shows: bool,
-    deleted: i64,
-    prev: Vec<RawKv>,
+    deleted: Deleted,
+    /// Bytes of the pairs in `deleted`.
+    held: usize,
 }
 
 impl Deletion {
     pub fn new(delete: &entry::DeleteRange, shows: bool) -> Self {
         let range = KeyRange::from_request(&delete.key, &delete.range_end);
-        Self { next: range.start.clone(), range, shows, deleted: 0, prev: Vec::new() }
+        Self { next: range.start.clone(), range, shows, deleted: Deleted::default(), held: 0 }
     }
 
     pub fn range(&self) -> &KeyRange {
@@ -306,16 +300,21 @@ impl Deletion {
     /// Does the next part; true when more follow.
     pub fn next(&mut self, write: &mut WriteTxn) -> Result<bool, EngineError> {
         let (part, next) = write.delete_some(&self.range, &self.next)?;
-        self.deleted += part.len() as i64;
-        if self.shows {
-            self.prev.extend(part.iter().map(|found| write.load(found)).collect::<Result<Vec<_>, _>>()?);
+        self.deleted.count += part.len() as i64;
+        for found in part.into_iter().filter(|_| self.shows) {
+            if self.held < HELD {
+                let pair = write.load(&found)?;
+                self.held += size_of::<RawKv>() + pair.0.len();
+                self.deleted.prev.push(pair);
+            } else {
+                self.deleted.stored.get_or_insert_with(|| write.stored_pairs()).push(found);
+            }
         }
         Ok(next.map(|next| self.next = next).is_some())
     }
 
-    /// The number of keys deleted, and what they held.
-    pub fn done(self) -> (i64, Vec<RawKv>) {
-        (self.deleted, self.prev)
+    pub fn done(self) -> Deleted {
+        self.deleted
     }
 }
 
@@ -358,15 +357,19 @@ pub(super) fn run_branch(
     for op in branch(txn, path.succeeded) {
         ops.push(match &op.op {
             Some(Op::Range(_)) if !awaited() => TxnOpOutcome::Range(RangeResult::default()),
-            Some(Op::Range(q)) => TxnOpOutcome::Range(store.range_at(q, write.txn().revision())?),
+            Some(Op::Range(q)) => {
+                let mut held = 0;
+                let mut keep = |bytes| {
+                    held += bytes;
+                    held <= HELD
+                };
+                TxnOpOutcome::Range(store.range_at(q, write.txn().revision(), &mut keep)?)
+            }
             Some(Op::Put(put)) => {
                 let prev = run_put(write.txn(), put, awaited)?;
                 TxnOpOutcome::Put { prev, revision: write.txn().revision() }
             }
-            Some(Op::DeleteRange(d)) => {
-                let (deleted, prev) = run_delete(write, d, awaited)?;
-                TxnOpOutcome::DeleteRange { deleted, prev, revision: write.txn().revision() }
-            }
+            Some(Op::DeleteRange(d)) => TxnOpOutcome::DeleteRange(run_delete(write, d, awaited)?, write.txn().revision()),
             Some(Op::Txn(inner)) => {
                 let path = nested.next().expect("a path for each nested transaction");
                 let outcome = run_branch(store, write, inner, path, awaited)?;
@@ -419,8 +422,8 @@ mod tests {
         let txn = entry::Txn { compare: vec![exists], ..Default::default() };
         let at = store.revision();
         store.replace(Arc::new(new)).unwrap();
-        assert!(matches!(read_at(&store, &txn, at), Err(ReadError::Compacted)));
-        assert!(read_txn(&store, &txn).unwrap().succeeded);
+        assert!(matches!(read_at(&store, &txn, at, &mut |_| true), Err(ReadError::Compacted)));
+        assert!(read_txn(&store, &txn, &mut |_| true).unwrap().succeeded);
     }
 
     /// A transaction that reads what is newest is never told that it is compacted, however often the newest revision is; one that asks
@@ -462,11 +465,11 @@ mod tests {
         let mut failed = Vec::new();
         for _ in 0..rounds {
             round.wait();
-            failed.extend((0..20).filter_map(|_| read_txn(&store, &read(0)).err()));
+            failed.extend((0..20).filter_map(|_| read_txn(&store, &read(0), &mut |_| true).err()));
             round.wait();
         }
         compacts.join().unwrap();
         assert!(failed.is_empty(), "{failed:?}");
-        assert_eq!(read_txn(&store, &read(2)), Err(ReadError::Compacted));
+        assert_eq!(read_txn(&store, &read(2), &mut |_| true), Err(ReadError::Compacted));
     }
 }

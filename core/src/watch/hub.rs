@@ -30,11 +30,13 @@ pub struct HubOptions {
     pub progress_interval: Duration,
     /// Feeds the spread of progress messages over time.
     pub seed: u64,
+    /// Bytes of history read at once for lagging watchers; well below a stream's budget, so that a chunk mostly fits.
+    pub chunk_bytes: usize,
 }
 
 impl Default for HubOptions {
     fn default() -> Self {
-        Self { shards: 4, progress_interval: Duration::from_secs(600), seed: 1 }
+        Self { shards: 4, progress_interval: Duration::from_secs(600), seed: 1, chunk_bytes: 256 << 10 }
     }
 }
 
@@ -78,6 +80,7 @@ impl WatchHub {
         };
         let shared = Shared {
             history,
+            chunk_bytes: options.chunk_bytes,
             shards: (0..options.shards.max(1) as u64).map(shard).collect(),
             next_shard: AtomicUsize::new(0),
             queue: Mutex::default(),

@@ -97,13 +97,6 @@ impl Index {
         });
     }
 
-    /// True when some range holds the key.
-    pub fn holds(&self, key: &[u8]) -> bool {
-        let mut holds = false;
-        self.each_of(key, |_| holds = true);
-        holds
-    }
-
     fn each_of(&self, key: &[u8], mut visit: impl FnMut(GroupId)) {
         if !self.keys.is_empty() {
             self.keys.get(key).into_iter().flatten().copied().for_each(&mut visit);

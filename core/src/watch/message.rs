@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use quorate_proto::RawKv;
 
-use super::History;
+use super::{History, LongRevision};
 use crate::mvcc::Event;
 use crate::types::{KeyRange, Revision};
 
@@ -55,6 +55,8 @@ pub enum WatchMessage {
     /// Events of whole revisions (unless `fragment`: more of the same revision follow at once). Every event of this watch at
     /// or below `revision` is in this message or before it.
     Events { id: i64, events: Arc<EventBlock>, revision: i64, fragment: bool },
+    /// As `Events`, of one revision that is still to be read. With `fragment` it may be sent as several messages.
+    Long { id: i64, events: Box<LongRevision>, revision: i64, fragment: bool },
     /// Every event of this watch (of all watches of the stream when `id` is -1) at or below `revision` went before.
     Progress { id: i64, revision: i64 },
 }
@@ -89,6 +91,14 @@ pub struct EventView<'a> {
     pub prev: Option<&'a RawKv>,
 }
 
+/// Where a block is to be cut: after so many events.
+pub(super) enum Cut {
+    /// Their pairs before were read.
+    At(usize),
+    /// They are one revision, whose pairs before are too many to be read at once.
+    Long(usize),
+}
+
 impl Filters {
     pub(super) fn drops(self, event: &Event) -> bool {
         if event.delete { self.no_delete } else { self.no_put }
@@ -109,7 +119,7 @@ impl WatchMessage {
         match self {
             Self::Events { events, .. } => OVERHEAD + events.size,
             Self::Canceled { reason, .. } => OVERHEAD + reason.len(),
-            Self::Created { .. } | Self::Refused { .. } | Self::Progress { .. } => OVERHEAD,
+            Self::Long { .. } | Self::Created { .. } | Self::Refused { .. } | Self::Progress { .. } => OVERHEAD,
         }
     }
 }
@@ -142,9 +152,28 @@ impl SharedEvent {
     }
 
     /// About the bytes a client is sent, as far as the pair before was read.
-    fn told(&self, prev_kv: bool) -> usize {
+    pub(super) fn told(&self, prev_kv: bool) -> usize {
         let prev = self.prev.get().filter(|_| prev_kv).and_then(Option::as_ref);
         OVERHEAD + self.event.kv.0.len() + prev.map_or(0, |prev| prev.0.len())
+    }
+
+    /// Reads the pair before, unless it is known. One that cannot be read is left out, as a compacted one is.
+    fn fill_previous(&self, history: &dyn History) {
+        self.prev.get_or_init(|| {
+            let Event { key, revision, .. } = &self.event;
+            history.previous(key, revision.main).unwrap_or_else(|error| {
+                tracing::warn!(?error, revision = revision.main, "previous pair of a watched key not read");
+                None
+            })
+        });
+    }
+
+    /// The event with its pair before, which others who share the event do not keep in memory.
+    pub(super) fn with_previous(event: Arc<Self>, history: &dyn History) -> Arc<Self> {
+        let is_shared = event.prev.get().is_none() && Arc::strong_count(&event) > 1;
+        let own = if is_shared { Self::new(event.event.clone()) } else { event };
+        own.fill_previous(history);
+        own
     }
 
     fn view(&self, prev_kv: bool) -> EventView<'_> {
@@ -192,29 +221,33 @@ impl EventBlock {
         self.events.last().map_or(0, |event| event.event.revision.main)
     }
 
-    /// Reads the pairs before, for a block that shows them, until the events make about `max_bytes` and a revision ends: how many
-    /// events that are, when others follow. A pair that cannot be read is left out, as a compacted one is.
+    /// Reads the pairs before, for a block that shows them, until the events make about `max_bytes` and a revision ends, or `long_bytes` within
+    /// one; tells where that is.
     ///
     /// How large a pair is that is gone is known only here: a thousand deletions are little by themselves.
-    pub(super) fn fill_previous(&self, history: &dyn History, max_bytes: usize) -> Option<usize> {
+    pub(super) fn fill_previous(&self, history: &dyn History, max_bytes: usize, long_bytes: usize) -> Option<Cut> {
         if !self.prev_kv {
             return None;
         }
-        let (mut told, mut main) = (0, self.first_revision());
+        let (mut told, mut begins) = (0, 0);
+        let main = |shared: &Arc<SharedEvent>| shared.event.revision.main;
         for (at, shared) in self.events.iter().enumerate() {
-            if std::mem::replace(&mut main, shared.event.revision.main) != shared.event.revision.main && told >= max_bytes {
-                return Some(at);
+            if main(shared) != main(&self.events[begins]) {
+                begins = at;
             }
-            shared.prev.get_or_init(|| {
-                let event = &shared.event;
-                history.previous(&event.key, event.revision.main).unwrap_or_else(|error| {
-                    tracing::warn!(?error, revision = event.revision.main, "previous pair of a watched key not read");
-                    None
-                })
-            });
+            if told >= if begins == at { max_bytes } else { long_bytes } {
+                let first = self.events.partition_point(|other| main(other) == self.first_revision());
+                return Some(if begins > 0 { Cut::At(begins) } else { Cut::Long(first) });
+            }
+            shared.fill_previous(history);
             told += shared.told(true);
         }
         None
+    }
+
+    /// The block, which is one revision and shows the pairs before, to be read in parts.
+    pub(super) fn long(&self) -> LongRevision {
+        LongRevision::with_previous(&self.events)
     }
 
     /// The first `count` events, and the others.

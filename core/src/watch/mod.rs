@@ -14,15 +14,18 @@
 //!   shard's lock, so that no revision is missed or seen twice at the border.
 //! - Publish waits for nobody. A stream whose client is slow holds at most its byte budget and one oversized message; what is
 //!   beyond it is read from history again when the client has caught up.
+//! - A revision that is too long for memory stays in history; its message only says where ([`LongRevision`]).
 //! - A progress message follows every event at or below its revision on that stream.
 //!
 //! The core ([`core`]) knows neither threads nor clocks; [`hub`] adds both. Encoding is left to the API layer.
 
+mod chunk;
 mod core;
 mod counters;
 mod hub;
 mod index;
 mod interval_index;
+mod long_revision;
 mod message;
 mod shared;
 mod stream;
@@ -31,11 +34,13 @@ mod tests;
 
 use quorate_proto::RawKv;
 
-use crate::mvcc::{KeyFilter, ReadError, RevisionEvents, Store};
+use crate::mvcc::{EventPage, ReadError, Store};
+use crate::types::Revision;
 
 pub use self::core::Limits;
 pub use self::counters::Counters;
 pub use self::hub::{HubOptions, WatchHub};
+pub use self::long_revision::LongRevision;
 pub use self::message::{CreateWatch, EventBlock, EventView, Filters, SharedEvent, WatchMessage};
 pub use self::stream::{StreamHandle, StreamReceiver};
 
@@ -54,12 +59,11 @@ pub trait History: Send + Sync {
     /// The newest compaction mark; zero or less when the store was never compacted.
     fn compact_revision(&self) -> i64;
 
-    /// The events of revisions `from..=to`, whole revisions in order, ending early once about `max_bytes` were read. A revision may be longer
-    /// than that by itself: events of keys that are not `wanted` may be left out.
+    /// The events from `from` on, up to main revision `to`, ending at any event once about `max_bytes` were read.
     ///
     /// # Errors
     /// `Compacted` when `from` is below the compaction mark; a watch may start at the mark itself.
-    fn events(&self, from: i64, to: i64, max_bytes: usize, wanted: KeyFilter) -> Result<Vec<RevisionEvents>, ReadError>;
+    fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError>;
 
     /// The pair as it stood just before the main revision `before`; none when there was none or it is compacted.
     fn previous(&self, key: &[u8], before: i64) -> Result<Option<RawKv>, ReadError>;
@@ -78,8 +82,8 @@ impl History for Store {
         Store::compact_revision(self)
     }
 
-    fn events(&self, from: i64, to: i64, max_bytes: usize, wanted: KeyFilter) -> Result<Vec<RevisionEvents>, ReadError> {
-        Store::events(self, from, to, max_bytes, wanted)
+    fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {
+        Store::events(self, from, to, max_bytes)
     }
 
     fn previous(&self, key: &[u8], before: i64) -> Result<Option<RawKv>, ReadError> {

@@ -15,15 +15,15 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::History;
-use super::core::{Batch, ShardEffects, StreamKey, WatchShard};
+use super::chunk::{self, Chunk};
+use super::core::{Batch, ShardEffects, Spans, StreamKey, WatchShard};
 use super::counters::Counters;
 use super::message::WatchMessage;
 use crate::mvcc::{ReadError, RevisionEvents};
+use crate::types::Revision;
 
 /// Bytes of events that may wait for the fan-out thread: a second or two of writes at full speed.
 const QUEUE_BYTES: usize = 32 * 1024 * 1024;
-/// Bytes of history read at once for lagging watchers; well below a stream's budget, so that a chunk mostly fits.
-const CHUNK_BYTES: usize = 256 * 1024;
 /// Bytes in a batch of jobs that the fan-out thread takes as one: what a busy store publishes meanwhile costs one wake a stream.
 const MERGE_BYTES: usize = 256 * 1024;
 /// Bytes of events that wait for the fan-out thread's next tick while nobody watches: a wake for each batch would serve nobody.
@@ -37,6 +37,8 @@ const RETRY: Duration = Duration::from_millis(1);
 
 pub(super) struct Shared {
     pub history: Arc<dyn History>,
+    /// As [`super::HubOptions::chunk_bytes`].
+    pub chunk_bytes: usize,
     pub shards: Box<[Mutex<Shard>]>,
     pub next_shard: AtomicUsize,
     pub queue: Mutex<Queue>,
@@ -333,19 +335,9 @@ impl Shared {
         if head < from {
             return CatchUpRound::NotYet;
         }
-        let newest: Vec<u64> = self.shards.iter().map(|shard| shard.lock().core.newest()).collect();
-        let wanted = |key: &[u8]| self.shards.iter().any(|shard| shard.lock().core.is_watched(key));
-        match self.history.events(from, head, CHUNK_BYTES, &wanted) {
-            Ok(revisions) => {
-                let chunk = Batch::new(revisions);
-                // A chunk that ends early was cut for its size, or has no events after: the next read tells.
-                let to = chunk.last_revision().unwrap_or(head);
-                for (shard, newest) in newest.into_iter().enumerate() {
-                    self.with(shard, |core| core.catch_up(&chunk, from, to, newest));
-                }
-                // Those just served wait one past the chunk; the round goes on behind them.
-                *cursor = to + 2;
-            }
+        match self.read_history(from, head) {
+            // Those just served wait one past the chunk; the round goes on behind them.
+            Ok(to) => *cursor = to + 2,
             Err(ReadError::FutureRevision) => return CatchUpRound::NotYet,
             Err(ReadError::Compacted) if self.history.compact_revision() > from => {
                 let mark = self.history.compact_revision();
@@ -357,6 +349,35 @@ impl Shared {
             }
         }
         CatchUpRound::Done
+    }
+
+    /// Gives the shards a chunk of the revisions `from..=head`; tells the last of them.
+    fn read_history(&self, from: i64, head: i64) -> Result<i64, ReadError> {
+        match chunk::read(&*self.history, from, head, self.chunk_bytes)? {
+            Chunk::Revisions { revisions, to } => {
+                let chunk = Batch::new(revisions);
+                self.each_shard(|core| core.catch_up(&chunk, from, to));
+                Ok(to)
+            }
+            Chunk::Long => self.pass_long(from).map(|()| from),
+        }
+    }
+
+    /// Walks over a long revision once for all, so that each watcher has to read only the part that concerns it.
+    fn pass_long(&self, revision: i64) -> Result<(), ReadError> {
+        let mut found: Vec<_> = self.shards.iter().map(|shard| (Spans::default(), shard.lock().core.newest())).collect();
+        let mut next = Some(Revision::new(revision, 0));
+        while let Some(from) = next {
+            let page = self.history.events(from, revision, self.chunk_bytes)?;
+            for (shard, (spans, _)) in self.shards.iter().zip(&mut found) {
+                shard.lock().core.find_spans(&page.events, spans);
+            }
+            next = page.next;
+        }
+        for (shard, (spans, newest)) in found.iter().enumerate() {
+            self.with(shard, |core| core.catch_up_long(revision, spans, *newest));
+        }
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 //! messages to send.
 //!
 //! What a message takes beyond what the hub holds of it, the pairs before its events, is read here and in parts, so that one message
-//! is never much larger than [`MESSAGE_BYTES`] unless one revision is.
+//! is never much larger than [`MESSAGE_BYTES`] unless one revision is, and never than [`LONG_BYTES`].
 //!
 //! Invariants: messages come out in the order of the outbox; what the receiver holds still counts against the stream's budget
 //! until it comes for more; dropping the receiver frees all that the stream had.
@@ -15,11 +15,14 @@ use std::task::{Context, Poll, Waker};
 use tokio_stream::Stream;
 
 use super::core::StreamKey;
-use super::message::{CreateWatch, WatchMessage};
+use super::message::{CreateWatch, Cut, WatchMessage};
 use super::shared::Shared;
+use crate::mvcc::ReadError;
 
 /// Bytes from which a message ends with the revision at hand, once the pairs before its events were read.
 const MESSAGE_BYTES: usize = 1024 * 1024;
+/// Bytes with the pairs before from which a revision is given as [`WatchMessage::Long`].
+const LONG_BYTES: usize = 4 * MESSAGE_BYTES;
 
 /// The request side of a stream. Calls are short and never wait; answers come through the receiver, in the order of the calls.
 #[derive(Clone)]
@@ -132,6 +135,16 @@ impl StreamReceiver {
         self.taken.len()
     }
 
+    /// Reads a [`WatchMessage::Long`] at once and gives it as `Events`; other messages stay as they are. For watches that are known to have few
+    /// events in any revision.
+    ///
+    /// # Errors
+    /// When the revision was compacted meanwhile, or cannot be read. The stream is then of no more use.
+    pub fn whole(&self, message: WatchMessage) -> Result<WatchMessage, ReadError> {
+        let WatchMessage::Long { id, mut events, revision, .. } = message else { return Ok(message) };
+        Ok(WatchMessage::Events { id, events: events.read(&*self.handle.shared.history, usize::MAX)?, revision, fragment: false })
+    }
+
     fn poll(&mut self, waker: &Waker) -> Poll<Option<WatchMessage>> {
         if let Some(message) = self.next_taken() {
             return Poll::Ready(Some(message));
@@ -146,11 +159,17 @@ impl StreamReceiver {
     /// Does for a message what was kept off the publish path: reads the pairs before, cuts fragments.
     fn finish(&mut self, message: WatchMessage) -> WatchMessage {
         let WatchMessage::Events { id, mut events, mut revision, fragment } = message else { return message };
-        if let Some(count) = events.fill_previous(&*self.handle.shared.history, MESSAGE_BYTES) {
+        let cut = events.fill_previous(&*self.handle.shared.history, MESSAGE_BYTES, LONG_BYTES);
+        if let Some(Cut::At(count) | Cut::Long(count)) = cut
+            && count < events.len()
+        {
             let (first, rest) = events.split(count);
             self.rest = Some(WatchMessage::Events { id, events: rest, revision, fragment });
             revision = first.last_revision();
             events = first;
+        }
+        if let Some(Cut::Long(_)) = cut {
+            return WatchMessage::Long { id, events: Box::new(events.long()), revision, fragment };
         }
         let pieces = if fragment { events.fragments(self.fragment_bytes) } else { None };
         let Some(pieces) = pieces else { return WatchMessage::Events { id, events, revision, fragment: false } };

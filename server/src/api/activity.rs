@@ -19,6 +19,7 @@ use quorate_insight::{
 use quorate_proto::{etcdserverpb as pb, insight};
 use tonic::Status;
 
+use super::key_answer::KeyAnswer;
 use super::{ApiContext, authz::Caller, call_info::CallInfo, context::CountingSender, listeners::LISTENERS};
 use crate::{
     net::{ConnInfo, Remote},
@@ -45,9 +46,8 @@ fn write(key: &[u8], writes: u64, bytes: usize) -> (&[u8], insight::Calls) {
     (key, insight::Calls { writes, written_bytes: bytes as u64, ..Default::default() })
 }
 
-/// Whatever the answer.
-impl<R> Touches<R> for pb::RangeRequest {
-    fn touched<'a>(&'a self, _: Option<&R>, changes: &mut Vec<(&'a [u8], insight::Calls)>) {
+impl Touches<pb::RangeResponse> for pb::RangeRequest {
+    fn touched<'a>(&'a self, _: Option<&pb::RangeResponse>, changes: &mut Vec<(&'a [u8], insight::Calls)>) {
         changes.push(read(&self.key));
     }
 }
@@ -99,10 +99,10 @@ struct Followed<M> {
 
 impl ApiContext {
     /// Has `serve` answer a request, and counts it if somebody listens.
-    pub async fn counted<M, R, F>(&self, call: CallInfo<'_>, request: M, serve: impl FnOnce(M) -> F) -> Result<R, Status>
+    pub async fn counted<M, R, F>(&self, call: CallInfo<'_>, request: M, serve: impl FnOnce(M) -> F) -> Result<KeyAnswer<R>, Status>
     where
         M: Touches<R>,
-        F: Future<Output = Result<R, Status>>,
+        F: Future<Output = Result<KeyAnswer<R>, Status>>,
     {
         let followed = (self.listeners.are_there()).then(|| {
             let (request, info) = (request.clone(), call.client.cloned());
@@ -110,7 +110,7 @@ impl ApiContext {
         });
         let answer = serve(request).await;
         if let Some(followed) = followed {
-            self.count(*followed, answer.as_ref().ok()).await;
+            self.count(*followed, answer.as_ref().ok().map(|answer| &answer.message)).await;
         }
         answer
     }

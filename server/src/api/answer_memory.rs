@@ -39,6 +39,15 @@ impl AnswerShare {
         self.bytes += if taken { bytes } else { 0 };
         taken
     }
+
+    /// The same for the only list of an answer, which keeps nothing once it is refused: others may have what it took.
+    pub fn take_or_leave(&mut self, bytes: usize) -> bool {
+        let taken = self.take(bytes);
+        if !taken {
+            *self = self.of.share();
+        }
+        taken
+    }
 }
 
 impl Drop for AnswerShare {
@@ -59,5 +68,6 @@ mod tests {
         assert!(first.take(60) && !first.take(41) && second.take(40) && !second.take(1));
         drop(first);
         assert!(second.take(60) && !second.take(1));
+        assert!(!second.take_or_leave(1) && memory.share().take(100));
     }
 }

@@ -167,8 +167,10 @@ impl InternalWatch {
     /// The next events. Fails when the watch ends: compacted away, or the server stops.
     pub async fn next(&mut self) -> Result<WatchedEvents, Status> {
         loop {
-            match self.receiver.recv().await {
+            let message = self.receiver.recv().await;
+            match message.map(|message| self.receiver.whole(message)).transpose().map_err(super::status::read_status)? {
                 Some(WatchMessage::Events { events, revision, .. }) => return Ok(WatchedEvents { events, revision }),
+                Some(WatchMessage::Long { .. }) => unreachable!("it was read whole"),
                 Some(WatchMessage::Created { .. } | WatchMessage::Progress { .. }) => {}
                 Some(WatchMessage::Refused { reason, .. }) => return Err(Status::unknown(reason)),
                 Some(WatchMessage::Canceled { compact_revision, .. }) if compact_revision > 0 => {

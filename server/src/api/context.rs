@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status, metadata::MetadataMap};
 
 use super::{
     Context, Limits,
+    answer_memory::AnswerMemory,
     authz::Caller,
     call_info::CallInfo,
     client_version::{ClientVersions, RpcKind},
@@ -51,6 +52,8 @@ pub struct ApiContext {
     versions: ClientVersions,
     /// Who follows what clients ask.
     pub(super) listeners: Listeners,
+    /// Room for the pairs of lists.
+    pub(super) answers: Arc<AnswerMemory>,
 }
 
 /// Whether a learner, which has no vote and may lag, serves the call.
@@ -66,7 +69,8 @@ impl ApiContext {
     /// One over `context`.
     pub fn new(context: Context, limits: Limits) -> ApiContext {
         let versions = ClientVersions::new(context.metrics.clone());
-        ApiContext { context, limits, versions, listeners: Listeners::default() }
+        let answers = AnswerMemory::new(limits.message_memory);
+        ApiContext { context, limits, versions, listeners: Listeners::default(), answers }
     }
 
     /// Runs a unary method. `learner` looks at the message, since a learner serves some requests of a method and not others.

@@ -13,17 +13,18 @@ use tonic::{Request, Response, Status};
 use super::{
     ApiContext, Method,
     activity::Touches,
-    answer_memory::{AnswerMemory, AnswerShare},
     authz::Caller,
     call_info::CallInfo,
     context::{CountingSender, LearnerPolicy, mismatched},
-    decode, quota,
+    decode,
+    key_answer::{KeyAnswer, Lists, Stored},
+    kv_wire, quota,
     status::ApiError,
     stream::GeneratorStream,
 };
 use crate::{
-    mvcc::{Page, RangeResult, Store, StoredPairs},
-    state::{self, ApplyResult, TxnOpOutcome, TxnOutcome},
+    mvcc::{Page, RangeResult, Store},
+    state::{self, ApplyResult, Deleted, TxnOpOutcome, TxnOutcome},
     telemetry::{Read, trace::within},
     types::KeyRange,
 };
@@ -37,7 +38,7 @@ pub struct Kv(pub Arc<ApiContext>);
 /// A call on keys: one request, one answer.
 pub trait KeyCall: Message + Touches<Self::Answer> + Default {
     /// What it is answered with.
-    type Answer: Message + 'static;
+    type Answer: Lists;
     /// Its name.
     const METHOD: Method;
 
@@ -47,18 +48,10 @@ pub trait KeyCall: Message + Touches<Self::Answer> + Default {
     }
 
     /// Answers it.
-    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Result<Self::Answer, Status>> + Send;
+    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Answered<Self::Answer>> + Send;
 }
 
-/// The answer to a range whose pairs may be too many for the memory there is.
-pub struct ListAnswer {
-    /// Without its pairs when they are in `stored`.
-    pub answer: pb::RangeResponse,
-    /// Where they are.
-    pub stored: Option<StoredPairs>,
-    /// Held as long as the pairs of `answer`.
-    pub memory: AnswerShare,
-}
+type Answered<R> = Result<KeyAnswer<R>, Status>;
 
 impl KeyCall for pb::RangeRequest {
     type Answer = pb::RangeResponse;
@@ -68,8 +61,8 @@ impl KeyCall for pb::RangeRequest {
         if self.serializable { LearnerPolicy::Serves } else { LearnerPolicy::Refuses }
     }
 
-    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Result<pb::RangeResponse, Status>> + Send {
-        range(ctx, caller, self)
+    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Answered<pb::RangeResponse>> + Send {
+        list(ctx, caller, self)
     }
 }
 
@@ -77,7 +70,7 @@ impl KeyCall for pb::PutRequest {
     type Answer = pb::PutResponse;
     const METHOD: Method = Method::Put;
 
-    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Result<pb::PutResponse, Status>> + Send {
+    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Answered<pb::PutResponse>> + Send {
         put(ctx, caller, self)
     }
 }
@@ -86,7 +79,7 @@ impl KeyCall for pb::DeleteRangeRequest {
     type Answer = pb::DeleteRangeResponse;
     const METHOD: Method = Method::DeleteRange;
 
-    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Result<pb::DeleteRangeResponse, Status>> + Send {
+    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Answered<pb::DeleteRangeResponse>> + Send {
         delete_range(ctx, caller, self)
     }
 }
@@ -95,66 +88,28 @@ impl KeyCall for pb::TxnRequest {
     type Answer = pb::TxnResponse;
     const METHOD: Method = Method::Txn;
 
-    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Result<pb::TxnResponse, Status>> + Send {
-        txn(ctx, caller, self)
+    fn serve(self, ctx: &ApiContext, caller: Caller) -> impl Future<Output = Answered<pb::TxnResponse>> + Send {
+        txn_with_lists(ctx, caller, self)
     }
 }
 
 /// Answers a call on keys, and counts it for those who follow what clients ask.
-pub async fn answer<C: KeyCall>(ctx: &ApiContext, info: CallInfo<'_>, request: C) -> Result<C::Answer, Status> {
-    answer_by(ctx, info, request, |request, caller| request.serve(ctx, caller)).await
-}
-
-async fn answer_by<C, R, F>(
-    ctx: &ApiContext,
-    info: CallInfo<'_>,
-    request: C,
-    work: impl FnOnce(C, Caller) -> F,
-) -> Result<R, Status>
-where
-    C: KeyCall + Touches<R>,
-    F: Future<Output = Result<R, Status>>,
-{
+pub async fn answer<C: KeyCall>(ctx: &ApiContext, info: CallInfo<'_>, request: C) -> Answered<C::Answer> {
     let serve = |request: C| {
         let learner = request.learner();
-        ctx.answer(C::METHOD, info, request, learner, work)
+        ctx.answer(C::METHOD, info, request, learner, |request, caller| request.serve(ctx, caller))
     };
     ctx.counted(info, request, serve).await
-}
-
-/// Answers a range; the pairs of a long list are only in memory as far as `memory` has room for them.
-pub async fn answer_list(
-    ctx: &ApiContext,
-    info: CallInfo<'_>,
-    request: pb::RangeRequest,
-    memory: &Arc<AnswerMemory>,
-) -> Result<ListAnswer, Status> {
-    let serve = async |request: pb::RangeRequest, caller: Caller| {
-        let memory = memory.clone();
-        let read = move |store: &Store, query: &entry::Range| {
-            let mut share = memory.share();
-            let mut keep = |bytes| {
-                let has_room = share.take(bytes);
-                if !has_room {
-                    // The list keeps nothing then, and others may have what it took.
-                    share = memory.share();
-                }
-                has_room
-            };
-            let (result, stored) = store.range_sparing(query, &mut keep)?;
-            Ok((result, stored, share))
-        };
-        let (result, stored, memory) = ctx.range_by(&caller, decode::range(request)?, read).await?;
-        let header = ctx.header(result.revision);
-        Ok(ListAnswer { answer: range_response(result, header), stored, memory })
-    };
-    answer_by(ctx, info, request, serve).await
 }
 
 impl Kv {
     async fn answer<C: KeyCall>(&self, request: Request<C>) -> Result<Response<C::Answer>, Status> {
         let (metadata, extensions, message) = request.into_parts();
-        answer(&self.0, CallInfo::new(&metadata, &extensions), message).await.map(Response::new)
+        let answer = answer(&self.0, CallInfo::new(&metadata, &extensions), message).await?;
+        Ok(match answer.short_len() {
+            Some(_) => Response::new(answer.message),
+            None => kv_wire::stand_in(answer.encode(&self.0)?),
+        })
     }
 }
 
@@ -196,69 +151,89 @@ impl pb::kv_server::Kv for Kv {
     }
 }
 
-/// Answers a range.
+/// Answers a range of one pair at most.
 pub async fn range(ctx: &ApiContext, caller: Caller, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
-    let result = ctx.range(&caller, decode::range(request)?).await?;
-    let header = ctx.header(result.revision);
-    Ok(range_response(result, header))
+    list(ctx, caller, request).await?.whole()
+}
+
+/// Answers a range; its pairs are in memory only if there is room for them.
+async fn list(ctx: &ApiContext, caller: Caller, request: pb::RangeRequest) -> Answered<pb::RangeResponse> {
+    let mut memory = ctx.answers.share();
+    let read = move |store: &Store, query: &entry::Range| {
+        Ok((store.range_sparing(query, &mut |bytes| memory.take_or_leave(bytes))?, memory))
+    };
+    let (mut result, memory) = ctx.range_by(&caller, decode::range(request)?, read).await?;
+    let (header, stored) = (ctx.header(result.revision), result.stored.take().map(Some).into_iter().collect());
+    Ok(KeyAnswer { message: range_response(result, header), stored, memory: Some(memory) })
 }
 
 fn range_response(result: RangeResult, header: pb::ResponseHeader) -> pb::RangeResponse {
     pb::RangeResponse { header: Some(header), kvs: result.kvs, more: result.more, count: result.count }
 }
 
-/// Answers a put.
-pub async fn put(ctx: &ApiContext, caller: Caller, request: pb::PutRequest) -> Result<pb::PutResponse, Status> {
+async fn put(ctx: &ApiContext, caller: Caller, request: pb::PutRequest) -> Answered<pb::PutResponse> {
     ctx.check_quota(quota::put_cost(&request)).await?;
     match ctx.propose(&caller, entry::command::Op::Put(decode::put(request)?)).await? {
-        (ApplyResult::Put { prev }, header) => Ok(pb::PutResponse { header: Some(header), prev_kv: prev }),
+        (ApplyResult::Put { prev }, header) => Ok(pb::PutResponse { header: Some(header), prev_kv: prev }.into()),
         _ => Err(mismatched(Method::Put)),
     }
 }
 
 /// Answers a deletion.
-pub async fn delete_range(
-    ctx: &ApiContext,
-    caller: Caller,
-    request: pb::DeleteRangeRequest,
-) -> Result<pb::DeleteRangeResponse, Status> {
-    match ctx.propose(&caller, entry::command::Op::DeleteRange(decode::delete_range(request)?)).await? {
-        (ApplyResult::DeleteRange { deleted, prev }, header) => {
-            Ok(pb::DeleteRangeResponse { header: Some(header), deleted, prev_kvs: prev })
-        }
-        _ => Err(mismatched(Method::DeleteRange)),
-    }
+pub async fn delete_range(ctx: &ApiContext, caller: Caller, request: pb::DeleteRangeRequest) -> Answered<pb::DeleteRangeResponse> {
+    let (ApplyResult::DeleteRange(deleted), header) =
+        ctx.propose(&caller, entry::command::Op::DeleteRange(decode::delete_range(request)?)).await?
+    else {
+        return Err(mismatched(Method::DeleteRange));
+    };
+    let mut stored = Stored::new();
+    KeyAnswer { message: delete_response(deleted, header, &mut stored), stored, memory: None }.measured(ctx).await
 }
 
-/// Answers a transaction.
+fn delete_response(deleted: Deleted, header: pb::ResponseHeader, stored: &mut Stored) -> pb::DeleteRangeResponse {
+    stored.push_back(deleted.stored);
+    pb::DeleteRangeResponse { header: Some(header), deleted: deleted.count, prev_kvs: deleted.prev }
+}
+
+/// Answers a transaction whose operations read one pair each at most.
 pub async fn txn(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
+    txn_with_lists(ctx, caller, request).await?.whole()
+}
+
+async fn txn_with_lists(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> Answered<pb::TxnResponse> {
     ctx.check_quota(quota::txn_cost(&request)).await?;
     let txn = decode::txn(request, ctx.limits.max_txn_ops)?;
     if decode::is_read_only(&txn) {
-        let _span = ctx.read_txn_span(&txn);
-        if !decode::is_serializable(&txn) {
-            ctx.barrier().await?;
-        }
-        let allowed = ctx.allow_reads(&caller, ranges_of(&txn)).await?;
-        let small = reads_single_keys(&txn);
-        let read = ctx.read(small, move |store| {
-            let before = store.revision();
-            let outcome = state::read_txn(store, &txn)?;
-            // Every read of the transaction was at one revision, which is the header's; a transaction without reads shows none.
-            let read_at = outcome.ops.iter().find_map(|op| match op {
-                TxnOpOutcome::Range(result) => Some(result.revision),
-                _ => None,
-            });
-            Ok((outcome, read_at.unwrap_or(before)))
+        return read_txn(ctx, caller, txn).await;
+    }
+    let (ApplyResult::Txn(outcome), header) = ctx.propose(&caller, entry::command::Op::Txn(txn)).await? else {
+        return Err(mismatched(Method::Txn));
+    };
+    let mut stored = Stored::new();
+    KeyAnswer { message: txn_response(outcome, header, &mut stored), stored, memory: None }.measured(ctx).await
+}
+
+async fn read_txn(ctx: &ApiContext, caller: Caller, txn: entry::Txn) -> Answered<pb::TxnResponse> {
+    let _span = ctx.read_txn_span(&txn);
+    if !decode::is_serializable(&txn) {
+        ctx.barrier().await?;
+    }
+    let allowed = ctx.allow_reads(&caller, ranges_of(&txn)).await?;
+    let mut memory = ctx.answers.share();
+    let read = ctx.read(reads_single_keys(&txn), move |store| {
+        let before = store.revision();
+        let outcome = state::read_txn(store, &txn, &mut |bytes| memory.take(bytes))?;
+        // Every read of the transaction was at one revision, which is the header's; a transaction without reads shows none.
+        let read_at = outcome.ops.iter().find_map(|op| match op {
+            TxnOpOutcome::Range(result) => Some(result.revision),
+            _ => None,
         });
-        let (outcome, revision) = ctx.timed(Read::ReadonlyTxn, read).await?;
-        ctx.still_allowed(&allowed)?;
-        return Ok(txn_response(outcome, ctx.header(revision)));
-    }
-    match ctx.propose(&caller, entry::command::Op::Txn(txn)).await? {
-        (ApplyResult::Txn(outcome), header) => Ok(txn_response(outcome, header)),
-        _ => Err(mismatched(Method::Txn)),
-    }
+        Ok((outcome, read_at.unwrap_or(before), memory))
+    });
+    let (outcome, revision, memory) = ctx.timed(Read::ReadonlyTxn, read).await?;
+    ctx.still_allowed(&allowed)?;
+    let mut stored = Stored::new();
+    Ok(KeyAnswer { message: txn_response(outcome, ctx.header(revision), &mut stored), stored, memory: Some(memory) })
 }
 
 /// The keys and range ends that a transaction that only reads looks at, on either branch, comparisons included.
@@ -283,26 +258,28 @@ fn inner_header(revision: i64) -> pb::ResponseHeader {
     pb::ResponseHeader { revision, ..Default::default() }
 }
 
-fn txn_response(outcome: TxnOutcome, header: pb::ResponseHeader) -> pb::TxnResponse {
-    let responses = outcome.ops.into_iter().map(|op| pb::ResponseOp { response: Some(op_response(op)) }).collect();
+/// What of its lists is not in memory is added to `stored`.
+fn txn_response(outcome: TxnOutcome, header: pb::ResponseHeader, stored: &mut Stored) -> pb::TxnResponse {
+    let responses = outcome.ops.into_iter().map(|op| pb::ResponseOp { response: Some(op_response(op, stored)) }).collect();
     pb::TxnResponse { header: Some(header), succeeded: outcome.succeeded, responses }
 }
 
-fn op_response(outcome: TxnOpOutcome) -> pb::response_op::Response {
+fn op_response(outcome: TxnOpOutcome, stored: &mut Stored) -> pb::response_op::Response {
     use pb::response_op::Response as R;
     match outcome {
-        TxnOpOutcome::Range(result) => {
+        TxnOpOutcome::Range(mut result) => {
+            stored.push_back(result.stored.take());
             let header = inner_header(result.revision);
             R::ResponseRange(range_response(result, header))
         }
         TxnOpOutcome::Put { prev, revision } => {
             R::ResponsePut(pb::PutResponse { header: Some(inner_header(revision)), prev_kv: prev })
         }
-        TxnOpOutcome::DeleteRange { deleted, prev, revision } => {
-            R::ResponseDeleteRange(pb::DeleteRangeResponse { header: Some(inner_header(revision)), deleted, prev_kvs: prev })
+        TxnOpOutcome::DeleteRange(deleted, revision) => {
+            R::ResponseDeleteRange(delete_response(deleted, inner_header(revision), stored))
         }
         // The header of a nested transaction is there and says nothing.
-        TxnOpOutcome::Txn(outcome, _) => R::ResponseTxn(txn_response(outcome, inner_header(0))),
+        TxnOpOutcome::Txn(outcome, _) => R::ResponseTxn(txn_response(outcome, inner_header(0), stored)),
     }
 }
 

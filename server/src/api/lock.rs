@@ -33,7 +33,7 @@ impl v3lockpb::lock_server::Lock for Lock {
     async fn unlock(&self, request: Request<v3lockpb::UnlockRequest>) -> Result<Response<v3lockpb::UnlockResponse>, Status> {
         let work = |request: v3lockpb::UnlockRequest, caller| async {
             let delete = pb::DeleteRangeRequest { key: request.key, ..Default::default() };
-            let response = kv::delete_range(&self.0, caller, delete).await.map_err(concurrency::without_code)?;
+            let response = kv::delete_range(&self.0, caller, delete).await.map_err(concurrency::without_code)?.message;
             Ok(v3lockpb::UnlockResponse { header: response.header })
         };
         self.0.unary(Method::Unlock, request, refuses, work).await

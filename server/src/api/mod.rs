@@ -23,7 +23,9 @@ pub mod election;
 pub mod etcd_log;
 pub mod health;
 pub mod insight;
+mod key_answer;
 pub mod kv;
+mod kv_wire;
 pub mod lease;
 mod listeners;
 pub mod lock;
@@ -41,6 +43,7 @@ mod trace;
 mod unary;
 pub mod watch;
 mod watch_frame;
+mod watch_long;
 mod watch_permissions;
 mod watch_wire;
 
@@ -158,7 +161,7 @@ pub fn routes(context: Context, limits: Limits) -> (Routes, Arc<UnaryCalls>) {
             )
         };
     }
-    let routes = Routes::new(service!(KvServer, kv::Kv))
+    let routes = Routes::new(kv_wire::LongAnswers(service!(KvServer, kv::Kv)))
         .add_service(watch_wire::WatchServer::new(watch::Watch(ctx.clone()), limit))
         .add_service(service!(LeaseServer, lease::Lease))
         .add_service(service!(ClusterServer, cluster::Cluster))

@@ -42,6 +42,7 @@ mod backup;
 mod coordination;
 mod insight;
 mod keys;
+mod long_answers;
 mod measures;
 
 const MEMBER: u64 = 7;

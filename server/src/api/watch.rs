@@ -18,12 +18,13 @@ use super::{
     status::ApiError,
     stream::GeneratorStream,
     watch_frame::{Frames, encoded},
+    watch_long::LongAnswer,
     watch_permissions::{WatchPermission, WatchPermissions},
 };
 use crate::{
     auth::AccessKind,
     types::KeyRange,
-    watch::{CreateWatch, Filters, Limits, StreamHandle, WatchMessage},
+    watch::{CreateWatch, Filters, Limits, StreamHandle, StreamReceiver, WatchMessage},
 };
 
 /// The id in answers that stand for no single watch.
@@ -66,15 +67,13 @@ async fn serve(
             },
             message = messages.recv() => match message {
                 Some(first) => {
-                    let (mut frames, mut next) = (Frames::new(ctx.header(0)), Some(first));
-                    // A put that many watches of a stream see comes as many messages at once.
-                    while let Some(message) = next {
-                        claims.told(&message);
-                        let (revision, response, events) = answer(message);
-                        frames.add(revision, &response, events, messages.taken());
-                        next = if frames.is_full() { None } else { messages.next_taken() };
+                    let (frames, long) = gather(&ctx, first, &mut messages, &mut claims);
+                    if frames.answers() > 0 {
+                        out.send_many(frames.answers(), frames).await;
                     }
-                    out.send_many(frames.answers(), frames).await;
+                    if let Some(long) = long {
+                        Box::pin(long.send(&ctx, fragment_bytes, &mut out)).await?;
+                    }
                 }
                 None => return Err(ApiError::Stopped.into()),
             },
@@ -86,6 +85,26 @@ async fn serve(
             }
         }
     }
+}
+
+/// A message and those that came with it, as far as they leave together: a put that many watches of a stream see comes as many messages at once.
+/// A long revision leaves by itself, after them.
+fn gather(
+    ctx: &ApiContext,
+    first: WatchMessage,
+    messages: &mut StreamReceiver,
+    claims: &mut WatchPermissions,
+) -> (Frames, Option<LongAnswer>) {
+    let (mut frames, mut next) = (Frames::new(ctx.header(0)), Some(first));
+    while let Some(message) = next {
+        claims.told(&message);
+        match answer(message) {
+            Ok((revision, response, events)) => frames.add(revision, &response, events, messages.taken()),
+            Err(long) => return (frames, Some(long)),
+        }
+        next = if frames.is_full() { None } else { messages.next_taken() };
+    }
+    (frames, None)
 }
 
 /// The client's next request, once the hub can take the answer to it: a client that asks and does not listen waits.
@@ -156,10 +175,10 @@ fn create(request: &pb::WatchCreateRequest) -> CreateWatch {
     }
 }
 
-/// A message as etcd's answer: the revision for its header, the answer without that, and its events.
-fn answer(message: WatchMessage) -> (i64, pb::WatchResponse, Bytes) {
+/// A message as etcd's answer: the revision for its header, the answer without that, and its events. A long revision has none at once.
+fn answer(message: WatchMessage) -> Result<(i64, pb::WatchResponse, Bytes), LongAnswer> {
     let plain = |watch_id| pb::WatchResponse { watch_id, ..Default::default() };
-    match message {
+    Ok(match message {
         // Created and canceled at once, under no id.
         WatchMessage::Refused { revision, reason } => {
             let refused = pb::WatchResponse { created: true, canceled: true, cancel_reason: reason.to_string(), ..plain(NO_WATCH) };
@@ -174,7 +193,8 @@ fn answer(message: WatchMessage) -> (i64, pb::WatchResponse, Bytes) {
             (revision, pb::WatchResponse { fragment, ..plain(id) }, encoded(&events))
         }
         WatchMessage::Progress { id, revision } => (revision, plain(id), Bytes::new()),
-    }
+        WatchMessage::Long { id, events, revision, fragment } => return Err(LongAnswer { id, events, revision, fragment }),
+    })
 }
 
 #[cfg(test)]

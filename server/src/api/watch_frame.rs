@@ -42,23 +42,40 @@ impl Frames {
     /// Adds an answer as of `revision`: `response`, which has neither header nor events, and `events`, which are encoded. As many as `others`
     /// like it may follow.
     pub fn add(&mut self, revision: i64, response: &pb::WatchResponse, events: Bytes, others: usize) {
-        if self.header_field.is_empty() || self.header.revision != revision {
-            self.header.revision = revision;
-            self.header_field.clear();
-            prost::encoding::message::encode(HEADER, &self.header, &mut self.header_field);
-        }
-        let length = self.header_field.len() + response.encoded_len() + events.len();
+        let length = events.len();
         let (copied, shared) = if events.len() < SHARED_EVENTS { (events, None) } else { (Bytes::new(), Some(events)) };
         let room = BESIDE_EVENTS + copied.len();
         if self.out.capacity() - self.out.len() < room {
             self.out.reserve(room * (1 + others.min(MOST_ANSWERS)));
         }
-        self.out.put_u8(0);
-        self.out.put_u32(length as u32);
-        self.out.put_slice(&self.header_field);
-        response.encode(&mut self.out).expect("the buffer grows");
+        self.begin(revision, response, length);
         self.out.put_slice(&copied);
         self.shared = shared;
+    }
+
+    /// An answer up to its events, which have so many bytes and follow as [`Frames::continuation`]; `None` when gRPC cannot carry that.
+    pub fn beginning(header: pb::ResponseHeader, response: &pb::WatchResponse, events: usize) -> Option<Self> {
+        u32::try_from(events.checked_add(2 * BESIDE_EVENTS)?).ok()?;
+        let mut frames = Self::new(header);
+        frames.begin(header.revision, response, events);
+        Some(frames)
+    }
+
+    /// Some encoded events of the answer that was begun.
+    pub fn continuation(events: Bytes) -> Self {
+        Self { out: events.into(), ..Self::new(pb::ResponseHeader::default()) }
+    }
+
+    fn begin(&mut self, revision: i64, response: &pb::WatchResponse, events: usize) {
+        if self.header_field.is_empty() || self.header.revision != revision {
+            self.header.revision = revision;
+            self.header_field.clear();
+            prost::encoding::message::encode(HEADER, &self.header, &mut self.header_field);
+        }
+        self.out.put_u8(0);
+        self.out.put_u32((self.header_field.len() + response.encoded_len() + events) as u32);
+        self.out.put_slice(&self.header_field);
+        response.encode(&mut self.out).expect("the buffer grows");
         self.answers += 1;
     }
 

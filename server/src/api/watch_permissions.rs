@@ -45,7 +45,7 @@ impl WatchPermissions {
             }
             WatchMessage::Refused { .. } => drop(self.asked.pop_front()),
             WatchMessage::Canceled { id, .. } => drop(self.held.remove(id)),
-            WatchMessage::Events { .. } | WatchMessage::Progress { .. } => {}
+            WatchMessage::Events { .. } | WatchMessage::Long { .. } | WatchMessage::Progress { .. } => {}
         }
     }
 

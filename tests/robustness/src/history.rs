@@ -232,7 +232,7 @@ mod tests {
 
     fn read(book: &Book, revision: i64, seen: &KeyValue) {
         let (number, _) = book.begin(1, |_| Op::Range(Range { key: "a".into(), ..Default::default() }));
-        let result = RangeResult { kvs: vec![RawKv::from(seen)], more: false, count: 1, revision };
+        let result = RangeResult { kvs: vec![RawKv::from(seen)], stored: None, more: false, count: 1, revision };
         book.end(number, Response::Read(Ok(result)));
     }
 

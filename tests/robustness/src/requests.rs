@@ -82,7 +82,11 @@ fn revision(header: Option<&pb::ResponseHeader>) -> i64 {
 }
 
 fn read(a: pb::RangeResponse) -> RangeResult {
-    RangeResult { revision: revision(a.header.as_ref()), kvs: a.kvs, more: a.more, count: a.count }
+    RangeResult { revision: revision(a.header.as_ref()), kvs: a.kvs, stored: None, more: a.more, count: a.count }
+}
+
+fn deleted(a: pb::DeleteRangeResponse) -> quorate::state::Deleted {
+    quorate::state::Deleted { count: a.deleted, prev: a.prev_kvs, stored: None }
 }
 
 fn parts(answer: pb::TxnResponse) -> TxnOutcome {
@@ -91,7 +95,8 @@ fn parts(answer: pb::TxnResponse) -> TxnOutcome {
         Some(Response::ResponseRange(a)) => TxnOpOutcome::Range(read(a)),
         Some(Response::ResponsePut(a)) => TxnOpOutcome::Put { revision: revision(a.header.as_ref()), prev: a.prev_kv },
         Some(Response::ResponseDeleteRange(a)) => {
-            TxnOpOutcome::DeleteRange { revision: revision(a.header.as_ref()), deleted: a.deleted, prev: a.prev_kvs }
+            let at = revision(a.header.as_ref());
+            TxnOpOutcome::DeleteRange(deleted(a), at)
         }
         _ => TxnOpOutcome::Txn(TxnOutcome::default(), 0),
     };
@@ -112,8 +117,8 @@ pub async fn ask_as(client: &Client, op: &Op, stale: bool) -> Response {
     let asked = match op {
         Op::Put(p) => client.put(put(p)).await.map(|a| done(a.header.as_ref(), ApplyResult::Put { prev: a.prev_kv })),
         Op::DeleteRange(d) => client.delete_range(delete(d)).await.map(|a| {
-            let outcome = ApplyResult::DeleteRange { deleted: a.deleted, prev: a.prev_kvs };
-            done(a.header.as_ref(), outcome)
+            let header = a.header;
+            done(header.as_ref(), ApplyResult::DeleteRange(deleted(a)))
         }),
         Op::Txn(t) => client.txn(txn(t)).await.map(|a| {
             let header = a.header;

@@ -133,16 +133,15 @@ pub(crate) fn pair(raw: &quorate_proto::RawKv) -> KeyValue {
 
 /// What an answer shows, in the form in which the model says it.
 fn shown(outcome: &ApplyResult) -> Shown {
+    let deletion = |d: &quorate::state::Deleted| Shown::Delete { deleted: d.count, prev: d.prev.iter().map(pair).collect() };
     match outcome {
         ApplyResult::Put { prev } => Shown::Put { prev: prev.as_ref().map(pair) },
-        ApplyResult::DeleteRange { deleted, prev } => Shown::Delete { deleted: *deleted, prev: prev.iter().map(pair).collect() },
+        ApplyResult::DeleteRange(deleted) => deletion(deleted),
         ApplyResult::Txn(txn) => {
             let op = |o: &TxnOpOutcome| match o {
                 TxnOpOutcome::Range(r) => Shown::Range { kvs: r.kvs.iter().map(pair).collect(), count: r.count, more: r.more },
                 TxnOpOutcome::Put { prev, .. } => Shown::Put { prev: prev.as_ref().map(pair) },
-                TxnOpOutcome::DeleteRange { deleted, prev, .. } => {
-                    Shown::Delete { deleted: *deleted, prev: prev.iter().map(pair).collect() }
-                }
+                TxnOpOutcome::DeleteRange(deleted, _) => deletion(deleted),
                 TxnOpOutcome::Txn(..) => Shown::Done,
             };
             Shown::Txn { succeeded: txn.succeeded, ops: txn.ops.iter().map(op).collect() }
@@ -187,10 +186,10 @@ fn writers(seen: &Seen, wrote: &mut BTreeMap<usize, i64>, found: &mut Vec<String
         let Ok(outcome) = &answer.result else { continue };
         let writes = match (&o.op, outcome) {
             (Op::Put(_), _) => true,
-            (Op::DeleteRange(_), ApplyResult::DeleteRange { deleted, .. }) => *deleted > 0,
+            (Op::DeleteRange(_), ApplyResult::DeleteRange(deleted)) => deleted.count > 0,
             (Op::Txn(_), ApplyResult::Txn(txn)) => txn.ops.iter().any(|o| match o {
                 TxnOpOutcome::Put { .. } => true,
-                TxnOpOutcome::DeleteRange { deleted, .. } => *deleted > 0,
+                TxnOpOutcome::DeleteRange(deleted, _) => deleted.count > 0,
                 _ => false,
             }),
             (Op::LeaseRevoke(revoke), _) => {

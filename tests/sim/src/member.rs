@@ -271,8 +271,10 @@ impl Member {
         let outgoing = Arc::<Outgoing>::default();
         let published = Arc::<Mutex<Published>>::default();
         let mut hub = None;
-        let options =
-            HubOptions { shards: 2, progress_interval: Duration::from_millis(900), seed: self.seed ^ u64::from(self.life) };
+        let seed = self.seed ^ u64::from(self.life);
+        // With small chunks a revision of a few events is a long one.
+        let chunk_bytes = if seed.is_multiple_of(3) { 12 } else { HubOptions::default().chunk_bytes };
+        let options = HubOptions { shards: 2, progress_interval: Duration::from_millis(900), seed, chunk_bytes };
         let sink = |store: &Arc<Store>| {
             let made = Arc::new(WatchHub::without_threads(store.clone(), options));
             hub = Some(made.clone());

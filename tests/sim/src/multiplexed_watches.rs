@@ -102,8 +102,10 @@ impl Simulation {
         }
         if member.paused_until.is_none() {
             let at = stream.at;
-            if let Err(e) = self.read_shared(sharer, &mut stream) {
-                return self.violation(format!("sharer {sharer} at member {at}: {e}"));
+            match self.read_shared(sharer, &mut stream) {
+                Ok(true) => {}
+                Ok(false) => return self.note(&format!("sharer {sharer} lost its stream at member {at}")),
+                Err(e) => return self.violation(format!("sharer {sharer} at member {at}: {e}")),
             }
             self.change_shared(sharer, &mut stream);
             if let Some(running) = &self.members[at].running {
@@ -171,12 +173,14 @@ impl Simulation {
         }
     }
 
-    fn read_shared(&mut self, sharer: usize, stream: &mut Stream) -> Result<(), String> {
+    /// False when the stream is over.
+    fn read_shared(&mut self, sharer: usize, stream: &mut Stream) -> Result<bool, String> {
         for _ in 0..self.chance.between(1, 30) {
             let Some(message) = stream.receiver.try_recv() else { break };
+            let Some(message) = self.whole(&stream.receiver, message)? else { return Ok(false) };
             self.take_shared(sharer, stream, message)?;
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Checks one message.
@@ -196,6 +200,7 @@ impl Simulation {
                 self.check_created(stream.at, revision)?;
                 self.watch_told(stream.at, revision);
             }
+            WatchMessage::Long { .. } => unreachable!("it was read whole"),
             WatchMessage::Refused { reason, .. } => return Err(format!("refused: {reason}")),
             WatchMessage::Canceled { id, compact_revision, reason, .. } => {
                 let w = sharers.named(id)?;

@@ -5,6 +5,7 @@
 use crate::simulation::{Event, MS, SECOND, Simulation};
 use crate::watch_check::{Following, ToldEvent};
 use bytes::Bytes;
+use quorate::mvcc::ReadError;
 use quorate::types::KeyRange;
 use quorate::watch::{CreateWatch, EventBlock, Filters, Limits, StreamHandle, StreamReceiver, WatchMessage};
 use std::sync::Arc;
@@ -151,7 +152,9 @@ impl Simulation {
 
     /// Checks one message; false when the watch is over and begins anew.
     fn message(&mut self, watcher: usize, s: &mut Stream, message: WatchMessage) -> Result<bool, String> {
+        let Some(message) = self.whole(&s.receiver, message)? else { return Ok(false) };
         match message {
+            WatchMessage::Long { .. } => unreachable!("it was read whole"),
             WatchMessage::Created { id, revision } => {
                 s.id = Some(id);
                 self.check_created(s.at, revision)?;
@@ -186,6 +189,16 @@ impl Simulation {
             }
         }
         Ok(true)
+    }
+
+    /// A message with a long revision read; `None` when that was compacted while it waited, which ends the stream.
+    pub fn whole(&self, receiver: &StreamReceiver, message: WatchMessage) -> Result<Option<WatchMessage>, String> {
+        let may_be_gone = matches!(message, WatchMessage::Long { revision, .. } if revision < self.compact_asked);
+        match receiver.whole(message) {
+            Ok(message) => Ok(Some(message)),
+            Err(ReadError::Compacted) if may_be_gone => Ok(None),
+            Err(e) => Err(format!("a long revision cannot be read: {e:?}")),
+        }
     }
 
     fn nothing_before(&mut self, watcher: usize, revision: i64) -> Result<(), String> {

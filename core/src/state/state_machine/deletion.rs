@@ -127,8 +127,7 @@ impl StateMachine {
         for change in deletion.overtook {
             self.take_in(change, applied);
         }
-        let (deleted, prev) = deletion.parts.done();
-        ApplyResult::DeleteRange { deleted, prev }
+        ApplyResult::DeleteRange(deletion.parts.done())
     }
 
     /// Takes a change into the digest and its events to the watches, in the order of the log.

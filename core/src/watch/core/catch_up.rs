@@ -4,8 +4,21 @@
 use std::collections::HashMap;
 
 use super::{Batch, WatchShard};
+use crate::mvcc::Event;
+use crate::types::Revision;
+use crate::watch::LongRevision;
 use crate::watch::index::{GroupId, WatcherId};
 use crate::watch::message::WatchMessage;
+
+/// Where in a long revision each group has events.
+#[derive(Default)]
+pub(in crate::watch) struct Spans(HashMap<GroupId, Span>);
+
+struct Span {
+    first: Revision,
+    last: Revision,
+    events: u64,
+}
 
 impl WatchShard {
     /// The lowest revision at or above `after` from which some watcher could go on.
@@ -18,21 +31,14 @@ impl WatchShard {
         self.serial
     }
 
-    /// True when somebody watches the key.
-    pub fn is_watched(&self, key: &[u8]) -> bool {
-        self.index.holds(key)
-    }
-
-    /// Takes in the history of revisions `from..=to`, with all events that somebody watched when the watcher `newest` was the newest one. Those
-    /// who came later wait for the next chunk.
-    pub fn catch_up(&mut self, chunk: &Batch, from: i64, to: i64, newest: u64) {
+    /// Takes in the history of revisions `from..=to`.
+    pub fn catch_up(&mut self, chunk: &Batch, from: i64, to: i64) {
         // History may be ahead of the batches published here. Those revisions will come that way.
         let to = to.min(self.published);
         if to < from {
             return;
         }
-        let was_there = |id: WatcherId| self.watchers[id as usize].as_ref().is_some_and(|watcher| watcher.serial <= newest);
-        let cohort: Vec<_> = self.resumable.range((from, 0)..(to + 1, 0)).copied().filter(|(_, id)| was_there(*id)).collect();
+        let cohort: Vec<_> = self.resumable.range((from, 0)..(to + 1, 0)).copied().collect();
         if cohort.is_empty() {
             return;
         }
@@ -45,6 +51,38 @@ impl WatchShard {
         }
         for group in self.matches.touched.drain(..) {
             self.matches.events[group as usize] = Vec::new();
+        }
+        self.settle();
+    }
+
+    /// Notes whom the next events of a long revision concern.
+    pub fn find_spans(&self, events: &[Event], spans: &mut Spans) {
+        for event in events {
+            self.index.find(event, |group| {
+                let span = spans.0.entry(group).or_insert(Span { first: event.revision, last: event.revision, events: 0 });
+                span.last = event.revision;
+                span.events += 1;
+            });
+        }
+    }
+
+    /// Takes watchers past a long revision, whose `spans` were begun when the watcher `newest` was the newest one. Those who came later wait for
+    /// the next round.
+    pub fn catch_up_long(&mut self, revision: i64, spans: &Spans, newest: u64) {
+        let cohort: Vec<_> = self.resumable.range((revision, 0)..(revision + 1, 0)).map(|(_, id)| *id).collect();
+        for id in cohort {
+            let watcher = self.watchers[id as usize].as_ref().expect("resumable holds watchers that exist");
+            if watcher.serial > newest {
+                continue;
+            }
+            self.resumable.remove(&(revision, id));
+            let told = spans.0.get(&watcher.group).map(|span| {
+                let group = self.index.group(watcher.group);
+                let events = Box::new(LongRevision::stored(group.range.clone(), group.options, span.first, span.last));
+                (WatchMessage::Long { id: watcher.id, events, revision, fragment: watcher.fragment }, span.events)
+            });
+            let fits = told.is_none_or(|(message, events)| self.offer_message(id, message, events));
+            self.resume_later(id, (!fits).then_some(revision), revision);
         }
         self.settle();
     }
@@ -66,6 +104,11 @@ impl WatchShard {
         let prev_kv = self.index.group(group).options.prev_kv;
         let blocks = shared.entry((group, start)).or_insert_with(|| super::blocks(&events[start..], prev_kv));
         let stopped = self.offer(id, blocks, to);
+        self.resume_later(id, stopped, to);
+    }
+
+    /// A watcher was given all up to `to`, unless it `stopped` before for want of room.
+    fn resume_later(&mut self, id: WatcherId, stopped: Option<i64>, to: i64) {
         let watcher = self.watchers[id as usize].as_mut().expect("resumable holds watchers that exist");
         let stream = &mut self.streams[watcher.stream as usize];
         watcher.from = stopped.unwrap_or(to + 1);

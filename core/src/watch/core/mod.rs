@@ -17,6 +17,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
+pub(super) use self::catch_up::Spans;
 use self::outbox::Outbox;
 use super::counters::Counters;
 use super::index::{GroupId, Index, Options, WatcherId};
@@ -449,24 +450,31 @@ impl WatchShard {
     /// Puts blocks on the watcher's stream, which then holds all its events up to `through`. Returns the revision at which it
     /// had to stop for want of room.
     fn offer(&mut self, id: WatcherId, blocks: &[Arc<EventBlock>], through: i64) -> Option<i64> {
-        let watcher = self.watchers[id as usize].as_mut().expect("the caller just saw it");
-        let slot = watcher.stream;
-        let stream = &mut self.streams[slot as usize];
-        let outbox = stream.outbox.as_mut().expect("a stream with watchers is open");
+        let watcher = self.watchers[id as usize].as_ref().expect("the caller just saw it");
+        let (watch, fragment) = (watcher.id, watcher.fragment);
         for (at, block) in blocks.iter().enumerate() {
-            let last = at + 1 == blocks.len();
-            let revision = if last { through } else { block.last_revision() };
-            let message = WatchMessage::Events { id: watcher.id, events: block.clone(), revision, fragment: watcher.fragment };
-            if !outbox.fits(&message) {
+            let revision = if at + 1 == blocks.len() { through } else { block.last_revision() };
+            let message = WatchMessage::Events { id: watch, events: block.clone(), revision, fragment };
+            if !self.offer_message(id, message, block.len() as u64) {
                 return Some(block.first_revision());
-            }
-            watcher.active = true;
-            self.delivered += block.len() as u64;
-            if outbox.push(message) {
-                self.effects.wake.push(slot);
             }
         }
         None
+    }
+
+    /// Puts a message of so many events on the watcher's stream; false when that has no room.
+    fn offer_message(&mut self, id: WatcherId, message: WatchMessage, events: u64) -> bool {
+        let watcher = self.watchers[id as usize].as_mut().expect("the caller just saw it");
+        let outbox = self.streams[watcher.stream as usize].outbox.as_mut().expect("a stream with watchers is open");
+        if !outbox.fits(&message) {
+            return false;
+        }
+        watcher.active = true;
+        self.delivered += events;
+        if outbox.push(message) {
+            self.effects.wake.push(watcher.stream);
+        }
+        true
     }
 }
 

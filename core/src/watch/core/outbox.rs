@@ -37,7 +37,7 @@ impl Outbox {
     /// Adds a message; true when the receiver must be woken.
     pub fn push(&mut self, message: WatchMessage) -> bool {
         self.queued += message.size();
-        self.answers += usize::from(!matches!(message, WatchMessage::Events { .. }));
+        self.answers += usize::from(!matches!(message, WatchMessage::Events { .. } | WatchMessage::Long { .. }));
         self.queue.push_back(message);
         !std::mem::replace(&mut self.signaled, true)
     }

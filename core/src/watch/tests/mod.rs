@@ -1,6 +1,7 @@
 //! Tests of the whole module over a store in memory, without threads unless the test is about them.
 
 mod cost;
+mod long_revisions;
 mod model;
 mod previous_pairs;
 mod rules;
@@ -12,7 +13,7 @@ use parking_lot::Mutex;
 use quorate_proto::RawKv;
 
 use super::{CreateWatch, Filters, History, HubOptions, Limits, StreamHandle, StreamReceiver, WatchHub, WatchMessage};
-use crate::mvcc::{Event, KeyFilter, ReadError, RevisionEvents};
+use crate::mvcc::{Event, EventPage, ReadError, RevisionEvents};
 use crate::types::{KeyRange, Revision};
 
 /// A store that only remembers its events.
@@ -27,9 +28,9 @@ struct State {
     compacted: i64,
     previous_reads: usize,
     broken: bool,
-    /// Revisions that one read gives at most; zero for no such bound.
+    /// Events that one read gives at most; zero for no such bound.
     most: usize,
-    /// Where reads of events began.
+    /// Where reads of events began, if that was the beginning of a revision.
     reads: Vec<i64>,
 }
 
@@ -72,25 +73,26 @@ impl History for Log {
         self.state.lock().compacted
     }
 
-    fn events(&self, from: i64, to: i64, max_bytes: usize, wanted: KeyFilter) -> Result<Vec<RevisionEvents>, ReadError> {
+    fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {
         let mut state = self.state.lock();
-        state.reads.push(from);
+        state.reads.extend((from.sub == 0).then_some(from.main));
         if state.broken {
             return Err(ReadError::Io("broken on purpose".into()));
         }
-        if from < state.compacted {
+        if from.main < state.compacted {
             return Err(ReadError::Compacted);
         }
-        let (mut out, mut bytes) = (Vec::new(), 0);
-        for revision in state.revisions.iter().filter(|r| (from..=to).contains(&r.revision)) {
-            if bytes >= max_bytes || (state.most > 0 && out.len() >= state.most) {
+        let (mut page, mut bytes) = (EventPage::default(), 0);
+        let revisions = state.revisions.iter().filter(|r| (from.main..=to).contains(&r.revision));
+        for event in revisions.flat_map(|r| &r.events).filter(|event| event.revision >= from) {
+            if bytes >= max_bytes || (state.most > 0 && page.events.len() >= state.most) {
+                page.next = page.events.last().map(|last| Revision::new(last.revision.main, last.revision.sub + 1));
                 break;
             }
-            bytes += revision.events.iter().map(|e| e.kv.0.len()).sum::<usize>();
-            let events = revision.events.iter().filter(|event| wanted(&event.key)).cloned().collect();
-            out.push(RevisionEvents { revision: revision.revision, events });
+            bytes += event.kv.0.len();
+            page.events.push(event.clone());
         }
-        Ok(out)
+        Ok(page)
     }
 
     fn previous(&self, key: &[u8], before: i64) -> Result<Option<RawKv>, ReadError> {
@@ -111,7 +113,11 @@ fn log_of(n: i64) -> Arc<Log> {
 }
 
 fn hub(log: &Arc<Log>) -> WatchHub {
-    let options = HubOptions { shards: 2, progress_interval: std::time::Duration::from_secs(10), seed: 3 };
+    hub_with_chunks(log, HubOptions::default().chunk_bytes)
+}
+
+fn hub_with_chunks(log: &Arc<Log>, chunk_bytes: usize) -> WatchHub {
+    let options = HubOptions { shards: 2, progress_interval: std::time::Duration::from_secs(10), seed: 3, chunk_bytes };
     WatchHub::without_threads(log.clone(), options)
 }
 
@@ -154,6 +160,7 @@ fn show(message: &WatchMessage) -> String {
                 .collect();
             format!("events {id} through {revision}{}: {}", if *fragment { " (more)" } else { "" }, list.join(" "))
         }
+        WatchMessage::Long { id, revision, .. } => format!("long {id} through {revision}"),
         WatchMessage::Progress { id, revision } => format!("progress {id} at {revision}"),
     }
 }

@@ -37,8 +37,17 @@ struct Client {
 impl Client {
     fn read(&mut self, most: usize) {
         for _ in 0..most {
-            let Some(message) = self.receiver.as_mut().and_then(StreamReceiver::try_recv) else { return };
-            self.check(&message);
+            let Some(receiver) = &mut self.receiver else { return };
+            let Some(message) = receiver.try_recv() else { return };
+            match receiver.whole(message) {
+                Ok(message) => self.check(&message),
+                // A long revision was compacted while it waited: the stream ends.
+                Err(error) => {
+                    assert_eq!(error, ReadError::Compacted);
+                    self.receiver = None;
+                    self.watches.values_mut().for_each(|watch| watch.over = true);
+                }
+            }
         }
     }
 
@@ -51,6 +60,7 @@ impl Client {
                 let old = self.watches.insert(*id, Watch { wish: Some(wish), from, ..Watch::default() });
                 assert!(old.is_none(), "automatic ids are not used twice");
             }
+            WatchMessage::Long { .. } => panic!("it was read whole"),
             WatchMessage::Refused { .. } => panic!("nothing here is refused"),
             WatchMessage::Canceled { id, compact_revision, .. } => {
                 let watch = self.watches.get_mut(id).expect("created first");
@@ -118,7 +128,8 @@ fn run(seed: u64, steps: usize) {
     let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let log = Arc::new(Log::default());
     log.state.lock().most = random.below(4) as usize;
-    let hub = hub(&log);
+    // With the small chunks a revision of more than one event is long.
+    let hub = hub_with_chunks(&log, [1, 12, 1 << 20, 1 << 20][seed as usize % 4]);
     let mut clients: Vec<Client> = Vec::new();
     let (mut unpublished, mut now) = (Vec::new(), 0);
     for _ in 0..steps {
@@ -214,7 +225,7 @@ fn run(seed: u64, steps: usize) {
 /// that closed streams leave nothing.
 #[test]
 fn random_scripts_agree_with_the_model() {
-    for seed in 1..=300 {
+    for seed in 1..=600 {
         run(seed, 250);
     }
 }

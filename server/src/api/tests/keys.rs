@@ -1,8 +1,6 @@
 //! Reads, writes and transactions, held against etcd's answers.
 
 use super::*;
-use crate::net::{ConnInfo, Remote};
-use prost::Message as _;
 
 /// Puts, reads, deletions and compactions carry etcd's headers, values and refusals.
 #[tokio::test]
@@ -124,33 +122,4 @@ async fn streamed_range_equals_range() {
     assert_eq!((only.count, only.kvs.len(), only.header.unwrap().revision), (120, 0, 121));
     assert!(stream.next().await.is_none());
     world.stop().await;
-}
-
-/// A list is the same whether memory has room for its pairs or they are read while they are sent.
-#[tokio::test]
-async fn a_list_with_and_without_room() {
-    for memory in [1 << 20, 10_000, 0] {
-        let world = World::start(1, |limits, _| limits.message_memory = memory).await;
-        let mut kv = world.kv();
-        for n in 0..150 {
-            kv.put(put(&format!("k{n:04}"), &"v".repeat(10 * n))).await.unwrap();
-        }
-        for (range_end, limit) in [("l", 0), ("k0003", 0), ("l", 140)] {
-            let query = pb::RangeRequest { key: "k".into(), range_end: range_end.into(), limit, ..Default::default() };
-            let client = ConnInfo { listener: "client", remote: Remote::Unix, tls: false, common_name: None };
-            let message = query.encode_to_vec().into();
-            let answer = world.unary.call(0, Arc::default(), Arc::new(client), message).await.unwrap();
-            let mut bytes = answer.first.to_vec();
-            if let Some(mut rest) = answer.rest {
-                while let Some(piece) = rest.next().await {
-                    bytes.extend(piece.unwrap());
-                }
-            }
-            let announced = u32::from_be_bytes(bytes[1..5].try_into().unwrap()) as usize;
-            assert_eq!((bytes[0], announced), (0, bytes.len() - 5));
-            let expected = kv.range(query).await.unwrap().into_inner();
-            assert_eq!(pb::RangeResponse::decode(&bytes[5..]).unwrap(), expected, "{memory} bytes of memory, up to {range_end}");
-        }
-        world.stop().await;
-    }
 }

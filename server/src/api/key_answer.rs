@@ -1,0 +1,246 @@
+//! Answers to calls on keys, and how the long ones leave: in pieces, encoded as the client takes them. A list of everything that an API server has
+//! is in memory once at most, and not at all where there is no room for it.
+//!
+//! Invariant: fields leave in the order of their numbers, as from an encoder of whole messages.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bytes::Bytes;
+use prost::Message;
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
+use quorate_http2::UnaryAnswer;
+use quorate_proto::{RawKv, etcdserverpb as pb};
+use tonic::Status;
+
+use super::{
+    ApiContext,
+    answer_memory::AnswerShare,
+    stream::{Yielder, generate},
+};
+use crate::mvcc::StoredPairs;
+
+/// An answer that is longer than this leaves in pieces of about this size.
+const PIECE: usize = 64 << 10;
+/// Bytes of pairs read at once for an answer that is not in memory.
+const READ: usize = 4 * PIECE;
+/// Bytes before a field's payload, at most.
+const FIELD_HEAD: usize = 16;
+
+/// For each list of an answer in turn, what follows its pairs; nothing for those beyond.
+pub type Stored = VecDeque<Option<Box<StoredPairs>>>;
+
+/// An answer whose pairs may be too many for the memory there is.
+pub struct KeyAnswer<R> {
+    /// Without the pairs that are `stored`.
+    pub message: R,
+    pub stored: Stored,
+    /// Held as long as the pairs of `message`.
+    pub memory: Option<AnswerShare>,
+}
+
+impl<R> From<R> for KeyAnswer<R> {
+    fn from(message: R) -> Self {
+        Self { message, stored: Stored::new(), memory: None }
+    }
+}
+
+impl<R: Lists> KeyAnswer<R> {
+    fn is_whole(&self) -> bool {
+        self.stored.iter().all(Option::is_none)
+    }
+
+    /// The answer to a request that has no list of more than one pair.
+    pub fn whole(self) -> Result<R, Status> {
+        if self.is_whole() { Ok(self.message) } else { Err(Status::internal("an answer has more pairs than were asked for")) }
+    }
+
+    /// The length of the message, if it is all of the answer and leaves at once.
+    pub fn short_len(&self) -> Option<usize> {
+        Some(self.message.encoded_len()).filter(|length| *length <= PIECE && self.is_whole())
+    }
+
+    /// Measures what a write has left in the store for its answer. Whatever goes wrong here, the write is done.
+    pub async fn measured(mut self, ctx: &ApiContext) -> Result<Self, Status> {
+        if !self.is_whole() {
+            let mut stored = self.stored;
+            let measure = move |_: &_| stored.iter_mut().flatten().try_for_each(|pairs| pairs.measure()).map(|()| stored);
+            self.stored = ctx.read(false, measure).await.map_err(|error| {
+                Status::unknown(format!("the request was applied, but its answer cannot be read: {}", error.message()))
+            })?;
+        }
+        Ok(self)
+    }
+
+    /// As a frame of gRPC.
+    pub fn encode(mut self, ctx: &Arc<ApiContext>) -> Result<UnaryAnswer, Status> {
+        if let Some(length) = self.short_len() {
+            let mut out = head(length as u64, length)?;
+            self.message.encode(&mut out).expect("a vector grows");
+            return Ok(Bytes::from(out).into());
+        }
+        let Parts { parts, length } = self.message.into_parts(&mut self.stored);
+        let (ctx, memory) = (ctx.clone(), self.memory);
+        let rest = generate(|out| async move {
+            let _memory = memory;
+            send(&ctx, parts, out).await
+        });
+        Ok(UnaryAnswer { first: head(length, 0)?.into(), rest: Some(rest) })
+    }
+}
+
+/// What comes before an answer of `length` bytes, with room for so many of them. A vector takes single bytes at a third of what `BytesMut` needs.
+fn head(length: u64, room: usize) -> Result<Vec<u8>, Status> {
+    let Ok(announced) = u32::try_from(length) else {
+        return Err(Status::resource_exhausted(format!(
+            "an answer of {length} bytes is more than gRPC can carry; ask for a part of the keys"
+        )));
+    };
+    let mut out = Vec::with_capacity(5 + room);
+    out.push(0);
+    out.extend_from_slice(&announced.to_be_bytes());
+    Ok(out)
+}
+
+/// A message whose pairs are not encoded yet.
+#[derive(Default)]
+pub struct Parts {
+    parts: Vec<Part>,
+    length: u64,
+}
+
+/// Pairs come with the number of their field, which is below 16.
+enum Part {
+    Encoded(Vec<u8>),
+    Held(u32, Vec<RawKv>),
+    Stored(u32, Box<StoredPairs>),
+}
+
+impl Parts {
+    fn of(message: &impl Message) -> Self {
+        Self::default().encoded(message.encode_to_vec())
+    }
+
+    fn encoded(mut self, bytes: Vec<u8>) -> Self {
+        self.length += bytes.len() as u64;
+        self.parts.push(Part::Encoded(bytes));
+        self
+    }
+
+    /// Adds the next list of an answer.
+    fn list(mut self, field: u32, held: Vec<RawKv>, stored: &mut Stored) -> Self {
+        self.length += held.iter().map(|kv| (1 + encoded_len_varint(kv.0.len() as u64) + kv.0.len()) as u64).sum::<u64>();
+        self.parts.push(Part::Held(field, held));
+        if let Some(pairs) = stored.pop_front().flatten() {
+            self.length += pairs.encoded_len();
+            self.parts.push(Part::Stored(field, pairs));
+        }
+        self
+    }
+
+    fn nested(self, field: u32, inner: Self) -> Self {
+        let mut head = Vec::new();
+        put_field_head(field, inner.length, &mut head);
+        let mut all = self.encoded(head);
+        all.length += inner.length;
+        all.parts.extend(inner.parts);
+        all
+    }
+}
+
+fn put_field_head(field: u32, length: u64, out: &mut Vec<u8>) {
+    encode_key(field, WireType::LengthDelimited, out);
+    encode_varint(length, out);
+}
+
+/// An answer that may have lists of pairs. The numbers below are those of its fields.
+pub trait Lists: Message + Default + 'static {
+    fn into_parts(self, stored: &mut Stored) -> Parts;
+}
+
+impl Lists for pb::PutResponse {
+    fn into_parts(self, _: &mut Stored) -> Parts {
+        Parts::of(&self)
+    }
+}
+
+impl Lists for pb::RangeResponse {
+    fn into_parts(self, stored: &mut Stored) -> Parts {
+        let Self { header, kvs, more, count } = self;
+        let end = Self { more, count, ..Self::default() };
+        Parts::of(&Self { header, ..Self::default() }).list(2, kvs, stored).encoded(end.encode_to_vec())
+    }
+}
+
+impl Lists for pb::DeleteRangeResponse {
+    fn into_parts(mut self, stored: &mut Stored) -> Parts {
+        let held = std::mem::take(&mut self.prev_kvs);
+        Parts::of(&self).list(3, held, stored)
+    }
+}
+
+impl Lists for pb::TxnResponse {
+    fn into_parts(mut self, stored: &mut Stored) -> Parts {
+        use pb::response_op::Response;
+        let responses = std::mem::take(&mut self.responses);
+        responses.into_iter().fold(Parts::of(&self), |all, op| {
+            let (field, inner) = match op.response {
+                Some(Response::ResponseRange(inner)) => (1, inner.into_parts(stored)),
+                Some(Response::ResponsePut(inner)) => (2, inner.into_parts(stored)),
+                Some(Response::ResponseDeleteRange(inner)) => (3, inner.into_parts(stored)),
+                Some(Response::ResponseTxn(inner)) => (4, inner.into_parts(stored)),
+                None => return all.nested(3, Parts::default()),
+            };
+            all.nested(3, Parts::default().nested(field, inner))
+        })
+    }
+}
+
+async fn send(ctx: &ApiContext, parts: Vec<Part>, out: Yielder<Bytes>) -> Result<(), Status> {
+    let mut pieces = Pieces { piece: Vec::new(), out };
+    for part in parts {
+        match part {
+            Part::Encoded(bytes) => pieces.put(None, &bytes).await,
+            Part::Held(field, pairs) => pieces.put_pairs(field, pairs).await,
+            Part::Stored(field, mut stored) => loop {
+                let pairs;
+                (pairs, stored) = ctx.read(false, move |_| Ok((stored.read(READ)?, stored))).await?;
+                if pairs.is_empty() {
+                    break;
+                }
+                pieces.put_pairs(field, pairs).await;
+            },
+        }
+    }
+    if !pieces.piece.is_empty() {
+        pieces.out.send(pieces.piece.into()).await;
+    }
+    Ok(())
+}
+
+/// Gathers bytes until they make a piece.
+struct Pieces {
+    piece: Vec<u8>,
+    out: Yielder<Bytes>,
+}
+
+impl Pieces {
+    async fn put_pairs(&mut self, field: u32, pairs: Vec<RawKv>) {
+        for RawKv(pair) in pairs {
+            self.put(Some(field), &pair).await;
+        }
+    }
+
+    /// Adds bytes, as they are or as a field.
+    async fn put(&mut self, field: Option<u32>, bytes: &[u8]) {
+        // Few pairs are longer than a piece; most make one together.
+        let least = if self.piece.is_empty() { PIECE + PIECE / 8 } else { 0 };
+        self.piece.reserve(least.max(FIELD_HEAD + bytes.len()));
+        if let Some(field) = field {
+            put_field_head(field, bytes.len() as u64, &mut self.piece);
+        }
+        self.piece.extend_from_slice(bytes);
+        if self.piece.len() >= PIECE {
+            self.out.send(std::mem::take(&mut self.piece).into()).await;
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Answers and events that are not in memory as a whole are what they would be if they were.
+
+use super::*;
+use crate::net::{ConnInfo, Remote};
+use bytes::Bytes;
+use pb::{request_op::Request as Ask, response_op::Response as Told};
+use prost::Message;
+use quorate_proto::RawKv;
+use quorate_proto::mvccpb::event::EventType;
+
+fn kv(world: &World) -> KvClient<Channel> {
+    world.kv().max_decoding_message_size(usize::MAX)
+}
+
+fn txn(ops: impl IntoIterator<Item = Ask>) -> pb::TxnRequest {
+    pb::TxnRequest { success: ops.into_iter().map(|op| pb::RequestOp { request: Some(op) }).collect(), ..Default::default() }
+}
+
+fn all() -> pb::RangeRequest {
+    pb::RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() }
+}
+
+fn delete_all() -> pb::DeleteRangeRequest {
+    pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: true }
+}
+
+/// Writes so many keys from `k` on, and gives their pairs as the store has them.
+async fn fill(world: &World, keys: usize, key_bytes: usize, value_bytes: usize) -> Vec<RawKv> {
+    let numbers: Vec<_> = (0..keys).collect();
+    for some in numbers.chunks(50) {
+        let one = |n: &usize| Ask::RequestPut(put(&format!("k{n:0key_bytes$}"), &"v".repeat(value_bytes + n % 100)));
+        kv(world).txn(txn(some.iter().map(one))).await.unwrap();
+    }
+    world.node.handle().store().range(&decode::range(all()).unwrap()).unwrap().kvs
+}
+
+/// Asks past the router; the answer's bytes are those that an encoder of whole messages makes.
+async fn directly<R: Message + Default>(world: &World, method: &str, request: &impl Message) -> R {
+    let client = ConnInfo { listener: "client", remote: Remote::Unix, tls: false, common_name: None };
+    let method = world.unary.method(&format!("/etcdserverpb.KV/{method}")).unwrap();
+    let answer = world.unary.call(method, Arc::default(), Arc::new(client), request.encode_to_vec().into()).await.unwrap();
+    let mut bytes = answer.first.to_vec();
+    if let Some(mut rest) = answer.rest {
+        while let Some(piece) = rest.next().await {
+            bytes.extend(piece.unwrap());
+        }
+    }
+    assert_eq!((bytes[0], u32::from_be_bytes(bytes[1..5].try_into().unwrap()) as usize), (0, bytes.len() - 5));
+    let answer = R::decode(&bytes[5..]).unwrap();
+    assert!(answer.encode_to_vec() == bytes[5..]);
+    answer
+}
+
+/// The lists of an answer, one after the other.
+fn lists(answer: pb::TxnResponse) -> Vec<Vec<RawKv>> {
+    let of = |op: pb::ResponseOp| match op.response.unwrap() {
+        Told::ResponseRange(range) => vec![range.kvs],
+        Told::ResponseDeleteRange(deletion) => vec![deletion.prev_kvs],
+        Told::ResponseTxn(nested) => lists(nested),
+        Told::ResponsePut(_) => Vec::new(),
+    };
+    answer.responses.into_iter().flat_map(of).collect()
+}
+
+fn keys(pairs: &[RawKv]) -> Vec<Bytes> {
+    pairs.iter().map(|pair| pair.decode().unwrap().key).collect()
+}
+
+/// A list is the same whether memory has room for its pairs or they are read while they are sent, by itself or in a transaction that reads.
+#[tokio::test]
+async fn lists_with_and_without_room() {
+    for memory in [8 << 20, 300_000, 0] {
+        let world = World::start(1, |limits, _| limits.message_memory = memory).await;
+        let mut pairs = fill(&world, 150, 4, 700).await;
+        kv(&world).put(put("kz", &"v".repeat(200_000))).await.unwrap();
+        pairs.extend(kv(&world).range(get("kz")).await.unwrap().into_inner().kvs);
+        for (range_end, limit, listed, count) in [("l", 0, 151, 151), ("k0003", 0, 3, 3), ("l", 140, 140, 151), ("k0", 0, 0, 0)] {
+            let query = pb::RangeRequest { range_end: range_end.into(), limit, ..all() };
+            let answer: pb::RangeResponse = directly(&world, "Range", &query).await;
+            assert!(answer.kvs == pairs[..listed], "{memory} bytes of memory, up to {range_end}");
+            assert_eq!((answer.count, answer.more, answer.header.unwrap().revision), (count, limit > 0, 5));
+            assert!(kv(&world).range(query.clone()).await.unwrap().into_inner() == answer);
+            let both = txn([Ask::RequestRange(query), Ask::RequestRange(get("k0001")), Ask::RequestRange(all())]);
+            let answer: pb::TxnResponse = directly(&world, "Txn", &both).await;
+            assert!(kv(&world).txn(both).await.unwrap().into_inner() == answer);
+            assert!(lists(answer) == [&pairs[..listed], &pairs[1..2], &pairs]);
+        }
+        world.stop().await;
+    }
+}
+
+/// Each list of a transaction that writes shows its own moment, though it is read when all is over; so does what a deletion took.
+#[tokio::test]
+async fn lists_of_writes() {
+    let world = World::alone().await;
+    let pairs = fill(&world, 600, 3000, 2000).await;
+    let keys_only = Ask::RequestRange(pb::RangeRequest { keys_only: true, ..all() });
+    let nested = txn([keys_only.clone(), Ask::RequestRange(all()), Ask::RequestDeleteRange(delete_all())]);
+    let ops = [keys_only, Ask::RequestPut(put("a", "1")), Ask::RequestTxn(nested), Ask::RequestRange(all())];
+    let told = lists(directly(&world, "Txn", &txn(ops)).await);
+    assert!(told[0] == told[1] && keys(&told[0]) == keys(&pairs) && value(&told[0][599]).is_empty());
+    assert!(told[2..] == [&pairs[..], &pairs, &[]]);
+
+    let pairs = fill(&world, 600, 4, 5000).await;
+    let answer = kv(&world).delete_range(delete_all()).await.unwrap().into_inner();
+    assert!(answer.deleted == 600 && answer.prev_kvs == pairs);
+    world.stop().await;
+}
+
+/// A long revision reaches a watcher as one message, or in fragments, between the revisions around it: as it happens and from the history.
+#[tokio::test]
+async fn events_of_a_long_revision() {
+    for (count, key_bytes, value_bytes) in [(1500, 2000, 0), (300, 4, 20_000)] {
+        let world = World::alone().await;
+        let pairs = fill(&world, count, key_bytes, value_bytes).await;
+        let revision = world.node.handle().store().revision() + 1;
+        let watch = async |fragment, prev_kv| {
+            let (key, range_end) = ("k".into(), "l".into());
+            let create =
+                pb::WatchCreateRequest { key, range_end, start_revision: revision, fragment, prev_kv, ..Default::default() };
+            let create = pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) };
+            let mut client = WatchClient::new(world.channel.clone()).max_decoding_message_size(usize::MAX);
+            let mut stream = client.watch(tokio_stream::once(create).chain(tokio_stream::pending())).await.unwrap().into_inner();
+            assert!(stream.next().await.unwrap().unwrap().created);
+            stream
+        };
+        let mut live = Some(watch(false, true).await);
+        kv(&world).delete_range(pb::DeleteRangeRequest { prev_kv: false, ..delete_all() }).await.unwrap();
+        kv(&world).put(put("kz", "1")).await.unwrap();
+        for (fragment, prev_kv) in [(false, true), (false, true), (true, true), (false, false)] {
+            let mut stream = match live.take() {
+                Some(stream) => stream,
+                None => watch(fragment, prev_kv).await,
+            };
+            let mut answers = vec![stream.next().await.unwrap().unwrap()];
+            while answers.last().unwrap().fragment {
+                answers.push(stream.next().await.unwrap().unwrap());
+            }
+            assert_eq!(answers.len() > 1, fragment);
+            assert!(!fragment || answers.iter().all(|answer| answer.encoded_len() <= 2 << 20));
+            let mut events: Vec<_> = answers.into_iter().flat_map(|answer| answer.events).collect();
+            if events.len() == count {
+                events.extend(stream.next().await.unwrap().unwrap().events);
+            }
+            assert_eq!((events.len(), value(events.pop().unwrap().kv.as_ref().unwrap())), (count + 1, "1".to_owned()));
+            for (event, pair) in events.iter().zip(&pairs) {
+                let gone = event.kv.as_ref().unwrap().decode().unwrap();
+                assert_eq!(
+                    (event.r#type(), gone.mod_revision, gone.key),
+                    (EventType::Delete, revision, pair.decode().unwrap().key)
+                );
+                assert!(event.prev_kv.as_ref() == prev_kv.then_some(pair));
+            }
+        }
+        world.stop().await;
+    }
+}
