@@ -13,11 +13,10 @@ use axum::Router;
 use axum::body::{Body, BodyDataStream};
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
-use http_body_util::BodyExt;
 use prost::Message;
-use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions};
+use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor};
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, MapAccess, SeqAccess, Visitor};
 use tokio::sync::mpsc;
@@ -27,6 +26,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 use tower::ServiceExt;
 
+use super::json_answers::{Answers, Piece};
 use super::route_table::ROUTES;
 use crate::net::ConnInfo;
 use crate::net::grpc_timeout;
@@ -149,16 +149,22 @@ impl JsonTranscoder {
         {
             return if method.is_server_streaming() { Ok(stream_refusal(&status)) } else { Err(status) };
         }
-        let mut answers = Answers { body: response.into_body(), buffer: BytesMut::new(), output: method.output() };
+        let mut answers = Answers::new(response.into_body(), method.output());
         if method.is_server_streaming() {
             return stream(answers, deadline).await;
         }
         let answer = answers.next().await.ok_or_else(|| Status::internal("the call had no answer"))??;
+        if !answer.is_last {
+            // Whatever goes wrong from here on cuts the body short.
+            let rest = futures::stream::unfold(answers, |mut answers| async { Some((answers.next().await?, answers)) });
+            let texts = tokio_stream::once(Ok(answer)).chain(rest).map(|piece| piece.map(|piece| piece.text));
+            return Ok((ANSWER, Body::from_stream(texts)).into_response());
+        }
         // The status comes after the answer and may still be an error.
         if let Some(Err(status)) = answers.next().await {
             return Err(status);
         }
-        Ok((ANSWER, answer).into_response())
+        Ok((ANSWER, answer.text).into_response())
     }
 }
 
@@ -313,54 +319,6 @@ fn frame(message: &DynamicMessage) -> Bytes {
 
 // === answers ===
 
-/// The answers of a call, as JSON texts; an error is the last.
-struct Answers {
-    body: Body,
-    buffer: BytesMut,
-    output: MessageDescriptor,
-}
-
-impl Answers {
-    async fn next(&mut self) -> Option<Result<String, Status>> {
-        loop {
-            if let Some(message) = self.take() {
-                return Some(render(message, self.output.clone()));
-            }
-            match self.body.frame().await? {
-                Err(e) => return Some(Err(Status::internal(e.to_string()))),
-                Ok(frame) => match frame.into_data() {
-                    Ok(data) => self.buffer.extend_from_slice(&data),
-                    Err(frame) => {
-                        let status = frame.trailers_ref().and_then(Status::from_header_map)?;
-                        return (status.code() != Code::Ok).then_some(Err(status));
-                    }
-                },
-            }
-        }
-    }
-
-    fn take(&mut self) -> Option<Bytes> {
-        let mut head = self.buffer.get(..5)?;
-        head.advance(1);
-        let length = head.get_u32() as usize;
-        if self.buffer.len() - 5 < length {
-            return None;
-        }
-        self.buffer.advance(5);
-        Some(self.buffer.split_to(length).freeze())
-    }
-}
-
-fn render(message: Bytes, output: MessageDescriptor) -> Result<String, Status> {
-    let internal = |e: String| Status::internal(e);
-    let message = DynamicMessage::decode(output, message).map_err(|e| internal(e.to_string()))?;
-    let mut out = serde_json::Serializer::new(Vec::new());
-    message
-        .serialize_with_options(&mut out, &SerializeOptions::new().use_proto_field_name(true))
-        .map_err(|e| internal(e.to_string()))?;
-    String::from_utf8(out.into_inner()).map_err(|e| internal(e.to_string()))
-}
-
 /// A stream's answer begins with its first message, because an error before it still sets the HTTP status.
 async fn stream(mut answers: Answers, deadline: Option<Instant>) -> Result<Response, Status> {
     let first = match answers.next().await {
@@ -379,18 +337,16 @@ async fn stream(mut answers: Answers, deadline: Option<Instant>) -> Result<Respo
             };
             let answer = tokio::select! {
                 () = sender.closed() => return,
-                () = ends => {
-                    let _ = sender.send(error_line(&late())).await;
-                    return;
-                }
+                () = ends => Some(Err(late())),
                 answer = answers.next() => answer,
             };
-            let text = match answer {
+            let (text, is_over) = match answer {
                 None => return,
-                Some(Ok(text)) => line(&text),
-                Some(Err(status)) => error_line(&status),
+                Some(Ok(piece)) => (line(&piece), false),
+                // An error has a line of its own.
+                Some(Err(status)) => (format!("{}{}", if answers.is_midway() { "\n" } else { "" }, error_line(&status)), true),
             };
-            if sender.send(text).await.is_err() {
+            if sender.send(text).await.is_err() || is_over {
                 return;
             }
         }
@@ -399,8 +355,8 @@ async fn stream(mut answers: Answers, deadline: Option<Instant>) -> Result<Respo
     Ok((ANSWER, Body::from_stream(texts.map(Ok::<_, Infallible>))).into_response())
 }
 
-fn line(text: &str) -> String {
-    format!("{{\"result\":{text}}}\n")
+fn line(Piece { text, is_first, is_last }: &Piece) -> String {
+    [if *is_first { "{\"result\":" } else { "" }, text, if *is_last { "}\n" } else { "" }].concat()
 }
 
 fn error_line(status: &Status) -> String {

@@ -7,6 +7,7 @@
 mod access;
 mod health;
 mod json;
+mod json_answers;
 mod pages;
 mod route_table;
 mod status_page;
