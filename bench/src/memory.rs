@@ -1,14 +1,18 @@
 //! Does `--memory-limit` hold? A member under each limit gets everything at once that makes a store grow; its peak is what the kernel saw.
 
 use crate::Failure;
+use crate::link::Link;
 use crate::load::{self, Plan, Workload};
 use crate::member::{self, Cluster, Program};
 use clap::Args;
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use quorate_proto::etcdserverpb::{RangeRequest, kv_client::KvClient};
+use quorate_proto::etcdserverpb::{self as pb, RangeRequest, kv_client::KvClient, request_op, watch_client::WatchClient};
 use std::fs;
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use tokio::task::JoinSet;
+use tokio_stream::StreamExt;
 
 #[derive(Args, Debug)]
 pub struct Options {
@@ -35,9 +39,10 @@ pub struct Options {
 /// Measures and prints a table: the peak under each load, on a fresh store each time.
 pub fn run(options: &Options) -> Result<(), Failure> {
     println!(
-        "| limit, MiB | all at once | {LARGE_PUTS} clients put values of 1 MB | {LISTS} clients list {LISTED} MB each | the same sorted, filtered or limited |"
+        "| limit, MiB | all at once | {LARGE_PUTS} clients put values of 1 MB | {LISTS} clients list {LISTED} MB each | the same sorted, filtered or limited \
+         | in transactions | as JSON | all is deleted with `prev_kv`, and {WATCHERS} watch |"
     );
-    println!("|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|---|");
     let flags = |more: Option<String>| more.into_iter().chain(["--quota-backend-bytes=68719476736".to_owned()]).collect();
     let limited = |limit: &u64| {
         let extra = flags(Some(format!("--memory-limit={limit}MiB")));
@@ -49,7 +54,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     });
     for (limit, program) in options.limits.iter().map(limited).chain(etcd) {
         let mut peaks = Vec::new();
-        for burden in [everything, large_puts, whole_lists, lists_with_options] {
+        for burden in [everything, large_puts, whole_lists, lists_with_options, lists_in_txns, json_lists, watched_deletion] {
             let dir = std::path::absolute(&options.data)?.join("memory");
             let _ = fs::remove_dir_all(&dir);
             let cluster = Cluster::start(&program, &dir, options.members, options.port, None)?;
@@ -66,6 +71,7 @@ const LARGE_PUTS: usize = 200;
 const LISTS: usize = 8;
 /// In MB.
 const LISTED: u64 = 200;
+const WATCHERS: usize = 3;
 
 fn large_puts(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
     let plan = member::plan(Workload::Put, cluster.link());
@@ -90,24 +96,92 @@ fn lists_with_options(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
 
 /// Each client asks one of the queries, twice.
 fn lists(cluster: &Cluster, queries: &[RangeRequest]) -> Result<(), Failure> {
+    each_client(cluster, |n, mut kv| {
+        let query = queries[n % queries.len()].clone();
+        async move {
+            for _ in 0..2 {
+                kv.range(query.clone()).await?;
+            }
+            Ok(())
+        }
+    })
+}
+
+/// Every other transaction writes, too.
+fn lists_in_txns(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
+    each_client(cluster, |n, mut kv| async move {
+        let put = request_op::Request::RequestPut(pb::PutRequest { key: "listed".into(), ..Default::default() });
+        let ops = [request_op::Request::RequestRange(all_keys()), put].into_iter().take(1 + n % 2);
+        let success = ops.map(|op| pb::RequestOp { request: Some(op) }).collect();
+        kv.txn(pb::TxnRequest { success, ..Default::default() }).await?;
+        Ok(())
+    })
+}
+
+fn json_lists(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
+    const ALL_KEYS: &str = r#"{"key":"AA==","range_end":"AA=="}"#;
+    let address = Link::address(&cluster.link().endpoints[0])?.0;
+    each_client(cluster, |_, _| {
+        let address = address.clone();
+        let list = move || {
+            let mut socket = TcpStream::connect(&address)?;
+            write!(
+                socket,
+                "POST /v3/kv/range HTTP/1.0\r\nHost: {address}\r\nContent-Length: {}\r\n\r\n{ALL_KEYS}",
+                ALL_KEYS.len()
+            )?;
+            let mut status = [0; 12];
+            socket.read_exact(&mut status)?;
+            let bytes = io::copy(&mut socket, &mut io::sink())?;
+            let is_whole = status.ends_with(b"200") && bytes > LISTED * 1_000_000;
+            if is_whole {
+                Ok(())
+            } else {
+                Err(format!("a list as JSON: {}, {bytes} bytes", String::from_utf8_lossy(&status)).into())
+            }
+        };
+        async { tokio::task::spawn_blocking(list).await? }
+    })
+}
+
+fn watched_deletion(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
+    fill(cluster)?.block_on(async {
+        let RangeRequest { key, range_end, .. } = all_keys();
+        let create = pb::WatchCreateRequest { key: key.clone(), range_end: range_end.clone(), prev_kv: true, ..Default::default() };
+        let create = pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) };
+        let mut watchers = JoinSet::new();
+        for n in 0..WATCHERS {
+            let mut client = WatchClient::new(cluster.link().connect(n).await?).max_decoding_message_size(usize::MAX);
+            let mut answers = client.watch(tokio_stream::once(create.clone()).chain(tokio_stream::pending())).await?.into_inner();
+            answers.message().await?;
+            watchers.spawn(async move { Ok::<_, Failure>(answers.message().await?.map_or(0, |answer| answer.events.len())) });
+        }
+        let mut kv = KvClient::new(cluster.link().connect(0).await?).max_decoding_message_size(usize::MAX);
+        let deleted = kv.delete_range(pb::DeleteRangeRequest { key, range_end, prev_kv: true }).await?.into_inner().prev_kvs.len();
+        let told = watchers.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let is_whole = told.iter().chain([&deleted]).all(|keys| *keys as u64 == LISTED * 1_000);
+        if is_whole { Ok(()) } else { Err(format!("{deleted} keys were deleted, and the watchers were told of {told:?}").into()) }
+    })
+}
+
+/// Writes what is listed; gives a runtime for the clients.
+fn fill(cluster: &Cluster) -> Result<tokio::runtime::Runtime, Failure> {
     let plan = member::plan(Workload::Fill, cluster.link());
     load::run(&Plan { value_size: 1_000, key_space: LISTED * 1_000, ..plan }, &mut ())?.flawless()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
+    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?)
+}
+
+/// Fills the store, and runs all clients that list at once.
+fn each_client<F>(cluster: &Cluster, client: impl Fn(usize, KvClient<tonic::transport::Channel>) -> F) -> Result<(), Failure>
+where
+    F: Future<Output = Result<(), Failure>> + Send + 'static,
+{
+    fill(cluster)?.block_on(async {
         let mut clients = JoinSet::new();
-        for (n, query) in queries.iter().cloned().cycle().take(LISTS).enumerate() {
-            let mut kv = KvClient::new(cluster.link().connect(n).await?).max_decoding_message_size(usize::MAX);
-            clients.spawn(async move {
-                for _ in 0..2 {
-                    kv.range(query.clone()).await?;
-                }
-                Ok::<_, Failure>(())
-            });
+        for n in 0..LISTS {
+            clients.spawn(client(n, KvClient::new(cluster.link().connect(n).await?).max_decoding_message_size(usize::MAX)));
         }
-        while let Some(client) = clients.join_next().await {
-            client??;
-        }
-        Ok(())
+        clients.join_all().await.into_iter().collect()
     })
 }
 
