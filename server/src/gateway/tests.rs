@@ -447,6 +447,25 @@ async fn streams() {
     assert_eq!(post(&router, "/v3/maintenance/snapshot", "{}").await, (200, line.repeat(2)));
 }
 
+/// Long answers come in pieces, and are one text or one line each; a failure after the first piece cuts the body short.
+#[tokio::test]
+async fn long_answers() {
+    let pair = quorate_proto::RawKv(Bytes::from_static(b"\n\x01k"));
+    let list = quorate_proto::etcdserverpb::RangeResponse { kvs: vec![pair; 5000], count: 5000, ..Default::default() };
+    let text = format!(r#"{{"kvs":[{}],"count":"5000"}}"#, [r#"{"key":"aw=="}"#; 5000].join(","));
+    let answering = |messages: Vec<Bytes>, code| json_router(grpc(move |_, _| (messages.clone(), code, "gone")));
+    let list = Bytes::from(list.encode_to_vec());
+    assert_eq!(post(&answering(vec![list.clone()], 0), "/v3/kv/range", "{}").await, (200, text));
+    let request = Request::post("/v3/kv/range").body(Body::empty()).expect("request");
+    let cut = answering(vec![list], 14).oneshot(request).await.expect("answer");
+    assert!(cut.into_body().collect().await.is_err());
+
+    let events = vec![quorate_proto::mvccpb::Event { r#type: 1, ..Default::default() }; 5000];
+    let told = Bytes::from(quorate_proto::etcdserverpb::WatchResponse { events, ..Default::default() }.encode_to_vec());
+    let line = format!("{{\"result\":{{\"events\":[{}]}}}}\n", [r#"{"type":"DELETE"}"#; 5000].join(","));
+    assert_eq!(post(&answering(vec![told; 2], 0), "/v3/watch", "{}").await, (200, line.repeat(2)));
+}
+
 /// Tokens reach the call; the client certificate's name does not.
 #[tokio::test]
 async fn identity() {

@@ -107,6 +107,17 @@ async fn lists_of_writes() {
     world.stop().await;
 }
 
+/// A watch of all keys from `start_revision` on, once it is created.
+async fn watch(world: &World, start_revision: i64, fragment: bool, prev_kv: bool) -> tonic::Streaming<pb::WatchResponse> {
+    let (key, range_end) = ("k".into(), "l".into());
+    let create = pb::WatchCreateRequest { key, range_end, start_revision, fragment, prev_kv, ..Default::default() };
+    let create = pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) };
+    let mut client = WatchClient::new(world.channel.clone()).max_decoding_message_size(usize::MAX);
+    let mut stream = client.watch(tokio_stream::once(create).chain(tokio_stream::pending())).await.unwrap().into_inner();
+    assert!(stream.next().await.unwrap().unwrap().created);
+    stream
+}
+
 /// A long revision reaches a watcher as one message, or in fragments, between the revisions around it: as it happens and from the history.
 #[tokio::test]
 async fn events_of_a_long_revision() {
@@ -114,16 +125,7 @@ async fn events_of_a_long_revision() {
         let world = World::alone().await;
         let pairs = fill(&world, count, key_bytes, value_bytes).await;
         let revision = world.node.handle().store().revision() + 1;
-        let watch = async |fragment, prev_kv| {
-            let (key, range_end) = ("k".into(), "l".into());
-            let create =
-                pb::WatchCreateRequest { key, range_end, start_revision: revision, fragment, prev_kv, ..Default::default() };
-            let create = pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) };
-            let mut client = WatchClient::new(world.channel.clone()).max_decoding_message_size(usize::MAX);
-            let mut stream = client.watch(tokio_stream::once(create).chain(tokio_stream::pending())).await.unwrap().into_inner();
-            assert!(stream.next().await.unwrap().unwrap().created);
-            stream
-        };
+        let watch = |fragment, prev_kv| watch(&world, revision, fragment, prev_kv);
         let mut live = Some(watch(false, true).await);
         kv(&world).delete_range(pb::DeleteRangeRequest { prev_kv: false, ..delete_all() }).await.unwrap();
         kv(&world).put(put("kz", "1")).await.unwrap();
@@ -154,4 +156,25 @@ async fn events_of_a_long_revision() {
         }
         world.stop().await;
     }
+}
+
+/// A watcher gets nothing of a message whose pairs before are compacted while it is sent, and all its events when it watches again.
+#[tokio::test]
+async fn a_long_revision_compacted_on_its_way() {
+    let world = World::alone().await;
+    fill(&world, 600, 4, 20_000).await;
+    let deletion = pb::DeleteRangeRequest { prev_kv: false, ..delete_all() };
+    let revision = kv(&world).delete_range(deletion).await.unwrap().into_inner().header.unwrap().revision;
+    // The client does not read, so the message stops where its window is full.
+    let mut stream = watch(&world, revision, false, true).await;
+    while world.row(Method::Watch).sent < 2 {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    kv(&world).compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
+    let error = stream.next().await.unwrap().unwrap_err();
+    assert!(matches!(error.code(), Code::Unavailable | Code::Internal), "{error}");
+    assert_eq!(world.row(Method::Watch).handled[Code::Unavailable as usize], 1);
+    let events = watch(&world, revision, false, true).await.next().await.unwrap().unwrap().events;
+    assert!(events.len() == 600 && events.iter().all(|event| event.prev_kv.is_none()));
+    world.stop().await;
 }
