@@ -6,6 +6,7 @@
 
 mod mem;
 mod rocks;
+mod rocksdb_errors;
 mod rocksdb_manifest;
 pub mod schema;
 mod sorted_file;

@@ -1,8 +1,9 @@
 //! The durable rows in RocksDB: its own write-ahead log is off (raft's log is the only one), flushes are atomic over all families,
 //! so that what is on disk is always a prefix of the batches written.
 
+use super::rocksdb_errors::{fail, fail_io};
 use super::rocksdb_manifest::{self, ManifestPreview};
-use super::sorted_file::SortedFile;
+use super::sorted_file::{SortedFile, Staging};
 use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned, SortedRows};
 use crate::env::{failpoint, scheduling};
 use bytes::Bytes;
@@ -51,6 +52,7 @@ pub struct RocksEngine {
     db: DB,
     options: RocksOptions,
     cache: Cache,
+    staging: Option<Staging>,
     // After the database: a folder is removed only when it is closed.
     folder: Folder,
     _view: Option<ManifestPreview>,
@@ -69,18 +71,6 @@ impl Drop for Folder {
         {
             tracing::warn!(path = %self.path.display(), folder = %self.path.display(), error = %e, "cannot delete an old database directory; the next start tries again");
         }
-    }
-}
-
-fn fail(e: rocksdb::Error) -> EngineError {
-    let text = e.to_string();
-    match e.kind() {
-        rocksdb::ErrorKind::Corruption => EngineError::Corrupt(text),
-        _ if text.contains("No space left on device") || text.contains("Disk quota exceeded") => EngineError::NoSpace(text),
-        // RocksDB names the file that its own list says must be there.
-        _ if text.contains("No such file or directory") => EngineError::Corrupt(text),
-        _ if text.contains("lock") && text.contains("LOCK") => EngineError::Locked(text),
-        _ => EngineError::Io(text),
     }
 }
 
@@ -146,11 +136,6 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
 
 /// RocksDB's own value; LZ4 has none.
 const WINDOW_BITS: i32 = -14;
-
-fn fail_io(dir: &Path) -> impl Fn(std::io::Error) -> EngineError {
-    let dir = dir.display().to_string();
-    move |e| EngineError::Io(format!("{dir}: {e}"))
-}
 
 /// Starts RocksDB's threads, which all databases of a process share, as batch threads: they inherit that from who starts them. Where this
 /// fails, RocksDB starts them itself.
@@ -281,7 +266,14 @@ impl RocksEngine {
             }
         }
         let db = DB::open_cf_descriptors(&db, dir, families).map_err(fail)?;
-        Ok(Self { db, options: o, cache, folder: Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) }, _view: None })
+        Ok(Self {
+            db,
+            options: o,
+            cache,
+            staging: Staging::open(dir),
+            folder: Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) },
+            _view: None,
+        })
     }
 
     /// Opens the folder to read it: nothing can be written, and another process may have it open.
@@ -294,6 +286,7 @@ impl RocksEngine {
             db,
             options: o,
             cache: Cache::new_lru_cache(0),
+            staging: None,
             folder: Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) },
             _view,
         })
@@ -433,7 +426,7 @@ impl Engine for RocksEngine {
                 file.fill(&options, batch, rows).map_err(fail)?;
                 // The file is durable at once, so what was written before it must be, in every family.
                 self.flush()?;
-                return file.add_to(&self.db, self.cf(family)).map_err(fail);
+                return file.add_to(&self.db, self.cf(family), self.staging.as_ref());
             }
             self.write(batch)?;
             batch = Batch::of(family, rows);
@@ -556,7 +549,7 @@ mod tests {
     fn many_sorted_rows() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("db");
-        let base = RocksEngine::open(&folder, RocksOptions::default()).unwrap();
+        let mut base = RocksEngine::open(&folder, RocksOptions::default()).unwrap();
         let key = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
         let rows = |round: u8, step: usize| (0..9000).step_by(step).map(move |n| (key(n).to_vec().into(), vec![round; 400].into()));
         let write = |round, step| base.write_sorted(ColumnFamilyId::Latest, &mut rows(round, step));
@@ -575,13 +568,34 @@ mod tests {
         for number in 1..100 {
             let _ = std::os::unix::fs::symlink("/dev/full", folder.join(format!("{number:06}.sst")));
         }
-        let full = write(4, 1);
+        assert!(write(4, 1).is_err() && !folder.join("ingest.tmp").exists());
+        // Where files cannot have two names, the database makes the copy.
+        base.staging = None;
+        let full = base.write_sorted(ColumnFamilyId::Latest, &mut rows(4, 1));
         assert!(matches!(full, Err(EngineError::NoSpace(_))), "{full:?}");
         drop(base);
         let files = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
         files.filter(|path| path.is_symlink()).for_each(|path| std::fs::remove_file(path).unwrap());
         let base = RocksEngine::open(&folder, RocksOptions::default()).unwrap();
         assert_eq!([3, 4, 5, 6, 8999].map(|n| round(&base, n)), [Some(3), Some(1), None, Some(3), Some(1)]);
+    }
+
+    /// A crash may leave the staged file as a second name of a table in use, which the next checkpoint must not write to.
+    #[test]
+    fn a_staged_file_that_was_left() {
+        let dir = tempfile::tempdir().unwrap();
+        let staged = dir.path().join("ingest.tmp");
+        for round in 0..2u8 {
+            let base = RocksEngine::open(dir.path(), RocksOptions::default()).unwrap();
+            assert!(base.staging.is_some() && !staged.exists());
+            let mut rows = (0..9000u16).map(|n| ([&[round][..], &n.to_be_bytes()].concat().into(), vec![round; 400].into()));
+            base.write_sorted(ColumnFamilyId::Log, &mut rows).unwrap();
+            let mut files = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
+            std::fs::hard_link(files.find(|path| path.extension().is_some_and(|e| e == "sst")).unwrap(), &staged).unwrap();
+        }
+        assert!(!RocksEngine::verify(dir.path(), RocksOptions::default()).unwrap());
+        let base = RocksEngine::open(dir.path(), RocksOptions::default()).unwrap();
+        assert_eq!([0, 1].map(|round| base.get(ColumnFamilyId::Log, &[round, 0, 7]).unwrap().unwrap()[0]), [0, 1]);
     }
 
     /// What a crash leaves is a prefix of what was written: a file does not overtake the few rows of another family before it.

@@ -1,16 +1,34 @@
 //! Many sorted rows become a file of RocksDB's at once, past its memtable, through which each row would be copied twice and sorted again.
 //!
 //! In come rows of one family in its order, out goes a file that the database takes up. It is built in memory that has a path: what
-//! [`SstFileWriter`] writes to a disk it drops from the page cache, and the next reader of those rows would wait for that disk. The database
-//! makes its own copy, which stays there.
+//! [`SstFileWriter`] writes to a disk it drops from the page cache, and the next reader of those rows would wait for that disk. A copy
+//! of it stays there.
 
-use super::{Batch, SortedRows};
+use super::rocksdb_errors::{fail, fail_io};
+use super::{Batch, EngineError, SortedRows};
 use rocksdb::{ColumnFamily, DB, IngestExternalFileOptions, Options, SstFileWriter};
 use rustix::fs::{MemfdFlags, memfd_create};
+use std::fs::{self, File};
+use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub(super) struct SortedFile(OwnedFd);
+
+/// Where a file lies in the database's folder before the database links it under a name of its own. To copy it there in the kernel costs less
+/// than RocksDB's copy, which reads 4 KiB at a time.
+///
+/// Invariant: nothing is written to a file that is found there. After a crash it may be another name of a table in use.
+pub(super) struct Staging(PathBuf);
+
+impl Staging {
+    /// In a database that this process has just opened; `None` where files cannot have two names.
+    pub fn open(dir: &Path) -> Option<Self> {
+        let path = dir.join("ingest.tmp");
+        let _ = fs::remove_file(&path);
+        fs::hard_link(dir.join("CURRENT"), &path).and_then(|()| fs::remove_file(&path)).ok().map(|()| Self(path))
+    }
+}
 
 impl SortedFile {
     /// `None` where the system gives no such memory, or no path to it.
@@ -39,8 +57,19 @@ impl SortedFile {
         file.finish()
     }
 
-    /// The rows are there, and durable, when this returns.
-    pub fn add_to(self, db: &DB, family: &ColumnFamily) -> Result<(), rocksdb::Error> {
-        db.ingest_external_file_cf_opts(family, &IngestExternalFileOptions::default(), vec![self.path()])
+    /// The rows are there, and durable, when this returns. The database syncs the file and its name.
+    pub fn add_to(self, db: &DB, family: &ColumnFamily, staging: Option<&Staging>) -> Result<(), EngineError> {
+        let mut options = IngestExternalFileOptions::default();
+        let Some(Staging(path)) = staging else {
+            return db.ingest_external_file_cf_opts(family, &options, vec![self.path()]).map_err(fail);
+        };
+        options.set_move_files(true);
+        let copied = File::open(self.path()).and_then(|mut rows| io::copy(&mut rows, &mut File::create_new(path)?));
+        let added =
+            copied.map_err(fail_io(path)).and_then(|_| db.ingest_external_file_cf_opts(family, &options, vec![path]).map_err(fail));
+        if added.is_err() {
+            let _ = fs::remove_file(path);
+        }
+        added
     }
 }

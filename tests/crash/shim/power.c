@@ -25,6 +25,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/types.h>
 #include <sys/uio.h>
@@ -280,6 +281,19 @@ ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t offset) 
 ssize_t pwritev2(int fd, const struct iovec *parts, int count, off_t offset, int flags) {
   if (class_of(fd) != OUR_FILE) return REAL(pwritev2)(fd, parts, count, offset, flags);
   give_up("pwritev2 is not journaled");
+  return -1;
+}
+
+/* Copies in the kernel are refused, as some file systems do, and the caller writes instead. */
+ssize_t sendfile(int to, int from, off_t *offset, size_t size) {
+  if (class_of(to) != OUR_FILE) return REAL(sendfile)(to, from, offset, size);
+  errno = EINVAL;
+  return -1;
+}
+ssize_t sendfile64(int to, int from, off64_t *offset, size_t size) { return sendfile(to, from, offset, size); }
+ssize_t copy_file_range(int from, off64_t *from_at, int to, off64_t *to_at, size_t size, unsigned flags) {
+  if (class_of(to) != OUR_FILE) return REAL(copy_file_range)(from, from_at, to, to_at, size, flags);
+  errno = EXDEV;
   return -1;
 }
 
