@@ -23,3 +23,17 @@ pub(super) fn fail_io(path: &Path) -> impl Fn(io::Error) -> EngineError {
         _ => EngineError::Io(format!("{path}: {e}")),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A checkpoint waits for space when its own copy of a file meets a full disk, and for nothing else.
+    #[test]
+    fn a_full_disk_is_known() {
+        let path = Path::new("/dev/full");
+        let full = std::fs::write(path, b"rows").map_err(fail_io(path));
+        assert!(matches!(full, Err(EngineError::NoSpace(_))), "{full:?}");
+        assert!(matches!(fail_io(path)(ErrorKind::AlreadyExists.into()), EngineError::Io(_)));
+    }
+}

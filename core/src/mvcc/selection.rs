@@ -262,7 +262,9 @@ mod tests {
                 prop_assert_eq!(whole.count, pairs.len() as i64);
                 prop_assert_eq!(&store.range_sparing(&q, &mut |_| true).unwrap(), &whole);
                 let mut sent = store.range_sparing(&q, &mut |_| false).unwrap();
-                prop_assert!(sent.kvs.is_empty() || q.limit == 1);
+                // A lone pair is never left in the store; of a longer list none is kept.
+                let is_as_promised = if q.limit == 1 { sent.stored.is_none() } else { sent.kvs.is_empty() };
+                prop_assert!(is_as_promised, "{:?}", q);
                 if let Some(mut stored) = sent.stored.take() {
                     sent.kvs = std::iter::repeat_with(|| stored.read(20).unwrap()).take_while(|kvs| !kvs.is_empty()).flatten().collect();
                 }

@@ -20,7 +20,7 @@ use super::{
 use crate::mvcc::StoredPairs;
 
 /// An answer that is longer than this leaves in pieces of about this size.
-const PIECE: usize = 64 << 10;
+pub(super) const PIECE: usize = 64 << 10;
 /// Bytes of pairs read at once for an answer that is not in memory.
 const READ: usize = 4 * PIECE;
 /// Bytes before a field's payload, at most.

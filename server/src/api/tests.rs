@@ -127,6 +127,7 @@ impl StateImport for NoImports {
 struct World {
     node: Node,
     hub: Arc<WatchHub>,
+    ctx: Arc<ApiContext>,
     channel: Channel,
     /// The calls on keys as connections hand them over.
     unary: Arc<UnaryCalls>,
@@ -207,11 +208,12 @@ impl World {
         adjust(&mut context);
         let listener = tokio::net::TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
         let address = listener.local_addr().unwrap();
+        let ctx = Arc::new(ApiContext::new(context.clone(), limits.clone()));
         let (routes, unary) = routes(context, limits);
         let server = tonic::transport::Server::builder().add_routes(routes);
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
         let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
-        World { node, hub, channel, unary, counters, serving, _dir: dir }
+        World { node, hub, ctx, channel, unary, counters, serving, _dir: dir }
     }
 
     async fn alone() -> World {

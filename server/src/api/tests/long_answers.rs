@@ -1,6 +1,7 @@
 //! Answers and events that are not in memory as a whole are what they would be if they were.
 
 use super::*;
+use crate::api::key_answer::{KeyAnswer, PIECE};
 use crate::net::{ConnInfo, Remote};
 use bytes::Bytes;
 use pb::{request_op::Request as Ask, response_op::Response as Told};
@@ -64,6 +65,25 @@ fn lists(answer: pb::TxnResponse) -> Vec<Vec<RawKv>> {
 
 fn keys(pairs: &[RawKv]) -> Vec<Bytes> {
     pairs.iter().map(|pair| pair.decode().unwrap().key).collect()
+}
+
+/// However many pairs there are and however long, the pieces together are what the answer is as a whole.
+#[tokio::test]
+async fn pieces_of_an_answer() {
+    let world = World::alone().await;
+    for lengths in [&[][..], &[0], &[10; 20_000], &[PIECE, 1, PIECE - 1, 3 * PIECE], &[1 << 20; 3]] {
+        let pairs = lengths.iter().enumerate().map(|(at, length)| RawKv(vec![at as u8; *length].into()));
+        let answer = pb::RangeResponse { kvs: pairs.collect(), more: true, count: 9, ..Default::default() };
+        let whole = answer.encode_to_vec();
+        let sent = KeyAnswer::from(answer).encode(&world.ctx).unwrap();
+        let mut pieces = vec![sent.first];
+        if let Some(rest) = sent.rest {
+            pieces.extend(rest.map(Result::unwrap).collect::<Vec<_>>().await);
+        }
+        assert!(pieces.iter().all(|piece| !piece.is_empty()));
+        assert!(pieces.concat() == [&[0], &(whole.len() as u32).to_be_bytes()[..], &whole].concat(), "{} pairs", lengths.len());
+    }
+    world.stop().await;
 }
 
 /// A list is the same whether memory has room for its pairs or they are read while they are sent, by itself or in a transaction that reads.
