@@ -52,7 +52,7 @@ pub use import::HistoryImport;
 pub use meta_changes::MetaChangeCursor;
 pub use range::{Page, RangeResult};
 pub use store::Store;
-pub use stored_pairs::{Keep, StoredPairs};
+pub use stored_pairs::{Keep, StoredPairs, repeated_len};
 pub use survey::{Survey, SurveyedRow};
 pub use write::{Attachment, WriteTxn};
 

@@ -48,6 +48,11 @@ const GROUP: usize = 256 << 10;
 /// Bytes that a pair takes beside its own.
 const BESIDE: usize = 64;
 
+/// Bytes of pairs as a repeated field of a message, whose number is below 16.
+pub fn repeated_len(pairs: &[RawKv]) -> u64 {
+    pairs.iter().map(|kv| (1 + encoded_len_varint(kv.0.len() as u64) + kv.0.len()) as u64).sum()
+}
+
 impl fmt::Debug for StoredPairs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("StoredPairs").field("at", &self.at).finish_non_exhaustive()
@@ -115,7 +120,7 @@ impl StoredPairs {
         Ok(())
     }
 
-    /// Bytes of all pairs as a repeated field of a message, whose number is below 16.
+    /// The [`repeated_len`] of all pairs.
     ///
     /// # Panics
     /// Before they are measured.
@@ -127,7 +132,7 @@ impl StoredPairs {
 
     fn measure_some(&mut self) -> Result<Vec<RawKv>, ReadError> {
         let pairs = self.read(GROUP)?;
-        self.encoded_len += pairs.iter().map(|kv| (1 + encoded_len_varint(kv.0.len() as u64) + kv.0.len()) as u64).sum::<u64>();
+        self.encoded_len += repeated_len(&pairs);
         Ok(pairs)
     }
 

@@ -90,14 +90,12 @@ impl Index {
 
     /// Calls `found` for each group whose range holds the event's key and whose filters let it through.
     pub fn find(&self, event: &Event, mut found: impl FnMut(GroupId)) {
-        self.each_of(&event.key, |id| {
+        let key = &event.key[..];
+        let mut visit = |id| {
             if !self.group(id).options.filters.drops(event) {
                 found(id);
             }
-        });
-    }
-
-    fn each_of(&self, key: &[u8], mut visit: impl FnMut(GroupId)) {
+        };
         if !self.keys.is_empty() {
             self.keys.get(key).into_iter().flatten().copied().for_each(&mut visit);
         }

@@ -2,7 +2,7 @@
 //! messages to send.
 //!
 //! What a message takes beyond what the hub holds of it, the pairs before its events, is read here and in parts, so that one message
-//! is never much larger than [`MESSAGE_BYTES`] unless one revision is, and never than [`LONG_BYTES`].
+//! is never much larger than [`MESSAGE_BYTES`] unless one revision is. The pairs before make none much larger than [`LONG_BYTES`].
 //!
 //! Invariants: messages come out in the order of the outbox; what the receiver holds still counts against the stream's budget
 //! until it comes for more; dropping the receiver frees all that the stream had.

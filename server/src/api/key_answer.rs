@@ -7,7 +7,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use prost::Message;
-use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
+use prost::encoding::{WireType, encode_key, encode_varint};
 use quorate_http2::UnaryAnswer;
 use quorate_proto::{RawKv, etcdserverpb as pb};
 use tonic::Status;
@@ -17,7 +17,7 @@ use super::{
     answer_memory::AnswerShare,
     stream::{Yielder, generate},
 };
-use crate::mvcc::StoredPairs;
+use crate::mvcc::{StoredPairs, repeated_len};
 
 /// An answer that is longer than this leaves in pieces of about this size.
 pub(super) const PIECE: usize = 64 << 10;
@@ -128,7 +128,7 @@ impl Parts {
 
     /// Adds the next list of an answer.
     fn list(mut self, field: u32, held: Vec<RawKv>, stored: &mut Stored) -> Self {
-        self.length += held.iter().map(|kv| (1 + encoded_len_varint(kv.0.len() as u64) + kv.0.len()) as u64).sum::<u64>();
+        self.length += repeated_len(&held);
         self.parts.push(Part::Held(field, held));
         if let Some(pairs) = stored.pop_front().flatten() {
             self.length += pairs.encoded_len();

@@ -1,7 +1,8 @@
 //! A revision that is too long for memory on its way to a watcher. gRPC tells a message's length first, so unless the watcher takes fragments
 //! the revision is read twice: to be measured, and while it is sent.
 //!
-//! When a compaction takes some of it meanwhile, the stream ends as `Unavailable`. The client resumes its watches, and is told of the compaction.
+//! When a compaction takes some of it meanwhile, the stream ends as `Unavailable`. The client resumes its watches, and gets what is left or is told
+//! of the compaction.
 
 use bytes::Bytes;
 use quorate_proto::etcdserverpb as pb;
@@ -36,13 +37,13 @@ impl LongAnswer {
             part.map_err(|error| lost(error.message()))
         };
         let mut part: Bytes;
-        while fragment && !events.is_over() {
-            (part, events) = read(events, fragment_bytes).await?;
-            let mut frames = Frames::new(ctx.header(0));
-            frames.add(revision, &answer(!events.is_over()), part, 0);
-            out.send(frames).await;
-        }
         if fragment {
+            while !events.is_over() {
+                (part, events) = read(events, fragment_bytes).await?;
+                let mut frames = Frames::new(ctx.header(0));
+                frames.add(revision, &answer(!events.is_over()), part, 0);
+                out.send(frames).await;
+            }
             return Ok(());
         }
         let (mut measured, mut left) = (events.clone(), 0);
