@@ -195,8 +195,7 @@ impl Applier {
     /// Goes on with a deletion that others overtake, by one part; how long to wait for tasks before the next one, if there is more of it.
     pub fn go_on(&mut self) -> Option<Duration> {
         self.deleting?;
-        let store = &self.inner.store;
-        if store.freeze_waits() && store.wants_freeze() {
+        if self.machine.awaits_checkpoint() {
             return Some(DISK_PAUSE);
         }
         self.delete_part();

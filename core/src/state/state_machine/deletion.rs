@@ -89,14 +89,23 @@ impl StateMachine {
         !self.store.is_overtaken_by_much() && ops.into_iter().all(overtakes)
     }
 
+    /// True when [`StateMachine::go_on`] would wait for a checkpoint, and hold up whoever may overtake the deletion.
+    pub fn awaits_checkpoint(&self) -> bool {
+        self.store.freeze_waits() && self.store.wants_freeze()
+    }
+
     /// Goes on with a deletion, by one part; tells what it did when it is complete.
     ///
     /// # Errors
     /// When the rows cannot be read.
     pub fn go_on(&mut self, host: &dyn ApplyHost) -> Result<Option<Applied>, EngineError> {
         let Some(mut deletion) = self.deletion.take() else { return Ok(None) };
+        // Before the part, where the caller can foresee a wait.
+        if self.store.wants_freeze() {
+            host.make_room(&self.store);
+        }
         if deletion.parts.next(&mut deletion.write.txn)? {
-            deletion.write.relieve(&self.store, host);
+            deletion.write.relieve_of_events(&self.store);
             self.deletion = Some(deletion);
             return Ok(None);
         }
@@ -213,6 +222,52 @@ mod tests {
         let one = |n| store.range(&Range { key: key(n), ..Range::default() }).unwrap();
         let leases: Vec<_> = (7..10).map(|id| LeaseTable::keys(store, id).unwrap()).collect();
         (store.range(&all).unwrap(), store.range(&first).unwrap(), (0..60).map(one).collect::<Vec<_>>(), leases)
+    }
+
+    /// Leaves checkpoints to the test, and must never have to wait for one.
+    struct SlowDisk;
+
+    impl ApplyHost for SlowDisk {
+        fn awaits(&self, _: u64, _: u64) -> bool {
+            true
+        }
+        fn returns(&self) -> bool {
+            true
+        }
+        fn make_room(&self, store: &Store) {
+            assert!(!store.freeze_waits(), "the apply thread waits for a checkpoint");
+            store.freeze_rows();
+        }
+    }
+
+    /// A deletion that is faster than the disk waits between two parts, where others are applied.
+    #[test]
+    fn writes_overtake_a_deletion_that_awaits_the_disk() {
+        let policy = FlushPolicy { freeze_bytes: 16 << 10, has_keeper: true };
+        let mut machine = StateMachine::open(Arc::new(Store::open(Arc::new(MemEngine::new()), policy).unwrap())).unwrap();
+        let apply = |machine: &mut StateMachine, op| {
+            let index = machine.position().index + 1;
+            let proposals = vec![Proposal { sequence: index, command: Some(Command { op: Some(op) }), ..Proposal::default() }];
+            let batch = Batch { version: 1, time_ms: 1, proposals };
+            machine.apply(index, 1, batch.encode_to_vec().into(), &SlowDisk).unwrap().results.len()
+        };
+        for n in 0..1000 {
+            apply(&mut machine, Op::Put(Put { key: format!("a{n:03}").into(), ..Put::default() }));
+        }
+        machine.settle(true);
+        machine.store().checkpoint(true).unwrap();
+        assert_eq!(apply(&mut machine, command((8, 0, 0))), 0);
+        let mut waits = 0;
+        while machine.is_deleting() {
+            if machine.awaits_checkpoint() {
+                waits += 1;
+                assert_eq!((apply(&mut machine, command((0, 59, 0))), machine.is_deleting()), (1, true));
+                machine.store().checkpoint(true).unwrap();
+            }
+            machine.go_on(&SlowDisk).unwrap();
+        }
+        assert!(waits > 2, "{waits}");
+        assert_eq!(machine.store().live_keys(), 1);
     }
 
     proptest! {

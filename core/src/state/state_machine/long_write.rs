@@ -34,14 +34,19 @@ impl LongWrite {
     /// which the history has, and of rows. A deletion of many keys may be what makes room where there is none, and a member that ends in
     /// the middle of it meets it again at its next start.
     pub fn relieve(&mut self, store: &Store, host: &dyn ApplyHost) {
+        self.relieve_of_events(store);
+        if store.wants_freeze() {
+            host.make_room(store);
+        }
+    }
+
+    /// The part of [`LongWrite::relieve`] that never waits.
+    pub fn relieve_of_events(&mut self, store: &Store) {
         self.digest();
         LeaseTable::attach(store, &self.txn.take_attachments());
         if self.is_unlisted || self.digested >= MOST_EVENTS {
             self.txn.take_events();
             (self.digested, self.is_unlisted) = (0, true);
-        }
-        if store.wants_freeze() {
-            host.make_room(store);
         }
     }
 }
