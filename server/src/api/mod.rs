@@ -136,6 +136,8 @@ pub struct Limits {
     pub slow_read: Duration,
     /// Memory that requests and answers of all clients may take, in bytes: a part of `--memory-limit`.
     pub message_memory: u64,
+    /// Resident bytes beyond which the memory of earlier answers goes back to the system before more is taken.
+    pub memory_ceiling: u64,
     /// The etcd version clients are told, `major.minor.patch`.
     pub etcd_version: String,
 }

@@ -185,6 +185,7 @@ impl World {
             slow_call: Duration::from_secs(60),
             slow_read: Duration::from_secs(60),
             message_memory: 1 << 20,
+            memory_ceiling: u64::MAX,
             etcd_version: "3.7.3".into(),
         };
         let mut snapshots = Fixed { claimed: 300 };

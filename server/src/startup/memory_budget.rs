@@ -52,9 +52,17 @@ pub(super) fn keeps_freed_for(config: &Config) -> Duration {
     }
 }
 
+/// What a member takes whatever its limit: the program's pages and the least of its caches.
+const FIXED: u64 = 32 * MIB;
+
 /// The part of it that clients' messages may take.
 pub(crate) fn of_messages(config: &Config) -> u64 {
-    memory_limit(config) / 8
+    memory_limit(config).saturating_sub(FIXED).max(FIXED) / 8
+}
+
+/// The size of the process from which it keeps no freed memory of answers.
+pub(crate) fn ceiling(config: &Config) -> u64 {
+    memory_limit(config) / 8 * 5
 }
 
 pub(crate) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSettings {

@@ -101,6 +101,7 @@ fn limits(config: &Config) -> api::Limits {
         slow_call: config.warning_unary_request_duration,
         slow_read: config.warning_apply_duration,
         message_memory: memory_budget::of_messages(config),
+        memory_ceiling: memory_budget::ceiling(config),
         etcd_version: config::ETCD_VERSION.to_string(),
     }
 }
