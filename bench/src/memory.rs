@@ -36,7 +36,7 @@ pub struct Options {
     pub port: u16,
 }
 
-/// Measures and prints a table: the peak under each load, on a fresh store each time.
+/// Measures and prints a table: the peak under each load, on a fresh store each time. Fails when a peak was above its limit.
 pub fn run(options: &Options) -> Result<(), Failure> {
     println!(
         "| limit, MiB | all at once | {LARGE_PUTS} clients put values of 1 MB | {LISTS} clients list {LISTED} MB each | the same sorted, filtered or limited \
@@ -46,25 +46,29 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     let flags = |more: Option<String>| more.into_iter().chain(["--quota-backend-bytes=68719476736".to_owned()]).collect();
     let limited = |limit: &u64| {
         let extra = flags(Some(format!("--memory-limit={limit}MiB")));
-        (limit.to_string(), Program { name: "quorate".to_owned(), path: options.server.clone(), extra })
+        (Some(*limit), Program { name: "quorate".to_owned(), path: options.server.clone(), extra })
     };
     let etcd = options.etcd.iter().map(|path| {
         let program = Program { name: "etcd".to_owned(), path: path.clone(), extra: flags(None) };
-        ("none: etcd".to_owned(), program)
+        (None, program)
     });
-    for (limit, program) in options.limits.iter().map(limited).chain(etcd) {
+    let mut exceeded = Vec::new();
+    for (mib, program) in options.limits.iter().map(limited).chain(etcd) {
+        let limit = mib.map_or("none: etcd".to_owned(), |mib| mib.to_string());
         let mut peaks = Vec::new();
         for burden in [everything, large_puts, whole_lists, lists_with_options, lists_in_txns, json_lists, watched_deletion] {
             let dir = std::path::absolute(&options.data)?.join("memory");
             let _ = fs::remove_dir_all(&dir);
             let cluster = Cluster::start(&program, &dir, options.members, options.port, None)?;
             burden(options, &cluster).map_err(|e| format!("with a limit of {limit}: {e}"))?;
-            peaks.push(format!("{}", cluster.memory()?.peak / 1024));
+            let peak = cluster.memory()?.peak.div_ceil(1024);
+            exceeded.extend(mib.filter(|mib| peak > *mib).map(|mib| format!("{peak} MiB with a limit of {mib}")));
+            peaks.push(peak.to_string());
             cluster.remove()?;
         }
         println!("| {limit} | {} |", peaks.join(" | "));
     }
-    Ok(())
+    if exceeded.is_empty() { Ok(()) } else { Err(format!("the limit did not hold: {}", exceeded.join(", ")).into()) }
 }
 
 const LARGE_PUTS: usize = 200;

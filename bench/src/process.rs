@@ -86,3 +86,12 @@ pub fn disk_bytes(path: &Path) -> u64 {
     };
     meta.blocks() * 512 + below
 }
+
+/// Takes the files of a folder out of the page cache, as far as they are on disk.
+pub fn evict(path: &Path) {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().for_each(|entry| evict(&entry.path())),
+        // A file may be gone by now.
+        Err(_) => drop(fs::File::open(path).map(|file| rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed))),
+    }
+}

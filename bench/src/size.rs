@@ -29,6 +29,9 @@ pub struct Options {
     /// Values that do not compress
     #[arg(long)]
     pub random: bool,
+    /// Begin each step with the members' files out of the page cache, where else a small store is and a large one is not
+    #[arg(long)]
+    pub cold: bool,
     /// The members' memory limit in MiB, if they are to have one
     #[arg(long)]
     pub limit: Option<u64>,
@@ -72,6 +75,9 @@ fn measure(options: &Options, runtime: &tokio::runtime::Runtime, cluster: &mut C
         let others = others.map_or(String::new(), |[p99, longest]| format!("{p99:.1}, {longest:.0}"));
         let memory = cluster.memory()?;
         println!("| {size} | {what} | {:.1} | {others} | {}, {} |", took.as_secs_f64(), memory.rss / 1024, memory.peak / 1024);
+        if options.cold {
+            (0..=LOST).for_each(|member| process::evict(&cluster.data(member)));
+        }
         Ok(())
     };
     cluster.stop_one(LOST)?;
