@@ -35,11 +35,16 @@ async fn fill(world: &World, keys: usize, key_bytes: usize, value_bytes: usize) 
     world.node.handle().store().range(&decode::range(all()).unwrap()).unwrap().kvs
 }
 
-/// Asks past the router; the answer's bytes are those that an encoder of whole messages makes.
-async fn directly<R: Message + Default>(world: &World, method: &str, request: &impl Message) -> R {
+/// Asks past the router, and reads nothing yet.
+async fn call(world: &World, method: &str, request: &impl Message) -> quorate_http2::UnaryAnswer {
     let client = ConnInfo { listener: "client", remote: Remote::Unix, tls: false, common_name: None };
     let method = world.unary.method(&format!("/etcdserverpb.KV/{method}")).unwrap();
-    let answer = world.unary.call(method, Arc::default(), Arc::new(client), request.encode_to_vec().into()).await.unwrap();
+    world.unary.call(method, Arc::default(), Arc::new(client), request.encode_to_vec().into()).await.unwrap()
+}
+
+/// Asks past the router; the answer's bytes are those that an encoder of whole messages makes.
+async fn directly<R: Message + Default>(world: &World, method: &str, request: &impl Message) -> R {
+    let answer = call(world, method, request).await;
     let mut bytes = answer.first.to_vec();
     if let Some(mut rest) = answer.rest {
         while let Some(piece) = rest.next().await {
@@ -124,6 +129,26 @@ async fn lists_of_writes() {
     let pairs = fill(&world, 600, 4, 5000).await;
     let answer = kv(&world).delete_range(delete_all()).await.unwrap().into_inner();
     assert!(answer.deleted == 600 && answer.prev_kvs == pairs);
+    world.stop().await;
+}
+
+/// A deletion whose pairs are compacted before they are sent ends in an error, and is applied all the same.
+#[tokio::test]
+async fn an_answer_compacted_on_its_way() {
+    let world = World::alone().await;
+    let compact = async || {
+        let revision = world.node.handle().store().revision();
+        kv(&world).compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
+    };
+    fill(&world, 600, 4, 20_000).await;
+    // Pairs of a memtable would stay with the answer.
+    compact().await;
+    let answer = call(&world, "DeleteRange", &delete_all()).await;
+    compact().await;
+    let mut pieces: Vec<_> = answer.rest.unwrap().collect().await;
+    assert!(pieces.pop().unwrap().is_err());
+    assert!(pieces.into_iter().map(|piece| piece.unwrap().len()).sum::<usize>() < 600 * 20_000);
+    assert_eq!(kv(&world).range(all()).await.unwrap().into_inner().count, 0);
     world.stop().await;
 }
 
