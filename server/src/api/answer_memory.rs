@@ -8,12 +8,13 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use crate::env::memory::Ceiling;
+/// Is told the bytes that a list has read.
+pub type AllocationHook = Arc<dyn Fn(u64) + Send + Sync>;
 
 /// All of it.
 pub struct AnswerMemory {
     free: AtomicU64,
-    ceiling: Ceiling,
+    allocates: AllocationHook,
 }
 
 /// What one answer has.
@@ -23,9 +24,9 @@ pub struct AnswerShare {
 }
 
 impl AnswerMemory {
-    /// Room for so many bytes, in a process that keeps no freed memory beyond `ceiling` resident bytes.
-    pub fn new(bytes: u64, ceiling: u64) -> Arc<AnswerMemory> {
-        Arc::new(AnswerMemory { free: AtomicU64::new(bytes), ceiling: Ceiling::new(ceiling) })
+    /// Room for so many bytes.
+    pub fn new(bytes: u64, allocates: AllocationHook) -> Arc<AnswerMemory> {
+        Arc::new(AnswerMemory { free: AtomicU64::new(bytes), allocates })
     }
 
     /// A share for an answer, with nothing in it.
@@ -38,7 +39,7 @@ impl AnswerShare {
     /// Takes so many bytes more; false when they are not free.
     pub fn take(&mut self, bytes: usize) -> bool {
         let bytes = bytes as u64;
-        self.of.ceiling.allocates(bytes);
+        (self.of.allocates)(bytes);
         let taken = self.of.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(bytes)).is_ok();
         self.bytes += if taken { bytes } else { 0 };
         taken
@@ -67,7 +68,7 @@ mod tests {
     /// What one answer has no other gets, until it is gone.
     #[test]
     fn shares() {
-        let memory = AnswerMemory::new(100, u64::MAX);
+        let memory = AnswerMemory::new(100, Arc::new(drop));
         let (mut first, mut second) = (memory.share(), memory.share());
         assert!(first.take(60) && !first.take(41) && second.take(40) && !second.take(1));
         drop(first);

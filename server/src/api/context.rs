@@ -69,7 +69,7 @@ impl ApiContext {
     /// One over `context`.
     pub fn new(context: Context, limits: Limits) -> ApiContext {
         let versions = ClientVersions::new(context.metrics.clone());
-        let answers = AnswerMemory::new(limits.message_memory, limits.memory_ceiling);
+        let answers = AnswerMemory::new(limits.message_memory, context.allocates.clone());
         ApiContext { context, limits, versions, listeners: Listeners::default(), answers }
     }
 

@@ -117,6 +117,8 @@ pub struct Context {
     pub sign_in: Arc<SignIn>,
     /// Follows calls; `None` when none is to be followed.
     pub tracer: Option<Arc<Tracer>>,
+    /// Gives the memory of earlier answers back to the system where it is short.
+    pub allocates: answer_memory::AllocationHook,
 }
 
 /// Numbers and names fixed at start.
@@ -136,8 +138,6 @@ pub struct Limits {
     pub slow_read: Duration,
     /// Memory that requests and answers of all clients may take, in bytes: a part of `--memory-limit`.
     pub message_memory: u64,
-    /// Resident bytes beyond which the memory of earlier answers goes back to the system before more is taken.
-    pub memory_ceiling: u64,
     /// The etcd version clients are told, `major.minor.patch`.
     pub etcd_version: String,
 }

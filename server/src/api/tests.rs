@@ -185,7 +185,6 @@ impl World {
             slow_call: Duration::from_secs(60),
             slow_read: Duration::from_secs(60),
             message_memory: 1 << 20,
-            memory_ceiling: u64::MAX,
             etcd_version: "3.7.3".into(),
         };
         let mut snapshots = Fixed { claimed: 300 };
@@ -205,6 +204,7 @@ impl World {
             metrics: crate::telemetry::Metrics::new(false),
             sign_in: Arc::new(SignIn::new(TokenKind::Simple { ttl: Duration::from_secs(300) }, false, 4)),
             tracer: None,
+            allocates: Arc::new(drop),
         };
         adjust(&mut context);
         let listener = tokio::net::TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();

@@ -3,7 +3,7 @@
 use super::metrics_observer::MetricsObserver;
 use crate::config::Config;
 use crate::engine::RocksOptions;
-use crate::env::failpoint;
+use crate::env::{failpoint, memory::Ceiling};
 use crate::mvcc::FlushPolicy;
 use crate::node::{CompactionThrottle, CorruptionSettings, NodeSettings};
 use crate::telemetry::Metrics;
@@ -61,8 +61,8 @@ pub(crate) fn of_messages(config: &Config) -> u64 {
 }
 
 /// The size of the process from which it keeps no freed memory of answers.
-pub(crate) fn ceiling(config: &Config) -> u64 {
-    memory_limit(config) / 8 * 5
+pub(crate) fn ceiling(config: &Config) -> Ceiling {
+    Ceiling::new(memory_limit(config) / 8 * 5)
 }
 
 pub(crate) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSettings {

@@ -45,6 +45,7 @@ impl Services {
         let (serving, is_serving) = tokio::sync::watch::channel(true);
         let counters = Arc::new(status_pages::counters(config, metrics));
         let led = Arc::new(AtomicBool::new(false));
+        let ceiling = memory_budget::ceiling(config);
         let context = api::Context {
             node: node.clone(),
             store: node.store().clone(),
@@ -65,6 +66,7 @@ impl Services {
             metrics: metrics.clone(),
             sign_in,
             tracer,
+            allocates: Arc::new(move |bytes| _ = ceiling.allocates(bytes)),
         };
         let (routes, kv) = api::routes(context, limits(config));
         let grpc = routes.into_axum_router();
@@ -101,7 +103,6 @@ fn limits(config: &Config) -> api::Limits {
         slow_call: config.warning_unary_request_duration,
         slow_read: config.warning_apply_duration,
         message_memory: memory_budget::of_messages(config),
-        memory_ceiling: memory_budget::ceiling(config),
         etcd_version: config::ETCD_VERSION.to_string(),
     }
 }
