@@ -5,24 +5,33 @@ use crate::certificates;
 use crate::link::Link;
 use crate::load::{self, Plan, Workload};
 use crate::member::{self, Cluster, Program};
+use crate::process::MachineTime;
 use crate::{Failure, summary::Report};
+use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
+use prost::Message;
 use quorate_core::env::scheduling;
 use quorate_proto::etcdserverpb::{
     self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient, watch_client::WatchClient,
 };
 use rustls::client::Resumption;
 use std::fs;
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Context;
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_stream::StreamExt;
 use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status, body::Body};
+use tower::ServiceExt;
 
 #[derive(Args, Debug)]
 pub struct Options {
@@ -86,8 +95,8 @@ const LONGEST: Duration = Duration::from_secs(300);
 
 /// Measures and prints a table.
 pub fn run(options: &Options) -> Result<(), Failure> {
-    println!("| server | meanwhile | it took, s | put p50, ms | p99, ms | longest, ms |");
-    println!("|---|---|---|---|---|---|");
+    println!("| server | meanwhile | it took, s | put p50, ms | p99, ms | longest, ms | steal, % |");
+    println!("|---|---|---|---|---|---|---|");
     for path in &options.servers {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let dir = std::path::absolute(&options.data)?.join("fairness");
@@ -103,14 +112,16 @@ pub fn run(options: &Options) -> Result<(), Failure> {
             load::run(&many, &mut ())?.flawless()?;
         }
         for (burden, what) in BURDENS.into_iter().filter(|(burden, _)| options.only.is_empty() || options.only.contains(burden)) {
+            let began = MachineTime::now();
             let (report, took) = measure(options, &cluster, burden)?;
             let ms = |us: u32| f64::from(us) / 1e3;
             let took = took.map_or(String::new(), |took| format!("{:.2}", took.as_secs_f64()));
             println!(
-                "| {name} | {what} | {took} | {:.1} | {:.1} | {:.0} |",
+                "| {name} | {what} | {took} | {:.1} | {:.1} | {:.0} | {:.0} |",
                 ms(report.p50_us),
                 ms(report.p99_us),
-                ms(report.max_us)
+                ms(report.max_us),
+                MachineTime::now().steal_since(began)
             );
         }
         cluster.remove()?;
@@ -118,7 +129,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The puts, and how long the burden lasted where that has an end of its own.
+/// The puts, and how long the burden took each time, where it has an end of its own.
 fn measure(options: &Options, cluster: &Cluster, burden: Burden) -> Result<(Report, Option<Duration>), Failure> {
     let puts = Plan {
         clients: 10,
@@ -128,7 +139,11 @@ fn measure(options: &Options, cluster: &Cluster, burden: Burden) -> Result<(Repo
         ..member::plan(Workload::Put, cluster.link())
     };
     let stop = puts.stop.clone();
-    let puts = std::thread::spawn(move || load::run(&puts, &mut ()));
+    let puts = std::thread::spawn(move || {
+        // They stand for other machines, whose processors would be their own.
+        scheduling::run_promptly();
+        load::run(&puts, &mut ())
+    });
     std::thread::sleep(LATER);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let began = Instant::now();
@@ -138,8 +153,8 @@ fn measure(options: &Options, cluster: &Cluster, burden: Burden) -> Result<(Repo
         scheduling::run_as_batch();
         runtime.block_on(async { tokio::time::timeout(LONGEST, bear(options, cluster, burden, until)).await? })
     };
-    let has_end = std::thread::scope(|scope| scope.spawn(client).join()).map_err(|_| "a load thread panicked")??;
-    let took = has_end.then(|| began.elapsed());
+    let times = std::thread::scope(|scope| scope.spawn(client).join()).map_err(|_| "a load thread panicked")??;
+    let took = began.elapsed().checked_div(times);
     stop.get_or_init(|| until.max(Instant::now()));
     let report = puts.join().map_err(|_| "a load thread panicked")??;
     Ok((report.flawless()?, took))
@@ -162,9 +177,16 @@ where
         dialed.spawn(async move {
             let mut attempts = 1..ATTEMPTS;
             loop {
-                let socket = TcpStream::connect(address).await?;
-                socket.set_nodelay(true)?;
-                let outcome = async { then(tls.connect(address.ip().into(), socket).await?).await }.await;
+                let mut steps = pin!(async {
+                    let socket = TcpStream::connect(address).await?;
+                    socket.set_nodelay(true)?;
+                    then(tls.connect(address.ip().into(), socket).await?).await
+                });
+                let step = |cx: &mut Context<'_>| {
+                    scheduling::give_way();
+                    steps.as_mut().poll(cx)
+                };
+                let outcome = poll_fn(step).await;
                 if outcome.is_ok() || attempts.next().is_none() {
                     return outcome;
                 }
@@ -184,28 +206,46 @@ async fn first_get(stream: TlsStream<TcpStream>) -> Result<Channel, Failure> {
     Ok(channel)
 }
 
-/// Does it; true when it came to an end by itself.
-async fn bear(options: &Options, cluster: &Cluster, burden: Burden, until: Instant) -> Result<bool, Failure> {
+/// Takes a list of `least` bytes or more as fast as it comes. To keep and decode it would take the processors that the server is measured on.
+async fn drain(channel: Channel, request: &pb::RangeRequest, least: u64) -> Result<(), Failure> {
+    let frame = [&[0][..], &u32::try_from(request.encoded_len())?.to_be_bytes(), &request.encode_to_vec()].concat();
+    let call = http::Request::post("/etcdserverpb.KV/Range").header("content-type", "application/grpc").header("te", "trailers");
+    let (head, mut body) = channel.oneshot(call.body(Body::new(Full::new(Bytes::from(frame))))?).await?.into_parts();
+    let (mut bytes, mut status) = (0, Status::from_header_map(&head.headers));
+    while let Some(frame) = body.frame().await.transpose()? {
+        bytes += frame.data_ref().map_or(0, Bytes::len) as u64;
+        status = frame.trailers_ref().and_then(Status::from_header_map).or(status);
+        scheduling::give_way();
+    }
+    match status {
+        Some(status) if status.code() != Code::Ok => Err(status.into()),
+        Some(_) if bytes >= least => Ok(()),
+        _ => Err(format!("a list ended after {bytes} bytes").into()),
+    }
+}
+
+/// Does it; how often it came to an end by itself.
+async fn bear(options: &Options, cluster: &Cluster, burden: Burden, until: Instant) -> Result<u32, Failure> {
     let link = &cluster.link();
     let everything = || (PREFIX.as_bytes().to_vec(), b"/registry/many0".to_vec());
     match burden {
-        Burden::Nothing => Ok(false),
+        Burden::Nothing => Ok(0),
         Burden::Lists => {
             let mut lists = JoinSet::new();
             for n in 0..4 {
-                let mut kv = KvClient::new(link.connect(n).await?).max_decoding_message_size(usize::MAX);
+                let (channel, (key, range_end)) = (link.connect(n).await?, everything());
+                let request = pb::RangeRequest { key: key.into(), range_end: range_end.into(), ..Default::default() };
+                let least = options.keys * 256;
                 lists.spawn(async move {
+                    let mut times = 0;
                     while Instant::now() < until {
-                        let (key, range_end) = everything();
-                        kv.range(pb::RangeRequest { key: key.into(), range_end: range_end.into(), ..Default::default() }).await?;
+                        drain(channel.clone(), &request, least).await?;
+                        times += 1;
                     }
-                    Ok::<(), Failure>(())
+                    Ok::<u32, Failure>(times)
                 });
             }
-            while let Some(list) = lists.join_next().await {
-                list??;
-            }
-            Ok(false)
+            Ok(lists.join_all().await.into_iter().sum::<Result<u32, _>>()? / 4)
         }
         Burden::SlowWatchers => {
             let mut watches = Vec::new();
@@ -217,31 +257,31 @@ async fn bear(options: &Options, cluster: &Cluster, burden: Burden, until: Insta
                 watches.push(WatchClient::new(link.connect(n).await?).watch(requests).await?);
             }
             tokio::time::sleep_until(until.into()).await;
-            Ok(false)
+            Ok(0)
         }
         Burden::Handshakes => {
             storm(link, options.storm, first_get).await?;
-            Ok(true)
+            Ok(1)
         }
         Burden::PeerHandshakes => {
             for _ in 0..20 {
                 storm(&cluster.peer_link(), 100, |stream| std::future::ready(Ok(stream))).await?;
             }
-            Ok(true)
+            Ok(1)
         }
         Burden::Compaction => {
             member::compact(link).await?;
-            Ok(true)
+            Ok(1)
         }
         Burden::Defragmentation => {
             MaintenanceClient::new(link.connect(0).await?).defragment(pb::DefragmentRequest {}).await?;
-            Ok(true)
+            Ok(1)
         }
         Burden::Deletion => {
             let (key, range_end) = everything();
             let request = pb::DeleteRangeRequest { key: key.into(), range_end: range_end.into(), prev_kv: false };
             KvClient::new(link.connect(0).await?).delete_range(request).await?;
-            Ok(true)
+            Ok(1)
         }
     }
 }

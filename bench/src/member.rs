@@ -6,7 +6,9 @@ use crate::certificates::Certificates;
 use crate::link::Link;
 use crate::process::{self, Memory, Usage};
 use crate::{Failure, load};
-use quorate_proto::etcdserverpb::{CompactionRequest, RangeRequest, kv_client::KvClient};
+use quorate_proto::etcdserverpb::{
+    CompactionRequest, RangeRequest, StatusRequest, kv_client::KvClient, maintenance_client::MaintenanceClient,
+};
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -119,6 +121,21 @@ impl Cluster {
             cert: tls.map(|t| t.client.0.clone()),
             key: tls.map(|t| t.client.1.clone()),
         }
+    }
+
+    /// The same with the leader first: who leads is chance, and a follower's answer takes longer.
+    pub fn link_from_leader(&self) -> Result<Link, Failure> {
+        let mut link = self.link();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        for i in 0..link.endpoints.len() {
+            let ask = async { Ok::<_, Failure>(MaintenanceClient::new(link.connect(i).await?).status(StatusRequest {}).await?) };
+            let status = runtime.block_on(ask)?.into_inner();
+            if status.header.is_some_and(|header| header.member_id == status.leader) {
+                link.endpoints.rotate_left(i);
+                return Ok(link);
+            }
+        }
+        Err(format!("no member of {} leads", self.program.name).into())
     }
 
     /// How to reach their ports for peers.

@@ -12,6 +12,8 @@ pub struct Usage {
     pub cpu_us: f64,
     /// Bytes handed to the disk layer.
     pub write_bytes: u64,
+    /// Bytes read that were not in the page cache.
+    pub read_bytes: u64,
     pub switches: u64,
 }
 
@@ -28,6 +30,7 @@ impl AddAssign for Usage {
     fn add_assign(&mut self, o: Self) {
         self.cpu_us += o.cpu_us;
         self.write_bytes += o.write_bytes;
+        self.read_bytes += o.read_bytes;
         self.switches += o.switches;
     }
 }
@@ -38,6 +41,7 @@ impl Sub for Usage {
         Self {
             cpu_us: self.cpu_us - o.cpu_us,
             write_bytes: self.write_bytes.saturating_sub(o.write_bytes),
+            read_bytes: self.read_bytes.saturating_sub(o.read_bytes),
             switches: self.switches.saturating_sub(o.switches),
         }
     }
@@ -59,7 +63,35 @@ pub fn usage(pid: u32) -> Result<Usage, Failure> {
         let status = fs::read_to_string(task?.path().join("status")).unwrap_or_default();
         switches += field(&status, "voluntary_ctxt_switches:");
     }
-    Ok(Usage { cpu_us: (ticks(11)? + ticks(12)?) * TICK_US, write_bytes: field(&io, "write_bytes:"), switches })
+    Ok(Usage {
+        cpu_us: (ticks(11)? + ticks(12)?) * TICK_US,
+        write_bytes: field(&io, "write_bytes:"),
+        read_bytes: field(&io, "read_bytes:"),
+        switches,
+    })
+}
+
+/// The time of all processors since the machine started.
+#[derive(Clone, Copy, Debug)]
+pub struct MachineTime {
+    all: u64,
+    stolen: u64,
+}
+
+impl MachineTime {
+    pub fn now() -> Self {
+        Self::parse(&fs::read_to_string("/proc/stat").unwrap_or_default())
+    }
+
+    fn parse(stat: &str) -> Self {
+        let ticks: Vec<u64> = stat.split_ascii_whitespace().skip(1).take(8).filter_map(|n| n.parse().ok()).collect();
+        Self { all: ticks.iter().sum(), stolen: ticks.get(7).copied().unwrap_or(0) }
+    }
+
+    /// The percentage that the host of a virtual machine has given to others since `before`: latencies are of little worth where it is high.
+    pub fn steal_since(self, before: Self) -> f64 {
+        100.0 * self.stolen.saturating_sub(before.stolen) as f64 / self.all.saturating_sub(before.all).max(1) as f64
+    }
 }
 
 /// Reads a process's memory.
@@ -93,5 +125,18 @@ pub fn evict(path: &Path) {
         Ok(entries) => entries.flatten().for_each(|entry| evict(&entry.path())),
         // A file may be gone by now.
         Err(_) => drop(fs::File::open(path).map(|file| rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Steal is the eighth number; those after it are parts of the first two.
+    #[test]
+    fn steal() {
+        let before = MachineTime::parse("cpu  10 0 10 70 0 0 0 10 5 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n");
+        let after = MachineTime::parse("cpu  40 0 20 100 5 0 0 35 25 0\ncpu0 2 2 2 2 2 2 2 2 2 2\n");
+        assert_eq!((after.steal_since(before), after.steal_since(after)), (25.0, 0.0));
     }
 }

@@ -4,10 +4,11 @@
 //! Values are zeros unless asked otherwise: they take next to no disk once they are out of the log, so that a store may be larger than the disk
 //! that is there.
 
+use crate::Failure;
 use crate::link::Link;
 use crate::load::{self, Plan, Workload};
 use crate::member::{self, Cluster, Program};
-use crate::{Failure, process};
+use crate::process::{self, MachineTime};
 use clap::Args;
 use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient};
 use std::fs;
@@ -53,9 +54,9 @@ const LOST: usize = 2;
 /// Measures and prints a table.
 pub fn run(options: &Options) -> Result<(), Failure> {
     println!(
-        "| GiB | what | it took, s | others' puts, p99 and longest, ms | RSS of the largest member, now and at most since it started, MiB |"
+        "| GiB | what | it took, s | others' puts, p99 and longest, ms | RSS of the largest member, now and at most since it started, MiB | read from the disk, GiB | steal, % |"
     );
-    println!("|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|");
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     for size in &options.sizes {
         let dir = std::path::absolute(&options.data)?.join("size");
@@ -71,10 +72,16 @@ pub fn run(options: &Options) -> Result<(), Failure> {
 }
 
 fn measure(options: &Options, runtime: &tokio::runtime::Runtime, cluster: &mut Cluster, size: u64) -> Result<(), Failure> {
-    let tell = |cluster: &Cluster, what: &str, took: Duration, others: Option<[f64; 2]>| -> Result<(), Failure> {
+    let mut before = (cluster.usage()?, MachineTime::now());
+    let mut tell = |cluster: &Cluster, what: &str, took: Duration, others: Option<[f64; 2]>| -> Result<(), Failure> {
         let others = others.map_or(String::new(), |[p99, longest]| format!("{p99:.1}, {longest:.0}"));
         let memory = cluster.memory()?;
-        println!("| {size} | {what} | {:.1} | {others} | {}, {} |", took.as_secs_f64(), memory.rss / 1024, memory.peak / 1024);
+        let now = (cluster.usage()?, MachineTime::now());
+        // Members that started again count from nothing.
+        let read = if others.is_empty() { now.0 } else { now.0 - before.0 }.read_bytes as f64 / f64::from(1 << 30);
+        let (rss, peak, steal) = (memory.rss / 1024, memory.peak / 1024, now.1.steal_since(before.1));
+        println!("| {size} | {what} | {:.1} | {others} | {rss}, {peak} | {read:.1} | {steal:.0} |", took.as_secs_f64());
+        before = now;
         if options.cold {
             (0..=LOST).for_each(|member| process::evict(&cluster.data(member)));
         }
@@ -118,7 +125,7 @@ fn measure(options: &Options, runtime: &tokio::runtime::Runtime, cluster: &mut C
     tell(cluster, "a lost member is back", took, Some(others))?;
     let took = cluster.restart()?;
     tell(cluster, "all members start again", took, None)?;
-    println!("| {size} | on disk: {} MiB a member | | | |", process::disk_bytes(&cluster.data(0)) >> 20);
+    println!("| {size} | on disk: {} MiB a member | | | | | |", process::disk_bytes(&cluster.data(0)) >> 20);
     Ok(())
 }
 

@@ -47,7 +47,7 @@ const END: &str = "<!-- table: end -->";
 /// Prints the table, and writes it into a page.
 pub fn print(options: &Options) -> Result<(), Failure> {
     let runs = fs::read_to_string(&options.results)?.lines().map(serde_json::from_str).collect::<Result<Vec<Run>, _>>()?;
-    let table = format!("{}\n{}", setting(&options.commit), render(&runs));
+    let table = format!("{}\n{}", setting(&options.commit, &runs), render(&runs));
     println!("{table}");
     if let Some(path) = &options.into {
         let page = fs::read_to_string(path)?;
@@ -58,7 +58,9 @@ pub fn print(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-fn setting(commit: &str) -> String {
+fn setting(commit: &str, runs: &[Run]) -> String {
+    let steal = median(runs.iter().filter_map(|r| r.numbers.get("steal_percent").copied()).collect());
+    let steal = steal.map_or_else(String::new, |steal| format!(", steal time {steal:.0} % in the median run"));
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let model = read("/proc/cpuinfo")
@@ -72,7 +74,7 @@ fn setting(commit: &str) -> String {
         .map(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned())
         .unwrap_or_default();
     format!(
-        "{date}, commit {commit}, {cores} cores ({model}), load average at the end {load}. Each cell: etcd / quorate, and quorate's part of etcd's.\n"
+        "{date}, commit {commit}, {cores} cores ({model}), load average at the end {load}{steal}. Each cell: etcd / quorate, and quorate's part of etcd's.\n"
     )
 }
 

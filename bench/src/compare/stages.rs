@@ -4,7 +4,7 @@ use super::{Run, Runner};
 use crate::Failure;
 use crate::load::{self, Plan, Probe, Workload};
 use crate::member::{self, Cluster, Program};
-use crate::process::Usage;
+use crate::process::{MachineTime, Usage};
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::{Command, Stdio};
@@ -28,9 +28,17 @@ const fn row(name: &'static str, workload: Workload, shape: Shape) -> Row {
     Row { name, workload, shape }
 }
 
-fn rows() -> Vec<Row> {
-    vec![
-        row("put, 1 client, 256 B", Workload::Put, |p| (p.clients, p.connections, p.ops) = (1, 1, 5_000)),
+/// The first endpoint of a plan is the leader's.
+fn rows(members: usize) -> Vec<Row> {
+    fn lone(p: &mut Plan) {
+        (p.clients, p.connections, p.ops) = (1, 1, 5_000);
+    }
+    let at_follower = row("put, 1 client, 256 B, at a follower", Workload::Put, |p| {
+        p.link.endpoints.rotate_left(1);
+        lone(p);
+    });
+    let mut rows = vec![
+        row("put, 1 client, 256 B", Workload::Put, lone),
         row("put, 100 clients, 256 B", Workload::Put, |_| ()),
         row("put, 100 clients, 256 B, fresh keys", Workload::Put, |p| p.fresh = true),
         row("put, 100 clients, 1 KiB", Workload::Put, |p| p.value_size = 1024),
@@ -46,7 +54,11 @@ fn rows() -> Vec<Row> {
             (p.watchers, p.connections, p.ops, p.rate, p.clients) = (10_000, 10, 40, 4.0, 4);
         }),
         row("lease keepalive", Workload::Lease, |p| p.ops = 40_000),
-    ]
+    ];
+    if members > 1 {
+        rows.insert(1, at_follower);
+    }
+    rows
 }
 
 /// Reads the servers' counters at the edges of a run.
@@ -77,6 +89,7 @@ impl Probe for Meter<'_> {
 /// Runs a plan and bills the cluster for it.
 fn measure(cluster: &Cluster, plan: &Plan) -> Result<BTreeMap<String, f64>, Failure> {
     let mut meter = Meter { cluster, before: Usage::default(), after: Usage::default(), syncs: [None; 2] };
+    let began = MachineTime::now();
     let report = load::run(plan, &mut meter)?;
     if report.ops == 0 || report.errors * 1000 > report.ops {
         return Err(format!("{} of {} failed: {}", report.errors, report.ops, report.first_error.unwrap_or_default()).into());
@@ -92,6 +105,7 @@ fn measure(cluster: &Cluster, plan: &Plan) -> Result<BTreeMap<String, f64>, Fail
         ("p99_us".to_owned(), report.p99_us.into()),
         ("write_bytes_op".to_owned(), used.write_bytes as f64 / ops),
         ("switches_op".to_owned(), used.switches as f64 / ops),
+        ("steal_percent".to_owned(), MachineTime::now().steal_since(began)),
         ("rss_mib".to_owned(), cluster.memory()?.rss as f64 / 1024.0),
         ("peak_mib".to_owned(), cluster.memory()?.peak as f64 / 1024.0),
     ]);
@@ -166,7 +180,7 @@ impl Runner {
 
     /// Both clusters run through the stage; only one of them has load at a time.
     fn loaded(&mut self, stage: &str, size: usize, secure: bool) {
-        let rows: Vec<Row> = rows().into_iter().filter(|r| self.wants(stage, r.name)).collect();
+        let rows: Vec<Row> = rows(size).into_iter().filter(|r| self.wants(stage, r.name)).collect();
         if rows.is_empty() {
             return;
         }
@@ -183,19 +197,19 @@ impl Runner {
             }
             clusters.push(started);
         }
-        for r in &rows {
+        for (place, r) in rows.iter().enumerate() {
             for pair in 0..self.pairs() {
                 for (which, cluster) in clusters.iter().enumerate() {
                     let Ok(cluster) = cluster else { continue };
-                    let mut plan = member::plan(r.workload, cluster.link());
-                    (r.shape)(&mut plan);
-                    if self.options.quick {
-                        plan.ops /= 4;
-                    }
-                    plan.seed = pair as u64
-                        + 1
-                        + self.pairs() as u64 * (1 + rows.iter().position(|x| x.name == r.name).unwrap_or(0) as u64);
-                    let result = measure(cluster, &plan);
+                    let result = cluster.link_from_leader().and_then(|link| {
+                        let mut plan = member::plan(r.workload, link);
+                        (r.shape)(&mut plan);
+                        if self.options.quick {
+                            plan.ops /= 4;
+                        }
+                        plan.seed = (pair + 1 + self.pairs() * (1 + place)) as u64;
+                        measure(cluster, &plan)
+                    });
                     self.record(stage, r.name, &self.programs[which].name.clone(), result);
                 }
             }
