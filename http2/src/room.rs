@@ -1,12 +1,13 @@
 //! Memory that the calls of all connections share: long messages wait for each other.
 //!
 //! In: how long a message says it is. Out: a turn, which is over with the call. Invariants: a client without one sends no more than the first
-//! window of a stream, and its call does not begin; turns come in the order in which they were asked for; short messages need none; nobody
-//! waits longer than [`PATIENCE`], and no turn lasts longer, since a client may begin a message and never end it.
+//! window of a stream, and its call does not begin; turns come in the order in which they were asked for; short messages need none. A
+//! client may begin a message and never end it: so no turn lasts longer than [`PATIENCE`], and who has seen no call end for as long goes without.
 
 use std::future::Future;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub struct Room {
     /// In KiB.
     free: Arc<Semaphore>,
     all: u32,
+    /// Turns that were over in time.
+    ended: Arc<AtomicU64>,
     patience: Duration,
 }
 
@@ -32,7 +35,7 @@ impl Room {
     #[must_use]
     pub fn new(bytes: u64) -> Self {
         let all = u32::try_from(bytes >> 10).unwrap_or(u32::MAX).clamp(1, Semaphore::MAX_PERMITS as u32);
-        Self { free: Arc::new(Semaphore::new(all as usize)), all, patience: PATIENCE }
+        Self { free: Arc::new(Semaphore::new(all as usize)), all, ended: Arc::default(), patience: PATIENCE }
     }
 
     /// What a client may send of a message before that has its turn.
@@ -46,13 +49,23 @@ impl Room {
             return Turn::Begun(None);
         }
         let wanted = u32::try_from(length >> 10).unwrap_or(u32::MAX).min(self.all);
-        let (turn, patience) = (self.free.clone().acquire_many_owned(wanted), self.patience);
+        let (turn, ended, patience) = (self.free.clone().acquire_many_owned(wanted), self.ended.clone(), self.patience);
         Turn::Waiting(Box::pin(async move {
-            let taken = tokio::time::timeout(patience, turn).await.ok()?.ok()?;
+            let mut turn = pin!(turn);
+            let taken = loop {
+                let before = ended.load(Relaxed);
+                match tokio::time::timeout(patience, &mut turn).await {
+                    Ok(taken) => break taken.ok()?,
+                    Err(_) if ended.load(Relaxed) == before => return None,
+                    Err(_) => {}
+                }
+            };
             let over = CancellationToken::new();
             let held = over.clone().drop_guard();
             tokio::spawn(async move {
-                let _ = tokio::time::timeout(patience, over.cancelled()).await;
+                if tokio::time::timeout(patience, over.cancelled()).await.is_ok() {
+                    ended.fetch_add(1, Relaxed);
+                }
                 drop(taken);
             });
             Some(held)
@@ -67,7 +80,7 @@ pub(super) enum Turn {
     #[default]
     Unknown,
     Waiting(Pin<Box<dyn Future<Output = Option<DropGuard>> + Send>>),
-    Begun(#[expect(dead_code, reason = "held until the call is over")] Option<DropGuard>),
+    Begun(#[cfg_attr(not(test), expect(dead_code, reason = "held until the call is over"))] Option<DropGuard>),
 }
 
 impl Turn {
@@ -108,5 +121,29 @@ mod tests {
         drop(first);
         wait(&mut second).await;
         assert_eq!(room.free.available_permits(), 10, "it has its turn");
+    }
+
+    /// Twenty calls of 150 ms ask for all the room at once; how many go without a turn.
+    async fn out_of_turn(patience: Duration) -> usize {
+        let room = Room { patience, ..Room::new(100 << 10) };
+        let call = |mut turn: Turn| async move {
+            wait(&mut turn).await;
+            tokio::time::sleep(Duration::from_millis(150)).await;
+            usize::from(matches!(turn, Turn::Begun(None)))
+        };
+        let calls: tokio::task::JoinSet<_> = (0..20).map(|_| call(room.ask(100 << 10))).collect();
+        calls.join_all().await.into_iter().sum()
+    }
+
+    /// On a slow machine the queue takes longer than the patience, and memory is as short as on a fast one.
+    #[tokio::test]
+    async fn a_queue_that_moves_is_waited_for() {
+        assert_eq!(out_of_turn(Duration::from_secs(2)).await, 0);
+    }
+
+    /// The turns of clients that do not end their messages in time do not add up.
+    #[tokio::test]
+    async fn a_queue_that_stands_is_not() {
+        assert!(out_of_turn(Duration::from_millis(10)).await > 0);
     }
 }
