@@ -1,7 +1,7 @@
 //! The server program.
 
 use quorate::config::{self, Config, Parsed};
-use quorate::env::{failpoint, host};
+use quorate::env::{failpoint, host, scheduling};
 use quorate::startup;
 use std::process::ExitCode;
 
@@ -80,6 +80,7 @@ fn main() -> ExitCode {
         return ExitCode::from(failure.code as u8);
     }
     startup::connection_limits::raise_limit();
+    scheduling::run_promptly();
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().thread_name("main").build() {
         Ok(runtime) => runtime,
         Err(e) => {

@@ -141,7 +141,7 @@ pub struct EngineSizes {
 /// Sorted durable rows. One writer, many readers.
 pub trait Engine: Send + Sync + 'static {
     fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
-    /// Several point reads, answered in order.
+    /// Several point reads, answered in order; not all as of one moment.
     fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError>;
     /// A cursor at the first row in `lower..upper` (no upper bound when `None`).
     fn cursor<'a>(

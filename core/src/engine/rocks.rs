@@ -8,8 +8,9 @@ use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSiz
 use crate::env::{failpoint, scheduling};
 use bytes::Bytes;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
-    DBRawIteratorWithThreadMode, FlushOptions, Options, ReadOptions, SliceTransform, WriteBatch, WriteOptions,
+    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions,
+    CompactionDecision, DB, DBCompressionType, DBRawIteratorWithThreadMode, FlushOptions, Options, ReadOptions, SliceTransform,
+    WriteBatch, WriteOptions,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Once;
@@ -129,6 +130,14 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
     }
     if family == ColumnFamilyId::Log {
         opts.add_compact_on_deletion_collector_factory(4096, 2048, 0.5);
+    }
+    if writer == Writer::Database {
+        // The one place where RocksDB's threads call us. With a filter it would rewrite every file once a month.
+        opts.set_compaction_filter("give_way", |_: u32, _: &[u8], _: &[u8]| {
+            scheduling::give_way_between_rows();
+            CompactionDecision::Keep
+        });
+        opts.set_periodic_compaction_seconds(0);
     }
     opts.set_block_based_table_factory(&table);
     opts
@@ -336,6 +345,7 @@ impl Cursor for RocksCursor<'_> {
     }
 
     fn advance(&mut self) -> Result<(), EngineError> {
+        scheduling::give_way_between_rows();
         self.it.next();
         self.check()
     }
@@ -350,6 +360,9 @@ struct PinnedRocks<'a> {
     base: &'a RocksEngine,
     snapshot: rocksdb::Snapshot<'a>,
 }
+
+/// Rows that RocksDB looks up together.
+const AT_ONCE: usize = 32;
 
 /// Bytes read ahead of a long walk.
 const READ_AHEAD: usize = 2 << 20;
@@ -374,13 +387,24 @@ impl Pinned for PinnedRocks<'_> {
 
 impl Engine for RocksEngine {
     fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        scheduling::give_way_between_rows();
         let found = self.db.get_pinned_cf(self.cf(family), key).map_err(fail)?;
         Ok(found.map(|v| Bytes::copy_from_slice(&v)))
     }
 
     fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError> {
-        let found = self.db.batched_multi_get_cf(self.cf(family), keys.iter(), false);
-        found.into_iter().map(|v| v.map(|v| v.map(|v| Bytes::copy_from_slice(&v))).map_err(fail)).collect()
+        // Neighbours share their blocks.
+        let mut order: Vec<usize> = (0..keys.len()).collect();
+        order.sort_unstable_by_key(|place| &keys[*place]);
+        let mut rows = vec![None; keys.len()];
+        for places in order.chunks(AT_ONCE) {
+            scheduling::give_way();
+            let found = self.db.batched_multi_get_cf(self.cf(family), places.iter().map(|place| &keys[*place]), true);
+            for (place, row) in places.iter().zip(found) {
+                rows[*place] = row.map_err(fail)?.map(|row| Bytes::copy_from_slice(&row));
+            }
+        }
+        Ok(rows)
     }
 
     fn cursor<'a>(
@@ -457,6 +481,8 @@ impl Engine for RocksEngine {
         let mut options = CompactOptions::default();
         // Its own compactions go on beside this one.
         options.set_exclusive_manual_compaction(false);
+        // The filter removes nothing, so it is no reason to rewrite the last level.
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::Skip);
         for family in ColumnFamilyId::ALL {
             self.db.compact_range_cf_opt(self.cf(family), None::<&[u8]>, None::<&[u8]>, &options);
         }
@@ -476,6 +502,24 @@ impl Engine for RocksEngine {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// However many are asked for and in whatever order, some twice and some missing, each row comes at the place of its key.
+    #[test]
+    fn many_rows_in_the_order_asked() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), RocksOptions::default()).unwrap();
+        let key = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
+        let row = |n: u32| (!n.is_multiple_of(3)).then(|| Bytes::from(n.to_string()));
+        let mut batch = Batch::default();
+        (0..100).filter_map(|n| Some((key(n), row(n)?))).for_each(|(key, row)| batch.put(ColumnFamilyId::Log, key, row));
+        engine.write(batch).unwrap();
+        engine.flush().unwrap();
+        for count in [0, 1, AT_ONCE as u32, 250] {
+            let asked = (0..count).map(|n| n * 37 % 101);
+            let found = engine.get_many(ColumnFamilyId::Log, &asked.clone().map(key).collect::<Vec<_>>()).unwrap();
+            assert_eq!(found, asked.map(|n| row(n).filter(|_| n < 100)).collect::<Vec<_>>());
+        }
+    }
 
     /// RocksDB tells these apart by words alone: rows that another process has open, a file that is gone, a disk that is full.
     #[test]

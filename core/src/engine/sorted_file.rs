@@ -6,10 +6,11 @@
 
 use super::rocksdb_errors::{fail, fail_io};
 use super::{Batch, EngineError, SortedRows};
+use crate::env::scheduling;
 use rocksdb::{ColumnFamily, DB, IngestExternalFileOptions, Options, SstFileWriter};
 use rustix::fs::{MemfdFlags, memfd_create};
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
@@ -52,6 +53,7 @@ impl SortedFile {
             file.put(key, value)?;
         }
         for (key, value) in rest {
+            scheduling::give_way_between_rows();
             file.put(key, value)?;
         }
         file.finish()
@@ -64,12 +66,23 @@ impl SortedFile {
             return db.ingest_external_file_cf_opts(family, &options, vec![self.path()]).map_err(fail);
         };
         options.set_move_files(true);
-        let copied = File::open(self.path()).and_then(|mut rows| io::copy(&mut rows, &mut File::create_new(path)?));
-        let added =
-            copied.map_err(fail_io(path)).and_then(|_| db.ingest_external_file_cf_opts(family, &options, vec![path]).map_err(fail));
+        let copied = File::open(self.path()).and_then(|rows| copy(&rows, &mut File::create_new(path)?));
+        let added = copied
+            .map_err(fail_io(path))
+            .and_then(|()| db.ingest_external_file_cf_opts(family, &options, vec![path]).map_err(fail));
         if added.is_err() {
             let _ = fs::remove_file(path);
         }
         added
     }
+}
+
+/// Bytes that the kernel copies in less than a slice.
+const PIECE: u64 = 512 << 10;
+
+fn copy(from: &File, to: &mut File) -> io::Result<()> {
+    while io::copy(&mut from.take(PIECE), to)? > 0 {
+        scheduling::give_way();
+    }
+    Ok(())
 }

@@ -133,6 +133,10 @@ pub(super) fn run(applier: &Mutex<Applier>, tasks: &Receiver<ApplyTask>) {
             Err(RecvTimeoutError::Disconnected) => return,
         }
         pause = applier.lock().go_on();
+        if pause == Some(Duration::ZERO) && tasks.is_empty() {
+            // Better here than at the kernel's choice, in the middle of a part that others' entries wait for.
+            std::thread::yield_now();
+        }
     }
 }
 
