@@ -481,7 +481,7 @@ impl Engine for RocksEngine {
         let mut options = CompactOptions::default();
         // Its own compactions go on beside this one.
         options.set_exclusive_manual_compaction(false);
-        // The filter removes nothing, so it is no reason to rewrite the last level.
+        // Because of the filter, files above the last level are rewritten rather than moved. It removes nothing, so the last level may stay.
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Skip);
         for family in ColumnFamilyId::ALL {
             self.db.compact_range_cf_opt(self.cf(family), None::<&[u8]>, None::<&[u8]>, &options);

@@ -281,7 +281,7 @@ mod tests {
         write(&base, 0);
         let files = fs::read_dir(&rows_dir).unwrap().map(|entry| entry.unwrap().path());
         let dropped: Vec<PathBuf> = files.filter(|path| path.extension().is_some_and(|kind| kind == "sst")).collect();
-        // Joined with their deletions the rows are gone, and RocksDB removes their files when it comes to it.
+        // Joined with their deletions the rows are gone, and so are their files. Those that RocksDB only moves are removed below.
         let mut batch = Batch::default();
         ColumnFamilyId::ALL.iter().for_each(|family| batch.delete(*family, 0u32.to_be_bytes().to_vec()));
         base.write(batch).unwrap();
@@ -289,7 +289,8 @@ mod tests {
         let at = fs::metadata(list(&rows_dir)).unwrap().len() as usize;
         base.reclaim().unwrap();
         drop(base);
-        assert!(dropped.iter().map(fs::remove_file).all(|gone| gone.is_ok()));
+        assert_eq!(dropped.len(), ColumnFamilyId::ALL.len());
+        dropped.iter().filter(|path| path.exists()).for_each(|path| fs::remove_file(path).unwrap());
         let mut bytes = fs::read(list(&rows_dir)).unwrap();
         bytes[at + 20] ^= 1;
         fs::write(list(&rows_dir), &bytes).unwrap();
