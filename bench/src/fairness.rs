@@ -18,12 +18,9 @@ use quorate_proto::etcdserverpb::{
 };
 use rustls::client::Resumption;
 use std::fs;
-use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::Context;
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -177,16 +174,12 @@ where
         dialed.spawn(async move {
             let mut attempts = 1..ATTEMPTS;
             loop {
-                let mut steps = pin!(async {
+                let outcome = scheduling::giving_way(async {
                     let socket = TcpStream::connect(address).await?;
                     socket.set_nodelay(true)?;
                     then(tls.connect(address.ip().into(), socket).await?).await
-                });
-                let step = |cx: &mut Context<'_>| {
-                    scheduling::give_way();
-                    steps.as_mut().poll(cx)
-                };
-                let outcome = poll_fn(step).await;
+                })
+                .await;
                 if outcome.is_ok() || attempts.next().is_none() {
                     return outcome;
                 }

@@ -1,11 +1,13 @@
 //! Threads that work in bulk give way to those that answer requests.
 //!
 //! The kernel takes a processor from a busy thread at its tick, which may be 4 or 10 ms away, and a put waits for one several times. So bulk
-//! threads yield at the end of each slice. Their share of the processors stays what it is. A lower priority would starve them on a busy machine,
+//! threads yield at the end of each slice. On a busy machine that costs them a little of their share; a lower priority would starve them,
 //! and with them whoever waits for a lock that they hold.
 
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 /// From Linux 6.12 on, of two threads that want a processor the one with the shorter slice is first. This is the shortest.
@@ -59,6 +61,17 @@ pub fn give_way_between_rows() {
     if left == 0 {
         give_way();
     }
+}
+
+/// A future that gives way after each of its steps.
+pub async fn giving_way<F: Future>(work: F) -> F::Output {
+    let mut work = pin!(work);
+    poll_fn(|cx| {
+        let step = work.as_mut().poll(cx);
+        give_way();
+        step
+    })
+    .await
 }
 
 /// A nice value, or a policy other than the default, that the process was given stays.

@@ -2,7 +2,6 @@
 //!
 //! Each set of listeners has its own: peers do not queue behind clients. A socket stays registered with its net thread meanwhile.
 
-use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -48,15 +47,9 @@ impl Handshakes {
         let turn = self.turns.acquire().await;
         let (mut done, outcome) = oneshot::channel();
         self.thread().spawn(async move {
-            let mut handshake = pin!(handshake);
-            let handshake = poll_fn(|cx| {
-                let step = handshake.as_mut().poll(cx);
-                scheduling::give_way();
-                step
-            });
             tokio::select! {
                 () = done.closed() => {}
-                outcome = handshake => drop(done.send(outcome)),
+                outcome = scheduling::giving_way(handshake) => drop(done.send(outcome)),
             }
         });
         let mut outcome = pin!(timeout(HANDSHAKE_TIMEOUT, outcome));

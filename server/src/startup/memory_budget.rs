@@ -68,7 +68,7 @@ pub(crate) fn ceiling(config: &Config) -> Ceiling {
 pub(crate) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSettings {
     let memory = memory_limit(config);
     let share = |part: u64, least: u64, most: u64| (memory / part).clamp(least * MIB, most * MIB) as usize;
-    // Three are in memory at most. Below 4 MiB puts take more time, so only the smallest limits have less.
+    // Three are in memory at most. Smaller ones mean more checkpoints, so only limits below 128 MiB get less than 4 MiB.
     let delta = failpoint::delta_bytes().map_or_else(|| share(64, 2, 32).max(share(32, 2, 4)), |bytes| bytes as usize);
     NodeSettings {
         data_dir: config.data_dir.clone(),
