@@ -56,7 +56,7 @@ pub enum Mutation {
     LearnerAckCounts = 25,
     /// A removed voter stays in raft's configuration.
     RemovedStillCounts = 26,
-    /// Pairs kept for readers do not follow what a checkpoint writes.
+    /// A checkpoint does not invalidate the read cache.
     StalePair = 27,
     /// A leader takes the word of the member that asks to read for a quorum's, however many voters there are.
     LoneVouch = 28,

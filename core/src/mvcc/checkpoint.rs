@@ -43,7 +43,8 @@ impl StoreVersion {
             self.base.flush()?;
             failpoint::visit(Failpoint::CheckpointFlushed);
         }
-        self.pairs.renew(delta.newest_rows(b""));
+        // A key without an earlier version cannot be cached.
+        self.pairs.invalidate(delta.newest_rows(b"").filter(|row| row.prev.is_some()).map(|row| &row.key[..]));
         {
             let mut layers = self.layers.write();
             layers.frozen.remove(0);

@@ -8,7 +8,7 @@
 //! adds to its own revision, and rows may go from under a walk.
 
 use super::scan::Scan;
-use super::{ReadError, StoreVersion};
+use super::{Caches, ReadError, StoreVersion};
 use crate::types::{KeyRange, RangeEnd, Revision};
 use bytes::Bytes;
 use prost::Message;
@@ -71,12 +71,15 @@ pub(super) struct Page<'a> {
 
 impl StoreVersion {
     /// Live keys of `range` as of `at`; `page` is what was read of it from its start.
-    pub(super) fn count_at(&self, range: &KeyRange, at: i64, page: Option<Page>) -> Result<i64, ReadError> {
+    pub(super) fn count_at(&self, range: &KeyRange, at: i64, page: Option<Page>, caches: Caches) -> Result<i64, ReadError> {
         let from = |start: &Bytes| KeyRange { start: start.clone(), end: range.end.clone() };
         // What is left to count when the page is.
         let (read, rest) = page.as_ref().map_or((0, range.clone()), |page| (page.keys, from(&page.past)));
         if at > self.revision() {
             return Ok(read + self.walk(&rest, at)?);
+        }
+        if caches == Caches::Bypass {
+            return self.count_anew(range, None, &rest, read, at);
         }
         let (asked, tail) = {
             let cache = self.counts.lock();
@@ -216,6 +219,18 @@ mod tests {
     fn page(start: &[u8], limit: i64, revision: i64) -> entry::Range {
         let (key, range_end) = (Bytes::copy_from_slice(start), Bytes::from_static(b"\0"));
         entry::Range { key, range_end, limit, revision, ..Default::default() }
+    }
+
+    #[test]
+    fn transaction_ignores_a_wrong_cached_count() {
+        let store = store(1100);
+        let all = KeyRange::from_request(&Bytes::from_static(b"\0"), &Bytes::from_static(b"\0"));
+        store.with_rows(|rows| rows.counts.lock().keep(&all, store.revision(), 5000));
+        let count_only = entry::Range { count_only: true, ..page(b"\0", 0, 0) };
+        for query in [page(b"\0", 1, 0), page(b"\0", 10, 0), count_only] {
+            assert_eq!(store.range(&query).unwrap().count, 5000, "the wrong count is in the cache");
+            assert_eq!(store.range_at(&query, store.revision(), &mut |_| true).unwrap().count, 1100);
+        }
     }
 
     /// A transaction that reads between two of its writes leaves no count behind that lacks the second.

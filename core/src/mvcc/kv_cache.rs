@@ -1,19 +1,18 @@
-//! Pairs read or overwritten lately: newest durable versions, so that what is read or written again and again costs no walk through the
-//! durable rows.
+//! A cache of the newest durable version of recently read keys. It serves single-key reads of
+//! clients; the state machine bypasses it (see [`super::Caches`]).
 //!
-//! In come pairs that a read has just loaded, with their KeyValues, and the numbers of pairs that a checkpoint found overwritten, which
-//! is what the next write of the same key asks for. A pair is right as long as the durable rows hold no newer version of its key, and
-//! those change only when a checkpoint writes a delta. Invariants:
-//! - A checkpoint renews what is kept after its rows are readable and before its delta is dropped: until then readers find the newer
-//!   version in the delta and never come here.
-//! - A reader may be slow. It says which checkpoint it began under, and a pair that was loaded under an earlier one is not taken.
-//! - A newest version that is alive is never swept, so a compaction changes nothing here.
-//! - Memory is bounded: each shard has a young and an old half; when the young one is full it becomes the old one, and what the old
-//!   one still held is forgotten. A pair of the old half that is read moves to the young one.
+//! An entry is valid until a checkpoint writes a newer version of its key. Invariants:
+//! - A reader searches the memtables first. A checkpoint invalidates its keys after its rows are
+//!   readable and before its memtable is dropped, so the memtable hides an outdated entry.
+//! - An entry is always loaded from the durable rows, never derived from another entry. It is
+//!   discarded if an invalidation began during the load. A load that starts later reads the new rows.
+//! - A sweep never removes the newest live version of a key, so compaction invalidates nothing.
+//!
+//! Each shard has a young and an old half. A full young half replaces the old one, and a hit in
+//! the old half moves the entry to the young one. This bounds the memory.
 
 use super::VersionRef;
 use super::key_hash::{Hashed, hash};
-use super::memtable::Row;
 use crate::env::mutation::{self, Mutation};
 use crate::types::{LeaseId, Revision};
 use bytes::Bytes;
@@ -34,13 +33,12 @@ const PAIR_COST: usize = 160;
 struct CachedKv {
     rev: Revision,
     numbers: (i64, i64, LeaseId),
-    /// Only of a pair that was read.
-    kv: Option<Bytes>,
+    kv: Bytes,
 }
 
 impl CachedKv {
     fn cost(&self, key: &[u8]) -> usize {
-        key.len() + self.kv.as_ref().map_or(0, Bytes::len) + PAIR_COST
+        key.len() + self.kv.len() + PAIR_COST
     }
 }
 
@@ -80,8 +78,8 @@ impl Shard {
         find(&self.young, wanted).or_else(|| find(&self.old, wanted))
     }
 
-    fn remove(&mut self, wanted: Hashed<'_>) -> Option<(Bytes, CachedKv)> {
-        take(&mut self.young, wanted).or_else(|| take(&mut self.old, wanted))
+    fn remove(&mut self, wanted: Hashed<'_>) {
+        take(&mut self.young, wanted).or_else(|| take(&mut self.old, wanted));
     }
 }
 
@@ -90,69 +88,62 @@ pub(super) struct KvCache {
     shards: [Mutex<Shard>; SHARDS],
     /// Bytes of a shard's half.
     half: usize,
-    /// Checkpoints that have written their rows.
-    checkpoints: AtomicU64,
+    /// The number of invalidations that have begun.
+    epoch: AtomicU64,
 }
 
 impl KvCache {
     /// One of about so many bytes.
     pub fn new(bytes: usize) -> Self {
         let half = bytes.clamp(BYTES.0, BYTES.1) / SHARDS / 2;
-        Self { shards: Default::default(), half, checkpoints: AtomicU64::new(0) }
+        Self { shards: Default::default(), half, epoch: AtomicU64::new(0) }
     }
 
     fn shard(&self, key: Hashed<'_>) -> &Mutex<Shard> {
         &self.shards[(key.hash >> 32) as usize % SHARDS]
     }
 
-    /// The checkpoint a reader begins under; asked before it looks at the deltas.
-    pub fn checkpoint(&self) -> u64 {
-        self.checkpoints.load(Ordering::Acquire)
+    /// Returns the cached version of `key` if it is not newer than `at`. Otherwise calls `load`,
+    /// which must read the durable rows, and caches its result if that is the newest live version.
+    pub fn get_or_load<E>(
+        &self,
+        key: Hashed<'_>,
+        at: i64,
+        load: impl FnOnce() -> Result<Option<VersionRef>, E>,
+    ) -> Result<Option<VersionRef>, E> {
+        if let Some(pair) = self.shard(key).lock().get(key, self.half).filter(|pair| pair.rev.main <= at) {
+            let CachedKv { rev, numbers, kv } = pair.clone();
+            return Ok(Some(VersionRef { rev, tombstone: false, numbers: Some(numbers), kv: Some(kv) }));
+        }
+        let epoch = self.epoch.load(Ordering::Acquire);
+        let loaded = load()?;
+        // Only the newest durable version has `numbers`.
+        if let Some(VersionRef { rev, tombstone: false, numbers: Some(numbers), kv: Some(kv) }) = loaded.clone() {
+            self.insert(key, CachedKv { rev, numbers, kv }, epoch);
+        }
+        Ok(loaded)
     }
 
-    /// The newest durable version of `key`, if it is kept and not newer than main revision `at`.
-    pub fn get(&self, key: Hashed<'_>, at: i64) -> Option<VersionRef> {
-        let mut shard = self.shard(key).lock();
-        let pair = shard.get(key, self.half).filter(|pair| pair.rev.main <= at)?;
-        Some(VersionRef { rev: pair.rev, tombstone: false, numbers: Some(pair.numbers), kv: pair.kv.clone() })
-    }
-
-    /// Keeps what a reader found, who began under a checkpoint: the newest durable version of `key`, alive, with its KeyValue.
-    pub fn keep(&self, key: &[u8], found: &VersionRef, began: u64) {
-        let (Some(numbers), kv @ Some(_), false) = (found.numbers, &found.kv, found.tombstone) else { return };
-        let pair = CachedKv { rev: found.rev, numbers, kv: kv.clone() };
-        if pair.cost(key) > self.half / LARGEST {
+    fn insert(&self, key: Hashed<'_>, pair: CachedKv, epoch: u64) {
+        if pair.cost(key.key) > self.half / LARGEST {
             return;
         }
-        let hashed = Hashed::of(key);
-        let mut shard = self.shard(hashed).lock();
-        // Under the lock: a checkpoint that counts itself from here on comes to this shard later.
-        if self.checkpoint() == began {
-            shard.remove(hashed);
-            shard.put(hashed.hash, Bytes::copy_from_slice(key), pair, self.half);
+        let mut shard = self.shard(key).lock();
+        // Checked under the lock: an invalidation that begins after the check removes this entry.
+        if self.epoch.load(Ordering::Acquire) == epoch {
+            shard.remove(key);
+            shard.put(key.hash, Bytes::copy_from_slice(key.key), pair, self.half);
         }
     }
 
-    /// The newest rows of a delta are durable now: what is kept of their keys follows, and what replaced something is kept from here on.
-    pub fn renew<'a>(&self, rows: impl Iterator<Item = &'a Row>) {
-        self.checkpoints.fetch_add(1, Ordering::AcqRel);
+    /// Removes `keys`. A checkpoint calls this after it has written their new rows.
+    pub fn invalidate<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.epoch.fetch_add(1, Ordering::AcqRel);
         if mutation::is(Mutation::StalePair) {
             return;
         }
-        // Of a key that had no version before, nothing is kept.
-        for row in rows.filter(|row| row.prev.is_some()) {
-            let hashed = Hashed::of(&row.key);
-            let mut shard = self.shard(hashed).lock();
-            let (key, was_read) = match shard.remove(hashed) {
-                Some((key, pair)) => (key, pair.kv.is_some()),
-                None if row.version > 1 => (Bytes::copy_from_slice(&row.key), false),
-                None => continue,
-            };
-            let kv = was_read.then(|| row.kv.clone());
-            let pair = CachedKv { rev: row.rev, numbers: (row.create, row.version, row.lease), kv };
-            if !row.tombstone && pair.cost(&key) <= self.half / LARGEST {
-                shard.put(hashed.hash, key, pair, self.half);
-            }
+        for key in keys.map(Hashed::of) {
+            self.shard(key).lock().remove(key);
         }
     }
 }
@@ -211,24 +202,51 @@ mod tests {
         assert_eq!(read(&store, b"k", 0), None);
     }
 
-    /// A key that was overwritten is known by its numbers after the checkpoint, and by its whole pair once somebody reads it; one that was written
-    /// once is not.
+    fn version(main: i64, kv: Bytes) -> VersionRef {
+        VersionRef { rev: Revision::new(main, 0), tombstone: false, numbers: Some((2, main - 1, 0)), kv: Some(kv) }
+    }
+
+    fn fill(cache: &KvCache, key: &[u8], found: VersionRef) {
+        cache.get_or_load(Hashed::of(key), found.rev.main, || Ok::<_, ()>(Some(found))).unwrap();
+    }
+
+    fn cached_revision(cache: &KvCache, key: &[u8]) -> Option<i64> {
+        cache.get_or_load(Hashed::of(key), i64::MAX, || Ok::<_, ()>(None)).unwrap().map(|found| found.rev.main)
+    }
+
     #[test]
-    fn what_is_written_again_is_known() {
+    fn reads_fill_the_cache_and_checkpoints_only_invalidate_it() {
         let store = store();
-        let known = |key: &[u8]| {
-            store.with_rows(|rows| rows.pairs.get(Hashed::of(key), i64::MAX)).map(|found| (found.numbers, found.kv.is_some()))
-        };
-        put(&store, b"once", b"");
-        put(&store, b"twice", b"1");
-        put(&store, b"twice", b"2");
+        let cached = || store.with_rows(|rows| cached_revision(&rows.pairs, b"k"));
+        put(&store, b"k", b"1");
+        put(&store, b"k", b"2");
         checkpoint(&store);
-        assert_eq!((known(b"once"), known(b"twice")), (None, Some((Some((3, 2, 0)), false))));
-        put(&store, b"twice", b"3");
+        read(&store, b"k", 2);
+        assert_eq!(cached(), None, "a superseded version is not cached");
+        read(&store, b"k", 0);
+        assert_eq!(cached(), Some(3));
+        put(&store, b"k", b"3");
         checkpoint(&store);
-        assert_eq!(known(b"twice"), Some((Some((3, 3, 0)), false)));
-        assert_eq!(read(&store, b"twice", 0).unwrap().version, 3);
-        assert_eq!(known(b"twice"), Some((Some((3, 3, 0)), true)));
+        assert_eq!(cached(), None);
+    }
+
+    /// Covers every lookup that the state machine uses for a single key.
+    #[test]
+    fn writes_and_transactions_ignore_a_stale_entry() {
+        let store = store();
+        put(&store, b"k", b"old");
+        let stale = store.get_at(b"k", 2).unwrap().unwrap();
+        put(&store, b"k", b"new");
+        checkpoint(&store);
+        store.with_rows(|rows| fill(&rows.pairs, b"k", stale));
+        assert_eq!(read(&store, b"k", 0).unwrap().value, "old", "the stale entry is in the cache");
+
+        let in_txn = store.range_at(&Range { key: "k".into(), ..Default::default() }, 3, &mut |_| true).unwrap();
+        assert_eq!(in_txn.kvs[0].decode().unwrap().value, "new");
+        assert_eq!(store.get_at(b"k", 3).unwrap().unwrap().rev.main, 3);
+        let mut write = store.write();
+        assert_eq!(write.current(b"k").unwrap().unwrap().rev.main, 3);
+        assert_eq!(write.put(b"k", b"newer", 0).unwrap().unwrap().rev.main, 3);
     }
 
     /// Readers who are slow while checkpoints come never leave an old version behind.
@@ -259,39 +277,32 @@ mod tests {
         readers.into_iter().for_each(|reader| reader.join().unwrap());
     }
 
-    /// What a reader loaded before a checkpoint wrote its rows is not taken after it: it may be the version before.
     #[test]
-    fn what_was_loaded_before_a_checkpoint_is_not_kept() {
-        let pairs = KvCache::new(0);
-        let found = VersionRef { rev: Revision::new(2, 0), tombstone: false, numbers: Some((2, 1, 0)), kv: Some("old".into()) };
-        let began = pairs.checkpoint();
-        pairs.renew(std::iter::empty());
-        pairs.keep(b"k", &found, began);
-        assert!(pairs.get(Hashed::of(b"k"), i64::MAX).is_none());
-        pairs.keep(b"k", &found, pairs.checkpoint());
-        assert!(pairs.get(Hashed::of(b"k"), i64::MAX).is_some());
+    fn version_loaded_before_an_invalidation_is_not_cached() {
+        let cache = KvCache::new(0);
+        let overtaken_load = || {
+            cache.invalidate([b"k".as_slice()].into_iter());
+            Ok::<_, ()>(Some(version(2, "old".into())))
+        };
+        assert!(cache.get_or_load(Hashed::of(b"k"), 2, overtaken_load).unwrap().is_some());
+        assert_eq!(cached_revision(&cache, b"k"), None);
     }
 
     /// However much is read, what is kept stays below its bound; what is read all the time stays kept.
     #[test]
     fn memory_is_bounded() {
         let pairs = KvCache::new(0);
-        let found = |n: u64| VersionRef {
-            rev: Revision::new(n as i64 + 2, 0),
-            tombstone: false,
-            numbers: Some((1, 1, 0)),
-            kv: Some(Bytes::from(vec![0; 1000])),
-        };
-        pairs.keep(b"often", &found(0), 0);
+        let found = || version(2, vec![0; 1000].into());
+        fill(&pairs, b"often", found());
         for n in 0..100_000u64 {
-            pairs.keep(&n.to_be_bytes(), &found(n), 0);
-            assert!(pairs.get(Hashed::of(b"often"), i64::MAX).is_some(), "forgotten after {n}");
+            fill(&pairs, &n.to_be_bytes(), found());
+            assert!(cached_revision(&pairs, b"often").is_some(), "forgotten after {n}");
         }
         let bytes = |half: &Half| half.iter().map(|(key, pair)| pair.cost(key)).sum::<usize>();
         let held = |shard: &Shard| bytes(&shard.young) + bytes(&shard.old);
         let kept: usize = pairs.shards.iter().map(|shard| held(&shard.lock())).sum();
         assert!((BYTES.0 / 4..=BYTES.0 + 2 * SHARDS * pairs.half / LARGEST).contains(&kept), "{kept} bytes are kept");
-        pairs.keep(b"large", &VersionRef { kv: Some(Bytes::from(vec![0; pairs.half / LARGEST])), ..found(0) }, 0);
-        assert!(pairs.get(Hashed::of(b"large"), i64::MAX).is_none());
+        fill(&pairs, b"large", version(2, vec![0; pairs.half / LARGEST].into()));
+        assert_eq!(cached_revision(&pairs, b"large"), None);
     }
 }

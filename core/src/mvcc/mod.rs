@@ -7,8 +7,8 @@
 //!
 //! [`store`] is the front that stays when a snapshot puts other durable rows in place. [`history`] gives the rows of the log as they are,
 //! [`gc_hold`] keeps them from being swept while somebody copies them, [`meta_changes`] tells what changed beside them, [`replay`] puts
-//! copied rows back, [`import`] takes up those of another store. [`kv_cache`] keeps durable pairs that are read often in memory,
-//! [`gap`] knows where there are none. [`overtaken`] lets writes pass a deletion of many keys.
+//! copied rows back, [`import`] takes up those of another store. [`kv_cache`] caches point reads.
+//! [`overtaken`] lets writes pass a deletion of many keys.
 //! [`interval_counts`] spares counts most of their walk, [`counts`] remembers them.
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
 //! durable rows; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
@@ -18,7 +18,6 @@ mod compact;
 mod counts;
 pub mod encode;
 mod events;
-mod gap;
 mod gc_hold;
 mod hash;
 mod history;
@@ -103,6 +102,16 @@ pub struct VersionRef {
     pub numbers: Option<(i64, i64, LeaseId)>,
     /// The encoded KeyValue when it is in memory.
     pub kv: Option<Bytes>,
+}
+
+/// Whether a read may use the caches that readers fill: [`kv_cache`] and [`counts`].
+///
+/// Their contents differ between members, so the state machine always bypasses them. A cache
+/// fault can then never change the result of a replicated command.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Caches {
+    Use,
+    Bypass,
 }
 
 /// What a row of the history counts for in the quota, in bytes.
@@ -196,7 +205,6 @@ pub(crate) struct StoreVersion {
     frozen_gate: Mutex<FreezeState>,
     counts: Mutex<counts::CountCache>,
     pairs: kv_cache::KvCache,
-    gap: gap::Gap,
     /// Newest last.
     hashes: Mutex<std::collections::VecDeque<HashKv>>,
     stats: Arc<Stats>,
@@ -264,7 +272,6 @@ impl StoreVersion {
             frozen_gate: Mutex::default(),
             counts: Mutex::default(),
             pairs: kv_cache::KvCache::new(2 * policy.freeze_bytes),
-            gap: gap::Gap::default(),
             hashes: Mutex::default(),
             stats,
             retired: AtomicBool::new(false),

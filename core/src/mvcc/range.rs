@@ -2,7 +2,7 @@
 
 use super::scan::Scan;
 use super::selection::Selection;
-use super::{ReadError, StoreVersion, StoredPairs, VersionRef, encode};
+use super::{Caches, ReadError, StoreVersion, StoredPairs, VersionRef, encode};
 use crate::env::mutation::{self, Mutation};
 use crate::types::KeyRange;
 use bytes::Bytes;
@@ -39,7 +39,7 @@ impl StoreVersion {
     /// Executes a range against the published revisions.
     pub fn range(&self, q: &entry::Range) -> Result<RangeResult, ReadError> {
         self.stats.ranges.fetch_add(1, Ordering::Relaxed);
-        self.at_newest(q, |current| self.range_at(q, current))
+        self.at_newest(q, |current| self.range_at(q, current, Caches::Use))
     }
 
     /// Reads as of the newest revision, and again should a sweep overtake that.
@@ -57,10 +57,10 @@ impl StoreVersion {
     }
 
     /// Executes a range as seen by a transaction whose newest revision is `current`.
-    pub(super) fn range_at(&self, q: &entry::Range, current: i64) -> Result<RangeResult, ReadError> {
+    pub(super) fn range_at(&self, q: &entry::Range, current: i64, caches: Caches) -> Result<RangeResult, ReadError> {
         let at = self.check_revision(q.revision, current)?;
         let range = KeyRange::from_request(&q.key, &q.range_end);
-        let result = self.collect(q, &range, at, current);
+        let result = self.collect(q, &range, at, current, caches);
         self.check_overtaken(q.revision, at)?;
         result
     }
@@ -81,11 +81,18 @@ impl StoreVersion {
         Ok(at)
     }
 
-    fn collect(&self, q: &entry::Range, range: &KeyRange, at: i64, revision: i64) -> Result<RangeResult, ReadError> {
+    fn collect(
+        &self,
+        q: &entry::Range,
+        range: &KeyRange,
+        at: i64,
+        revision: i64,
+        caches: Caches,
+    ) -> Result<RangeResult, ReadError> {
         let counted = |count| RangeResult { count, revision, ..RangeResult::default() };
         if range.is_single() {
-            let numbers_only = q.count_only || q.keys_only;
-            let found = if numbers_only { self.get_at(&range.start, at)? } else { self.get_whole(&range.start, at)? };
+            let is_cached = caches == Caches::Use && !q.count_only && !q.keys_only;
+            let found = if is_cached { self.get_cached(&range.start, at)? } else { self.get_at(&range.start, at)? };
             return Ok(match found.filter(|found| !found.tombstone) {
                 None => counted(0),
                 Some(found) if q.count_only || !self.passes(q, &found)? => counted(1),
@@ -93,16 +100,16 @@ impl StoreVersion {
             });
         }
         if q.count_only {
-            return Ok(counted(self.count_at(range, at, None)?));
+            return Ok(counted(self.count_at(range, at, None, caches)?));
         }
-        let Selection { mut versions, count, more } = self.select(q, range, at)?;
+        let Selection { mut versions, count, more } = self.select(q, range, at, caches)?;
         Ok(RangeResult { kvs: self.load_all(&versions.read(usize::MAX))?, more, ..counted(count) })
     }
 
     /// Live keys of `range` as of `at`.
     pub fn count(&self, range: &KeyRange, at: i64) -> Result<i64, ReadError> {
         let at = self.check_revision(at, self.revision())?;
-        let count = self.count_at(range, at, None)?;
+        let count = self.count_at(range, at, None, Caches::Use)?;
         self.check_revision(at, self.revision())?;
         Ok(count)
     }

@@ -27,59 +27,51 @@ impl StoreVersion {
 
     /// The same for who writes the key: with its place in the delta that takes new rows, if it has one there.
     pub(super) fn find_place(&self, key: Hashed<'_>, at: i64) -> Result<(Option<u32>, Option<VersionRef>), EngineError> {
-        let place;
-        {
-            let layers = self.layers.read();
-            let newest = layers.newest();
-            place = newest.place(key.hash, key.key);
-            if let Some(found) = place.and_then(|place| newest.version(place, at)) {
-                return Ok((place, Some(found)));
-            }
-            if let Some(deletion) = &layers.overtaken {
-                if deletion.hidden(at).is_some_and(|range| range.contains(key.key)) {
-                    return Ok((place, None));
-                }
-                if let Some(found) = layers.active.get(key, at) {
-                    return Ok((place, Some(found)));
-                }
-            }
-            for delta in layers.frozen.iter().rev() {
-                if let Some(found) = delta.get(key, at) {
-                    return Ok((place, Some(found)));
-                }
-            }
+        match self.find_in_memtables(key, at) {
+            (place, Some(found)) => Ok((place, found)),
+            (place, None) => Ok((place, self.base_at(key.key, at)?)),
         }
-        Ok((place, self.base_at(key, at)?))
     }
 
-    /// As [`StoreVersion::get_at`], with the KeyValue of a version that is alive; what had to be read from the durable rows is kept for the next
-    /// reader.
-    pub(super) fn get_whole(&self, key: &[u8], at: i64) -> Result<Option<VersionRef>, EngineError> {
-        let began = self.pairs.checkpoint();
-        let Some(mut found) = self.get_at(key, at)? else { return Ok(None) };
-        if found.kv.is_none() && !found.tombstone {
-            found.kv = Some(self.load(&found)?.0);
-            self.pairs.keep(key, &found, began);
+    /// Returns the key's place in the newest memtable and the result of the lookup. The result is
+    /// `None` if the durable rows must be read, and `Some(None)` if a running deletion hides the key.
+    fn find_in_memtables(&self, key: Hashed<'_>, at: i64) -> (Option<u32>, Option<Option<VersionRef>>) {
+        let layers = self.layers.read();
+        let newest = layers.newest();
+        let place = newest.place(key.hash, key.key);
+        if let Some(found) = place.and_then(|place| newest.version(place, at)) {
+            return (place, Some(Some(found)));
         }
-        Ok(Some(found))
+        if let Some(deletion) = &layers.overtaken {
+            if deletion.hidden(at).is_some_and(|range| range.contains(key.key)) {
+                return (place, Some(None));
+            }
+            if let Some(found) = layers.active.get(key, at) {
+                return (place, Some(Some(found)));
+            }
+        }
+        (place, layers.frozen.iter().rev().find_map(|delta| delta.get(key, at)).map(Some))
     }
 
-    /// Of a key that was not found in the deltas.
-    fn base_at(&self, hashed: Hashed<'_>, at: i64) -> Result<Option<VersionRef>, EngineError> {
-        let (key, checkpoint) = (hashed.key, self.pairs.checkpoint());
-        if let Some(found) = self.pairs.get(hashed, at.min(self.revision())) {
-            return Ok(Some(found));
+    /// Returns the same version as [`StoreVersion::get_at`], through the read cache. A live version
+    /// includes its KeyValue. The state machine must not call this; see [`super::Caches`].
+    pub(super) fn get_cached(&self, key: &[u8], at: i64) -> Result<Option<VersionRef>, EngineError> {
+        let key = Hashed::of(key);
+        if let (_, Some(found)) = self.find_in_memtables(key, at) {
+            return Ok(found);
         }
-        if self.gap.has(key, checkpoint) {
-            return Ok(None);
-        }
-        let Some(row) = self.base.get(ColumnFamilyId::Latest, key)? else {
-            self.gap.missed(key, checkpoint, |from| {
-                let next = self.base.cursor(ColumnFamilyId::Latest, from, None)?;
-                Ok(next.row().map(|(key, _)| Bytes::copy_from_slice(key)))
-            })?;
-            return Ok(None);
-        };
+        self.pairs.get_or_load(key, at, || {
+            let Some(mut found) = self.base_at(key.key, at)? else { return Ok(None) };
+            if !found.tombstone {
+                found.kv = Some(self.load(&found)?.0);
+            }
+            Ok(Some(found))
+        })
+    }
+
+    /// Returns the newest durable version of `key` at or before `at`.
+    fn base_at(&self, key: &[u8], at: i64) -> Result<Option<VersionRef>, EngineError> {
+        let Some(row) = self.base.get(ColumnFamilyId::Latest, key)? else { return Ok(None) };
         let row = Latest::decode(&row).ok_or_else(|| corrupt("latest", key))?;
         self.resolve(key, row, at)
     }

@@ -5,7 +5,7 @@
 
 use super::scan::Scan;
 use super::versions::Versions;
-use super::{ReadError, StoreVersion, VersionRef, counts, encode};
+use super::{Caches, ReadError, StoreVersion, VersionRef, counts, encode};
 use crate::types::{KeyRange, Revision};
 use bytes::Bytes;
 use quorate_proto::entry::{Range, SortOrder, SortTarget};
@@ -66,23 +66,23 @@ impl<R: Ord> Ranking<R> {
 
 impl StoreVersion {
     /// Chooses among the keys of `range` that are alive as of `at`.
-    pub(super) fn select(&self, q: &Range, range: &KeyRange, at: i64) -> Result<Selection, ReadError> {
+    pub(super) fn select(&self, q: &Range, range: &KeyRange, at: i64, caches: Caches) -> Result<Selection, ReadError> {
         match q.sort_target() {
-            _ if is_in_key_order(q) => self.select_first(q, range, at),
+            _ if is_in_key_order(q) => self.select_first(q, range, at, caches),
             SortTarget::Key => {
                 let mut keys = 0u64..;
-                self.select_ranked(q, range, at, |_| Ok(keys.next().unwrap_or(u64::MAX)))
+                self.select_ranked(q, range, at, caches, |_| Ok(keys.next().unwrap_or(u64::MAX)))
             }
-            SortTarget::Mod => self.select_ranked(q, range, at, |found| Ok(found.rev.main)),
-            SortTarget::Create => self.select_ranked(q, range, at, |found| Ok(self.numbers(found)?.0)),
-            SortTarget::Version => self.select_ranked(q, range, at, |found| Ok(self.numbers(found)?.1)),
-            SortTarget::Value => self.select_ranked(q, range, at, |found| Ok(self.load_decoded(found)?.value)),
+            SortTarget::Mod => self.select_ranked(q, range, at, caches, |found| Ok(found.rev.main)),
+            SortTarget::Create => self.select_ranked(q, range, at, caches, |found| Ok(self.numbers(found)?.0)),
+            SortTarget::Version => self.select_ranked(q, range, at, caches, |found| Ok(self.numbers(found)?.1)),
+            SortTarget::Value => self.select_ranked(q, range, at, caches, |found| Ok(self.load_decoded(found)?.value)),
         }
     }
 
-    fn select_first(&self, q: &Range, range: &KeyRange, at: i64) -> Result<Selection, ReadError> {
+    fn select_first(&self, q: &Range, range: &KeyRange, at: i64, caches: Caches) -> Result<Selection, ReadError> {
         let (mut versions, mut more) = (Versions::default(), false);
-        let count = self.walk_filtered(q, range, at, limit(q).saturating_add(1), |key, found| {
+        let count = self.walk_filtered(q, range, at, caches, limit(q).saturating_add(1), |key, found| {
             more = versions.len() == limit(q);
             if !more {
                 let found = self.as_shown(q, key, found)?;
@@ -98,6 +98,7 @@ impl StoreVersion {
         q: &Range,
         range: &KeyRange,
         at: i64,
+        caches: Caches,
         mut rank: impl FnMut(&VersionRef) -> Result<R, ReadError>,
     ) -> Result<Selection, ReadError> {
         // Given a target but neither an order nor a filter, etcd sorts the first keys alone: one more than the limit.
@@ -105,7 +106,7 @@ impl StoreVersion {
         let mut ranking =
             Ranking { best: Vec::new(), limit: limit(q), descends: q.sort_order() == SortOrder::Descend, more: false };
         let mut turn = None;
-        let count = self.walk_filtered(q, range, at, most, |key, found| {
+        let count = self.walk_filtered(q, range, at, caches, most, |key, found| {
             if ranking.best.len() >= LONG_RANKING {
                 turn.get_or_insert_with(|| self.sorting.lock());
             }
@@ -124,6 +125,7 @@ impl StoreVersion {
         q: &Range,
         range: &KeyRange,
         at: i64,
+        caches: Caches,
         mut most: usize,
         mut take: impl FnMut(&[u8], VersionRef) -> Result<(), ReadError>,
     ) -> Result<i64, ReadError> {
@@ -143,7 +145,7 @@ impl StoreVersion {
         })?;
         taken?;
         match first.zip(past) {
-            Some((first, past)) => self.count_at(range, at, Some(counts::Page { first: &first, keys, past })),
+            Some((first, past)) => self.count_at(range, at, Some(counts::Page { first: &first, keys, past }), caches),
             None => Ok(keys),
         }
     }

@@ -7,7 +7,7 @@ use super::compact::CompactionScan;
 use super::gc_hold::GcHolds;
 use super::meta_changes::{MetaChangeCursor, MetaChangeLog};
 use super::{
-    EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, Sizes, Stats, StoreVersion,
+    Caches, EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, Sizes, Stats, StoreVersion,
     VersionRef, WriteTxn,
 };
 use crate::engine::schema::sys;
@@ -157,7 +157,8 @@ impl Store {
         self.rows.load().sizes()
     }
 
-    /// Executes a range against the published revisions.
+    /// Executes a range against the published revisions. Uses the read caches, so the state machine
+    /// must call [`Store::range_at`] instead.
     pub fn range(&self, q: &entry::Range) -> Result<RangeResult, ReadError> {
         self.rows.load_full().range(q)
     }
@@ -168,9 +169,9 @@ impl Store {
     }
 
     /// Executes a range as seen by a transaction whose newest revision is `current`. The pairs of a list that `keep` has no room for stay in the
-    /// store, and are not measured yet.
+    /// store, and are not measured yet. Bypasses the read caches, so the state machine may call it.
     pub fn range_at(&self, q: &entry::Range, current: i64, keep: Keep) -> Result<RangeResult, ReadError> {
-        self.rows.load_full().range_sparing_at(q, current, keep)
+        self.rows.load_full().range_sparing_at(q, current, keep, Caches::Bypass)
     }
 
     /// Refuses what was read at `at`, which was the newest revision then, if rows may have gone from under it, or others took the place

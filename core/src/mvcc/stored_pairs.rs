@@ -6,7 +6,7 @@
 use super::range::RangeResult;
 use super::selection::{Selection, selects_all};
 use super::versions::Versions;
-use super::{ReadError, StoreVersion, VersionRef};
+use super::{Caches, ReadError, StoreVersion, VersionRef};
 use crate::types::KeyRange;
 use bytes::Bytes;
 use prost::encoding::encoded_len_varint;
@@ -165,38 +165,44 @@ impl StoreVersion {
     pub(super) fn range_sparing(self: &Arc<Self>, q: &Range, keep: Keep) -> Result<RangeResult, ReadError> {
         self.stats.ranges.fetch_add(1, Ordering::Relaxed);
         self.at_newest(q, |current| {
-            let mut result = self.range_sparing_at(q, current, keep)?;
+            let mut result = self.range_sparing_at(q, current, keep, Caches::Use)?;
             result.stored.iter_mut().try_for_each(|stored| stored.measure())?;
             Ok(result)
         })
     }
 
     /// See [`super::Store::range_at`]. A lone pair is always in the result.
-    pub(super) fn range_sparing_at(self: &Arc<Self>, q: &Range, current: i64, keep: Keep) -> Result<RangeResult, ReadError> {
+    pub(super) fn range_sparing_at(
+        self: &Arc<Self>,
+        q: &Range,
+        current: i64,
+        keep: Keep,
+        caches: Caches,
+    ) -> Result<RangeResult, ReadError> {
         if q.range_end.is_empty() || q.count_only || q.limit == 1 {
-            return self.range_at(q, current);
+            return self.range_at(q, current, caches);
         }
         let at = self.check_revision(q.revision, current)?;
-        let listed = self.list(q, at, current, keep);
+        let listed = self.list(q, at, current, keep, caches);
         self.check_overtaken(q.revision, at)?;
         listed
     }
 
-    fn list(self: &Arc<Self>, q: &Range, at: i64, revision: i64, keep: Keep) -> Result<RangeResult, ReadError> {
+    fn list(self: &Arc<Self>, q: &Range, at: i64, revision: i64, keep: Keep, caches: Caches) -> Result<RangeResult, ReadError> {
         let range = KeyRange::from_request(&q.key, &q.range_end);
         // A transaction that has written sees a revision that is not over: later it is another.
         let published = at.min(self.revision());
         let (pairs, count, more) = if q.keys_only && selects_all(q) && at == published {
             (Listed::KeysOnly(range.clone(), Some(range.start.clone())), None, false)
         } else {
-            let Selection { versions, count, more } = self.select(q, &range, at)?;
+            let Selection { versions, count, more } = self.select(q, &range, at, caches)?;
             (Listed::Selected(versions), Some(count), more)
         };
         let mut stored = StoredPairs::new(self, published, pairs);
         let kvs = stored.load(keep)?;
         let count = match count.or(kvs.as_ref().map(|kvs| kvs.len() as i64)) {
             Some(count) => count,
-            None => self.count_at(&range, at, None)?,
+            None => self.count_at(&range, at, None, caches)?,
         };
         Ok(RangeResult { stored: kvs.is_none().then_some(stored), kvs: kvs.unwrap_or_default(), more, count, revision })
     }

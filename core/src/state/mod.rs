@@ -16,6 +16,8 @@ mod members;
 mod outcome;
 mod shared;
 mod state_machine;
+#[cfg(test)]
+mod stress_tests;
 mod txn;
 
 pub use brief::brief;

@@ -286,7 +286,7 @@ impl StateMachine {
             Op::DeleteRange(d) => self.delete(&d, &awaited, applied),
             Op::Txn(t) => self.txn(&t, &awaited, host, applied),
             Op::Range(_) if !awaited() => Ok(ApplyResult::Range(RangeResult::default())),
-            Op::Range(q) => Ok(ApplyResult::Range(self.store.range(&q)?)),
+            Op::Range(q) => Ok(ApplyResult::Range(self.store.range_at(&q, self.store.revision(), &mut |_| true)?)),
             Op::Compact(c) => {
                 self.store.compact(c.revision)?;
                 self.position.digest = digest::compacted(self.position.digest, c.revision);
