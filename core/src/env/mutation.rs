@@ -80,11 +80,13 @@ pub enum Mutation {
     HalfDeletedRead = 37,
     /// The events of what overtakes a deletion go ahead of the deletion's.
     EarlyEvents = 38,
+    /// The leader decides a renewal before it has applied a committed grant or revocation.
+    RenewBeforeApply = 39,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 37] = [
+    pub const ALL: [Mutation; 38] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -122,6 +124,7 @@ impl Mutation {
         Mutation::UnreadableLogEnds,
         Mutation::HalfDeletedRead,
         Mutation::EarlyEvents,
+        Mutation::RenewBeforeApply,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

@@ -1,9 +1,11 @@
-//! The leader's half of leases: who has how long, renewals, who has run out, and what is to be written down for the next leader. Plain state
-//! over a time that is handed in.
+//! The leader's lease deadlines: renewal, expiry and checkpoints. The caller supplies the time.
 //!
-//! A lease whose owner shows itself costs nothing: the next leader gives it the full time again. Of one whose owner is silent, for half its time
-//! or since this leader began, the seconds left are written into the log every now and then, so that restarts and elections, however many, do
-//! not keep it alive. The owner that comes back has that record taken off before it is told of its renewal.
+//! By default a new leader gives every lease its full TTL. With the `LeaseCheckpoint` feature gate
+//! the leader logs the remaining time of a lease that has not been renewed for half its TTL, and
+//! its successor continues from that record.
+//!
+//! A record is cleared in the log before a renewal is acknowledged. This also holds with the gate
+//! off, because the record may come from another leader and the next leader may use it.
 
 use super::Lease;
 use crate::env::mutation::{self, Mutation};
@@ -14,6 +16,8 @@ use std::time::Duration;
 /// Deadlines of all leases, kept by the leader. Times are since an arbitrary start, monotone.
 #[derive(Default)]
 pub struct LeaseClock {
+    /// Whether this member writes and uses remaining-time records.
+    checkpoints: bool,
     leading: bool,
     leases: HashMap<LeaseId, Kept>,
     order: BTreeSet<(Duration, LeaseId)>,
@@ -21,8 +25,6 @@ pub struct LeaseClock {
     notes: BTreeSet<(Duration, LeaseId)>,
     /// Renewed, with a record that is to be taken off.
     stale: BTreeSet<LeaseId>,
-    /// How many have a record that stands.
-    records: usize,
     /// Asked to be revoked and not yet gone: neither renewed nor asked again before the retry time.
     expiring: HashMap<LeaseId, Duration>,
 }
@@ -65,15 +67,23 @@ fn step(ttl: i64) -> Duration {
 }
 
 impl LeaseClock {
-    /// Becomes the leader's clock: every lease lives on for what it has left after the leader of the term `before`, counted from now, plus
-    /// `grace` (clients could not renew while there was no leader).
+    /// Returns the clock of a follower. `checkpoints` is the `LeaseCheckpoint` feature gate.
+    pub fn new(checkpoints: bool) -> Self {
+        Self { checkpoints, ..Self::default() }
+    }
+
+    /// Starts the deadlines of a new leader whose predecessor led in the term `before`.
+    ///
+    /// Each lease gets its full TTL, or its recorded time if checkpoints are enabled. `grace` is
+    /// added because clients could not renew during the election.
     pub fn lead(&mut self, leases: impl Iterator<Item = Lease>, before: u64, now: Duration, grace: Duration) {
         self.follow();
         self.leading = true;
         for lease in leases {
-            let left = if mutation::is(Mutation::LeaseExpiresEarly) { 0 } else { lease.seconds_after(before) };
-            // What stands there was written by the leader before, or by an earlier one: this one's own word must follow before it goes, too.
-            let note = if lease.has_record() { now } else { whole(now + step(lease.ttl)) };
+            let left = if self.checkpoints { lease.seconds_after(before) } else { lease.ttl };
+            // A record is valid for one successor only, so this leader rewrites it immediately.
+            let note = if left < lease.ttl { now } else { whole(now + grace + seconds(lease.ttl) / 2) };
+            let left = if mutation::is(Mutation::LeaseExpiresEarly) { 0 } else { left };
             let record = Record { stands: lease.has_record(), going: 0 };
             self.set(lease.id, Kept { deadline: now + seconds(left) + grace, grace, ttl: lease.ttl, note, record });
         }
@@ -81,7 +91,7 @@ impl LeaseClock {
 
     /// Stops being the leader's clock.
     pub fn follow(&mut self) {
-        *self = Self::default();
+        *self = Self::new(self.checkpoints);
     }
 
     pub fn leading(&self) -> bool {
@@ -90,29 +100,36 @@ impl LeaseClock {
 
     fn set(&mut self, id: LeaseId, kept: Kept) {
         self.remove(id);
-        self.records += usize::from(kept.record.stands);
         self.order.insert((kept.deadline, id));
-        self.notes.insert((kept.note, id));
+        if self.checkpoints {
+            self.notes.insert((kept.note, id));
+        }
         self.leases.insert(id, kept);
     }
 
     fn remove(&mut self, id: LeaseId) {
         if let Some(old) = self.leases.remove(&id) {
-            self.records -= usize::from(old.record.stands);
             self.order.remove(&(old.deadline, id));
             self.notes.remove(&(old.note, id));
         }
     }
 
-    /// Its owner showed itself.
-    fn heard(&mut self, id: LeaseId, ttl: i64, now: Duration, record: Record) {
+    /// Gives a lease its full TTL and schedules the clearing of its record.
+    fn restart(&mut self, id: LeaseId, ttl: i64, now: Duration, record: Record) {
         let (deadline, note) = (now + seconds(ttl), whole(now + seconds(ttl) / 2));
         self.set(id, Kept { deadline, grace: Duration::ZERO, ttl, note, record });
+        if record.stands {
+            self.stale.insert(id);
+        }
     }
 
-    pub fn granted(&mut self, id: LeaseId, ttl: i64, now: Duration) {
+    /// Starts the TTL of a lease that was granted, imported or released from a migration hold.
+    /// `has_record` is true if the lease table has a remaining-time record for it.
+    pub fn granted(&mut self, id: LeaseId, ttl: i64, has_record: bool, now: Duration) {
         if self.leading {
-            self.heard(id, ttl, now, Record::default());
+            // The state of a known lease also covers records that are proposed and not yet applied.
+            let record = self.leases.get(&id).map_or(Record { stands: has_record, going: 0 }, |kept| kept.record);
+            self.restart(id, ttl, now, record);
         }
     }
 
@@ -123,18 +140,17 @@ impl LeaseClock {
         self.expiring.remove(&id).is_some()
     }
 
-    /// Gives a lease its full time again; its seconds to live, or `None` when there is no such lease or it has run out. Its owner may be told
-    /// only when [`LeaseClock::has_record`] says no.
-    pub fn renew(&mut self, id: LeaseId, now: Duration) -> Option<i64> {
-        let Kept { deadline, ttl, record, .. } = *self.leases.get(&id)?;
-        if deadline <= now || self.expiring.contains_key(&id) {
-            return None;
+    /// Gives a lease its full TTL. Returns false if the lease is unknown or has expired. While
+    /// `is_held`, a migration suspends expiry and a lease can be renewed after its deadline.
+    ///
+    /// The caller must not acknowledge the renewal while [`LeaseClock::has_record`] is true.
+    pub fn renew(&mut self, id: LeaseId, now: Duration, is_held: bool) -> bool {
+        let Some(&Kept { deadline, ttl, record, .. }) = self.leases.get(&id) else { return false };
+        if (deadline <= now && !is_held) || self.expiring.contains_key(&id) {
+            return false;
         }
-        self.heard(id, ttl, now, record);
-        if record.stands {
-            self.stale.insert(id);
-        }
-        Some(ttl)
+        self.restart(id, ttl, now, record);
+        true
     }
 
     /// True while the next leader would give the lease less than its full time.
@@ -149,19 +165,26 @@ impl LeaseClock {
         }
     }
 
-    /// Up to `max` leases of which the log is to say how many seconds they have left, 0 to take that off. The caller puts them into the log in
-    /// the order in which they were given.
-    pub fn notes(&mut self, now: Duration, max: usize) -> Vec<(LeaseId, i64)> {
-        let mut notes = Vec::new();
-        while notes.len() < max
-            && let Some(id) = self.stale.pop_first()
-        {
-            if let Some(kept) = self.leases.get_mut(&id) {
-                self.records -= usize::from(kept.record.stands);
+    /// Returns true if [`LeaseClock::take_stale_records`] would return a lease.
+    pub fn has_stale_records(&self) -> bool {
+        !self.stale.is_empty()
+    }
+
+    /// Returns the leases that were renewed while they had a record. The caller must propose the
+    /// clearing of these records after all earlier results of [`LeaseClock::notes`].
+    pub fn take_stale_records(&mut self) -> Vec<LeaseId> {
+        let ids = Vec::from_iter(std::mem::take(&mut self.stale));
+        for id in &ids {
+            if let Some(kept) = self.leases.get_mut(id) {
                 kept.record = Record { stands: false, going: kept.record.going + 1 };
-                notes.push((id, 0));
             }
         }
+        ids
+    }
+
+    /// Returns up to `max` leases that are due for a checkpoint, each with its remaining seconds.
+    pub fn notes(&mut self, now: Duration, max: usize) -> Vec<(LeaseId, i64)> {
+        let mut notes = Vec::new();
         while notes.len() < max
             && let Some(&(_, id)) = self.notes.first().filter(|(due, _)| *due <= now)
             && let Some(mut kept) = self.leases.get(&id).copied()
@@ -176,11 +199,6 @@ impl LeaseClock {
             self.set(id, kept);
         }
         notes
-    }
-
-    /// True for a lease that is not revoked, whether or not it has run out.
-    pub fn knows(&self, id: LeaseId) -> bool {
-        self.leases.contains_key(&id)
     }
 
     /// Seconds left, rounded down; `None` when there is no such lease.
@@ -199,10 +217,10 @@ impl LeaseClock {
         ids
     }
 
-    /// Whether nothing is to be said of any lease until then, nor would be if an owner came back.
+    /// Returns true if no lease expires or needs a log entry up to the time `until`.
     pub fn is_quiet(&self, until: Duration) -> bool {
         let due = |times: &BTreeSet<(Duration, LeaseId)>| times.first().is_some_and(|(at, _)| *at <= until);
-        self.records == 0 && self.stale.is_empty() && self.expiring.is_empty() && !due(&self.order) && !due(&self.notes)
+        self.stale.is_empty() && self.expiring.is_empty() && !due(&self.order) && !due(&self.notes)
     }
 
     /// When [`LeaseClock::expired`] next has something to say.
@@ -224,16 +242,16 @@ mod tests {
     fn deadlines() {
         let at = Duration::from_secs;
         let mut clock = LeaseClock::default();
-        assert_eq!(clock.renew(1, at(0)), None, "a follower's clock knows nothing");
+        assert!(!clock.renew(1, at(0), false), "a follower's clock knows nothing");
         clock.lead([lease(1, 10), lease(2, 20)].into_iter(), 1, at(100), at(1));
         assert_eq!(clock.expired(at(110), 10), Vec::<i64>::new());
-        assert_eq!(clock.renew(1, at(110)), Some(10));
+        assert!(clock.renew(1, at(110), false));
         assert_eq!(clock.expired(at(119), 10), Vec::<i64>::new());
         assert_eq!(clock.remaining(1, at(115)), Some(5));
         assert_eq!(clock.expired(at(121), 10), vec![1, 2]);
-        assert_eq!((clock.renew(1, at(121)), clock.knows(1)), (None, true));
+        assert!(!clock.renew(1, at(121), false) && !clock.renew(1, at(121), true));
         assert_eq!(clock.expired(at(122), 10), Vec::<i64>::new());
-        assert!(clock.revoked(1) && !clock.knows(1));
+        assert!(clock.revoked(1) && clock.remaining(1, at(122)).is_none());
         assert_eq!(clock.expired(at(125), 10), vec![2], "an unanswered revoke is asked again");
     }
 
@@ -247,7 +265,7 @@ mod tests {
         /// One leader's life of some seconds, in ticks of 100 ms; `renews` is its owners' doing. Gives who ran out. Where the clock says that
         /// nothing will be due, nothing is.
         fn life(&mut self, length: u64, mut renews: impl FnMut(&mut LeaseClock, Duration)) -> Vec<LeaseId> {
-            let mut clock = LeaseClock::default();
+            let mut clock = LeaseClock::new(true);
             clock.lead(self.leases.clone().into_iter(), self.term, Duration::ZERO, Duration::from_secs(1));
             self.term += 1;
             let (mut ended, mut quiet_until) = (Vec::new(), None);
@@ -257,10 +275,11 @@ mod tests {
                     quiet_until = Some(soon);
                 }
                 renews(&mut clock, now);
+                let cleared = clock.take_stale_records();
                 let notes = clock.notes(now, 10);
                 let is_due = quiet_until.is_none_or(|until| now > until);
                 assert!(notes.is_empty() || is_due, "{notes:?} at {now:?}, said to be quiet until {quiet_until:?}");
-                for (id, left) in notes {
+                for (id, left) in cleared.into_iter().map(|id| (id, 0)).chain(notes) {
                     for lease in self.leases.iter_mut().filter(|l| l.id == id) {
                         (lease.remaining, lease.left, lease.left_term) = (0, left, self.term);
                     }
@@ -279,23 +298,59 @@ mod tests {
         }
     }
 
-    /// However often leaders change, a lease ends whose owner is silent, and none does whose owner renews it every third of its time.
+    /// Once a lease has a record, it expires however often the leader changes. A lease that is
+    /// renewed every third of its TTL never expires.
     #[test]
     fn short_lived_leaders_keep_no_lease_alive() {
         let mut log = Log { leases: vec![lease(1, 20), lease(2, 20), Lease { remaining: 8, ..lease(3, 20) }], term: 1 };
-        let mut renewed = 0;
+        let (mut begun, mut renewed) = (0, 0);
         let mut gone = Vec::new();
-        for life in 0..15 {
-            let begun = Duration::from_secs(life * 4);
-            let ended = log.life(4, |clock, now| {
-                if (begun + now).as_secs() >= renewed + 6 {
-                    renewed = (begun + now).as_secs();
-                    assert_eq!((clock.renew(2, now), clock.renew(3, now)), (Some(20), Some(20)));
+        for (life, length) in [12].into_iter().chain([4; 14]).enumerate() {
+            let ended = log.life(length, |clock, now| {
+                if begun + now.as_secs() >= renewed + 6 {
+                    renewed = begun + now.as_secs();
+                    assert!(clock.renew(2, now, false) && clock.renew(3, now, false));
                 }
             });
+            begun += length;
             gone.extend(ended.into_iter().map(|id| (id, life)));
         }
-        assert!(matches!(gone[..], [(1, 5..8)]), "{gone:?}");
+        assert!(matches!(gone[..], [(1, 3..6)]), "{gone:?}");
+    }
+
+    #[test]
+    fn new_leader_records_no_lease_that_is_renewed_in_time() {
+        let mut log = Log { leases: vec![lease(1, 15)], term: 1 };
+        log.life(20, |clock, now| {
+            if now.as_millis() % 5000 == 4900 {
+                assert!(clock.renew(1, now, false));
+            }
+        });
+        assert_eq!(log.leases[0].left_term, 0);
+    }
+
+    #[test]
+    fn without_checkpoints_records_are_ignored_and_cleared_on_renewal() {
+        let at = Duration::from_secs;
+        let mut clock = LeaseClock::new(false);
+        let leases = [Lease { left: 3, left_term: 5, ..lease(1, 20) }, Lease { remaining: 3, ..lease(2, 20) }, lease(3, 20)];
+        clock.lead(leases.into_iter(), 5, at(0), at(1));
+        assert_eq!([1, 2, 3].map(|id| clock.remaining(id, at(0))), [Some(21); 3]);
+        assert_eq!(clock.notes(at(19), 10), []);
+        assert!([1, 2, 3].into_iter().all(|id| clock.renew(id, at(19), false)));
+        assert_eq!(clock.take_stale_records(), [1, 2]);
+    }
+
+    #[test]
+    fn import_and_release_of_a_hold_clear_records() {
+        let at = Duration::from_secs;
+        let mut clock = LeaseClock::new(true);
+        clock.lead([lease(1, 20)].into_iter(), 1, at(0), at(0));
+        assert_eq!(clock.notes(at(15), 10), [(1, 5)]);
+        // The record of lease 1 is proposed and not yet in the table. Lease 2 is imported with one.
+        clock.granted(1, 20, false, at(16));
+        clock.granted(2, 20, true, at(16));
+        assert_eq!(clock.take_stale_records(), [1, 2]);
     }
 
     /// A leader that writes nothing down, as older builds do, may have renewed a lease that the one before it had written down.
@@ -303,11 +358,11 @@ mod tests {
     fn what_an_earlier_leader_wrote_does_not_count() {
         let noted = Lease { left: 3, left_term: 5, ..lease(1, 20) };
         assert_eq!((noted.seconds_after(5), noted.seconds_after(6)), (3, 20));
-        let mut clock = LeaseClock::default();
+        let mut clock = LeaseClock::new(true);
         clock.lead([noted].into_iter(), 6, Duration::ZERO, Duration::ZERO);
         // What still stands there must go before its owner is told: the next leader's predecessor could have that very term after a restore.
-        assert_eq!((clock.renew(1, Duration::ZERO), clock.has_record(1)), (Some(20), true));
-        assert_eq!(clock.notes(Duration::ZERO, 10), [(1, 0)]);
+        assert!(clock.renew(1, Duration::ZERO, false) && clock.has_record(1));
+        assert_eq!(clock.take_stale_records(), [1]);
         clock.record_gone(1);
         assert!(!clock.has_record(1));
     }
@@ -318,13 +373,13 @@ mod tests {
         let mut log = Log { leases: vec![lease(1, 30)], term: 1 };
         log.life(20, |clock, now| {
             if now.as_millis() % 10_000 == 0 {
-                clock.renew(1, now);
+                clock.renew(1, now, false);
             }
         });
         assert_eq!(log.leases[0].left_term, 0, "nothing was written");
         log.life(20, |clock, now| {
             if now.as_secs() == 18 {
-                clock.renew(1, now);
+                clock.renew(1, now, false);
             }
         });
         assert_eq!((log.leases[0].left, log.leases[0].left_term), (0, 3));

@@ -2,6 +2,8 @@
 
 pub mod clock;
 pub mod table;
+mod unapplied;
 
 pub use clock::LeaseClock;
 pub use table::{Lease, LeaseTable};
+pub use unapplied::UnappliedLeaseChanges;

@@ -346,9 +346,9 @@ impl Applier {
             let now = self.inner.time.now();
             for change in applied.leases {
                 match change {
-                    LeaseChange::Granted { id, ttl } => {
+                    LeaseChange::Granted { id, ttl, has_record } => {
                         self.inner.meter.lease_granted(id, ttl);
-                        clock.granted(id, ttl, now);
+                        clock.granted(id, ttl, has_record, now);
                     }
                     LeaseChange::Unrecorded { id } => clock.record_gone(id),
                     LeaseChange::Revoked { id } => {

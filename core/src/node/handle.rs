@@ -9,7 +9,7 @@ use super::timeline::{Phase, Timeline};
 use super::wait::{PendingResponse, WaitError, WaitTable};
 use crate::env::clock::Clock;
 use crate::env::mutation::{self, Mutation};
-use crate::lease::LeaseClock;
+use crate::lease::{LeaseClock, UnappliedLeaseChanges};
 use crate::mvcc::Store;
 use crate::queue::{Sender, WakeClass};
 use crate::snapshot::{PinnedSnapshot, Receiver, SnapshotError};
@@ -79,19 +79,16 @@ pub struct LeaderLeaseState {
     pub remaining: i64,
 }
 
-/// What became of a wish to renew a lease.
+/// The leader's result for the renewal of one lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Renewal {
-    /// It has its full time again, in seconds.
+    /// The lease was renewed for this TTL, in seconds.
     Full(i64),
-    /// There is no such lease.
+    /// The lease does not exist.
     Gone,
-    /// It ran out, and is gone as soon as the log says so; until then a leader that follows may let it live.
-    Ending,
-    /// The next leader would give it less than its full time, until the log says otherwise with one of the next ticks.
-    Recorded,
-    /// Another member may lead by now: nothing was changed. A read round brings certainty.
-    Unsure,
+    /// The result depends on a log entry that is not yet applied: a grant, a revocation, an expiry
+    /// or the clearing of a remaining-time record. The caller retries.
+    Pending,
 }
 
 /// Answers that travel through the ports.
@@ -155,6 +152,8 @@ pub(super) struct Inner {
     /// The loop wants word of what is applied; else it looks by itself at its next turn.
     pub applied_wanted: AtomicBool,
     pub clock: Mutex<LeaseClock>,
+    /// Written by the raft loop. Lock order: `clock`, this, the lease table.
+    pub unapplied_leases: Mutex<UnappliedLeaseChanges>,
     pub time: Clock,
     pub leader_changes: watch::Sender<u64>,
     /// When, by `time`.
@@ -175,6 +174,12 @@ pub(super) struct Inner {
 }
 
 impl Inner {
+    /// Returns true while a migration hold suspends the expiry of leases.
+    pub fn are_leases_held(&self) -> bool {
+        let until_ms = self.shared.lease_hold_ms();
+        until_ms > 0 && (self.time.wall().as_millis() as i64) < until_ms
+    }
+
     /// The feature level that an entry made here carries.
     pub fn entry_level(&self) -> u32 {
         self.shared.feature_level().max(self.gauges.raise_level.load(Ordering::Acquire))
@@ -194,8 +199,6 @@ pub struct NodeHandle(pub(super) Arc<Inner>);
 const MAX_APPLY_GAP: u64 = 5000;
 /// Bytes of proposals that may wait; beyond it new ones are refused at once.
 const MAX_PENDING_BYTES: i64 = 256 << 20;
-/// Pause before a lease is looked at again of which the log is to say something: that is proposed with the next tick.
-const ENDING_PAUSE: Duration = Duration::from_millis(5);
 
 impl NodeHandle {
     /// Lets the entries this member makes as leader carry a feature level above the cluster's, which raises that; 0 takes it back.

@@ -29,6 +29,8 @@ pub(super) enum LoopEvent {
     ChangeMembers(MemberChange),
     /// A reader waits under this sequence.
     Read(u64),
+    /// Renewals wait for remaining-time records to be cleared.
+    ClearLeaseRecords,
     Transfer {
         to: MemberId,
         sequence: u64,

@@ -6,6 +6,7 @@
 //! What the loop does for snapshots, proposals and reads has a file each below this one.
 
 mod leadership;
+mod leases;
 mod log;
 mod proposals;
 mod reads;
@@ -282,7 +283,7 @@ impl RaftLoop {
         self.driver.tick();
         self.forget_the_late(now);
         self.retry_reads(now);
-        self.expire_leases(now);
+        self.tick_leases(now);
         self.drop_old_view(now);
         self.enfranchise();
         for op in self.integrity.tick(&mut self.driver, &self.inner, now) {
@@ -311,6 +312,7 @@ impl RaftLoop {
             }
             LoopEvent::ChangeMembers(change) => self.take_change(change),
             LoopEvent::Read(sequence) => self.readers.push((self.driver.time(), sequence)),
+            LoopEvent::ClearLeaseRecords => self.clear_lease_records(),
             LoopEvent::Transfer { to, sequence } => self.start_transfer(to, sequence),
             LoopEvent::Heirs(answer) => drop(answer.send(self.driver.heirs())),
             LoopEvent::Peer(messages) => {

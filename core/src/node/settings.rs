@@ -19,6 +19,8 @@ pub struct NodeSettings {
     pub election: Duration,
     pub pre_vote: bool,
     pub request_timeout: Duration,
+    /// The `LeaseCheckpoint` feature gate: as the leader, write and use remaining-time records.
+    pub lease_checkpoints: bool,
     pub catch_up_entries: u64,
     /// Do not wait for the disk; a crash of the machine may then lose acknowledged writes.
     pub no_sync: bool,

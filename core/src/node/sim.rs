@@ -63,6 +63,8 @@ pub struct SteppedSettings {
     pub sweep_rows: usize,
     /// Time between two comparisons of the members' histories.
     pub check_history: Option<Duration>,
+    /// The `LeaseCheckpoint` feature gate.
+    pub lease_checkpoints: bool,
 }
 
 /// What differs between two lives of a member, and must.
@@ -85,6 +87,7 @@ impl SteppedSettings {
             election: self.election,
             pre_vote: self.pre_vote,
             request_timeout: self.election * 5,
+            lease_checkpoints: self.lease_checkpoints,
             catch_up_entries: self.catch_up_entries,
             no_sync: false,
             rocks: RocksOptions::default(),
@@ -482,6 +485,7 @@ mod tests {
         segments: (16 << 10, 64 << 10),
         sweep_rows: 16,
         check_history: None,
+        lease_checkpoints: false,
     };
 
     fn start(disk: &MemDisk, number: u32) -> SteppedNode {

@@ -59,6 +59,8 @@ pub enum LeaseChange {
     Granted {
         id: LeaseId,
         ttl: i64,
+        /// The lease has a remaining-time record, from an import or from before a migration hold.
+        has_record: bool,
     },
     Revoked {
         id: LeaseId,
@@ -439,7 +441,7 @@ impl StateMachine {
         leases.put(&self.store, Lease { id: g.id, ttl: g.ttl, granted_at_ms: self.position.time_ms, ..Default::default() });
         drop(leases);
         self.take_in(Change::LeaseGranted { id: g.id, ttl: g.ttl }, applied);
-        applied.leases.push(LeaseChange::Granted { id: g.id, ttl: g.ttl });
+        applied.leases.push(LeaseChange::Granted { id: g.id, ttl: g.ttl, has_record: false });
         Ok(ApplyResult::LeaseGrant { id: g.id, ttl: g.ttl })
     }
 

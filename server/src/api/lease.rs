@@ -8,24 +8,24 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_proto::{entry, etcdserverpb as pb};
 use rand::Rng;
-use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     ApiContext, Method,
     authz::Caller,
-    context::{CountingSender, LearnerPolicy, mismatched},
+    context::{LearnerPolicy, mismatched},
+    keep_alive::keep_alive,
     quota,
     status::ApiError,
     stream::GeneratorStream,
 };
-use crate::{auth::AccessKind, lease::LeaseTable, state::ApplyResult};
+use crate::{auth::AccessKind, lease::LeaseTable, node::Renewal, state::ApplyResult};
 
 /// The half of leases that only the leader can answer. A member that does not lead asks the leader.
 #[tonic::async_trait]
 pub trait LeaseService: Send + Sync {
-    /// Starts the lease's time anew. Ok is the granted time to live, in seconds.
-    async fn renew(&self, id: i64) -> Result<i64, LeaseError>;
+    /// Renews the leases `ids` and returns one result for each. Never waits for a single lease.
+    async fn renew(&self, ids: &[i64]) -> Result<Vec<Renewal>, LeaseError>;
 
     /// The lease's times and, if asked for, the keys that hang on it.
     async fn time_to_live(&self, id: i64, keys: bool) -> Result<LeaseTimes, LeaseError>;
@@ -130,7 +130,7 @@ pub async fn revoke(ctx: &ApiContext, caller: Caller, request: pb::LeaseRevokeRe
 }
 
 /// Refuses whoever may not do something with every key that hangs on one of the leases.
-async fn judge_keys(ctx: &ApiContext, caller: &Caller, right: AccessKind, leases: &[i64]) -> Result<(), Status> {
+pub(super) async fn judge_keys(ctx: &ApiContext, caller: &Caller, right: AccessKind, leases: &[i64]) -> Result<(), Status> {
     let realm = ctx.context.shared.auth();
     if !realm.is_on() {
         return Ok(());
@@ -143,29 +143,6 @@ async fn judge_keys(ctx: &ApiContext, caller: &Caller, right: AccessKind, leases
     for id in leases {
         let keys = LeaseTable::keys(&ctx.context.store, *id).map_err(|error| Status::unknown(error.to_string()))?;
         keys.iter().try_for_each(|key| table.permits(&who, right, key, &[])).map_err(ApiError::from)?;
-    }
-    Ok(())
-}
-
-async fn keep_alive(
-    ctx: Arc<ApiContext>,
-    caller: Caller,
-    mut requests: Streaming<pb::LeaseKeepAliveRequest>,
-    mut out: CountingSender<pb::LeaseKeepAliveResponse>,
-) -> Result<(), Status> {
-    while let Some(request) = requests.next().await {
-        let id = request.map_err(|error| ctx.refused_message("lease-keepalive", error))?.id;
-        out.received();
-        // The header is taken first: its revision must not run ahead of the moment at which the leader renewed.
-        let header = ctx.header_now();
-        // Who keeps a lease alive keeps its keys.
-        judge_keys(&ctx, &caller, AccessKind::Write, &[id]).await?;
-        let ttl = match ctx.context.leases.renew(id).await {
-            Ok(ttl) => ttl,
-            Err(LeaseError::NotFound) => 0,
-            Err(error) => return Err(error.into()),
-        };
-        out.send(pb::LeaseKeepAliveResponse { header: Some(header), id, ttl }).await;
     }
     Ok(())
 }

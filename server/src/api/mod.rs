@@ -23,6 +23,7 @@ pub mod election;
 pub mod etcd_log;
 pub mod health;
 pub mod insight;
+mod keep_alive;
 mod key_answer;
 pub mod kv;
 mod kv_wire;

@@ -53,8 +53,9 @@ struct StillDesk(node::NodeHandle);
 
 #[tonic::async_trait]
 impl LeaseService for StillDesk {
-    async fn renew(&self, id: i64) -> Result<i64, LeaseError> {
-        self.0.shared().lease(id).map(|lease| lease.ttl).ok_or(LeaseError::NotFound)
+    async fn renew(&self, ids: &[i64]) -> Result<Vec<node::Renewal>, LeaseError> {
+        let renew = |id: &i64| self.0.shared().lease(*id).map_or(node::Renewal::Gone, |lease| node::Renewal::Full(lease.ttl));
+        Ok(ids.iter().map(renew).collect())
     }
 
     async fn time_to_live(&self, id: i64, keys: bool) -> Result<LeaseTimes, LeaseError> {
@@ -151,6 +152,7 @@ impl World {
             election: Duration::from_millis(100),
             pre_vote: true,
             request_timeout: Duration::from_millis(500),
+            lease_checkpoints: false,
             catch_up_entries: 5000,
             no_sync: true,
             rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1 },

@@ -31,15 +31,13 @@ pub struct FeatureGate {
     pub no_effect: Option<&'static str>,
 }
 
-const LEASES: &str = "the remaining time of a lease always survives restarts and elections";
-
 /// etcd 3.7's gates, in alphabetical order.
 pub static GATES: [FeatureGate; 9] = [
     gate("CompactHashCheck", Stage::Alpha, false, None),
     gate("FastLeaseKeepAlive", Stage::Beta, true, Some("the leader always renews from its own deadlines")),
     gate("InitialCorruptCheck", Stage::Alpha, false, None),
-    gate("LeaseCheckpoint", Stage::Alpha, false, Some(LEASES)),
-    gate("LeaseCheckpointPersist", Stage::Alpha, false, Some(LEASES)),
+    gate("LeaseCheckpoint", Stage::Alpha, false, None),
+    gate("LeaseCheckpointPersist", Stage::Alpha, false, Some("lease checkpoints are always persisted")),
     gate("PriorityRequest", Stage::Alpha, false, Some("every queue is bounded, and requests are never reordered by kind")),
     gate("SetMemberLocalAddr", Stage::Alpha, false, None),
     gate("StopGRPCServiceOnDefrag", Stage::Alpha, false, Some("defragmentation never blocks requests")),
@@ -60,6 +58,7 @@ pub struct FeatureGates {
     pub all_beta: bool,
     pub compact_hash_check: bool,
     pub initial_corrupt_check: bool,
+    pub lease_checkpoint: bool,
     pub set_member_local_addr: bool,
 }
 
@@ -103,6 +102,7 @@ pub(super) fn settle(text: &str, warnings: &mut Vec<Warning>) -> Result<FeatureG
         all_beta: named("AllBeta").unwrap_or(false),
         compact_hash_check: on("CompactHashCheck"),
         initial_corrupt_check: on("InitialCorruptCheck"),
+        lease_checkpoint: on("LeaseCheckpoint"),
         set_member_local_addr: on("SetMemberLocalAddr"),
     })
 }

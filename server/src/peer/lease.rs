@@ -3,7 +3,7 @@
 use super::refusal::Refusal;
 use super::{Inner, MAX_MESSAGE};
 use crate::lease::LeaseTable;
-use crate::node::{LeaderLeaseState, NodeHandle, ProposeError};
+use crate::node::{LeaderLeaseState, NodeHandle, ProposeError, Renewal};
 use crate::types::LeaseId;
 use bytes::Bytes;
 use quorate_proto::peer::peer_client::PeerClient;
@@ -16,6 +16,10 @@ use tonic::transport::Channel;
 
 /// Pause before a question is asked again: a new leader is known within an election.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The TTL in a `LeaseRenewResponse` that stands for [`Renewal::Pending`].
+const PENDING_TTL: i64 = -1;
+/// The interval at which the leader retries pending renewals for a member that cannot retry them.
+const PENDING_RETRY: Duration = Duration::from_millis(5);
 
 /// Asks the leader, wherever it is. Cheap to clone, usable from any thread with a runtime.
 #[derive(Clone)]
@@ -38,27 +42,41 @@ pub(super) async fn keys_of(node: &NodeHandle, id: LeaseId) -> Result<Vec<Bytes>
     }
 }
 
-/// What may be asked.
-#[derive(Clone, Copy)]
-enum LeaseRequest {
-    Renew,
-    TimeToLive { keys: bool },
+/// Renews the leases of a forwarded `request` on the leader and returns the TTLs for the response.
+///
+/// An older member does not set `allow_pending`. Its request waits until no renewal is pending, or
+/// until that member cancels it.
+pub(super) async fn serve_renewals(node: &NodeHandle, request: &LeaseRenewRequest) -> Result<Vec<i64>, ProposeError> {
+    let mut renewals = node.renew(&request.ids).await?;
+    while !request.allow_pending && renewals.contains(&Renewal::Pending) {
+        tokio::time::sleep(PENDING_RETRY).await;
+        renewals = node.renew(&request.ids).await?;
+    }
+    let ttl = |renewal| match renewal {
+        Renewal::Full(ttl) => ttl,
+        Renewal::Gone => 0,
+        Renewal::Pending => PENDING_TTL,
+    };
+    Ok(renewals.into_iter().map(ttl).collect())
 }
 
-type LeaseResponse = Option<(LeaderLeaseState, Vec<Bytes>)>;
+/// The destination of one attempt.
+enum Leader<'a> {
+    Local(&'a NodeHandle),
+    Remote(PeerClient<Channel>),
+}
 
 impl LeaseForwarder {
     pub(super) fn new(inner: Arc<Inner>, timeout: Duration) -> Self {
         Self { inner, timeout }
     }
 
-    /// Gives a lease its full time again: its seconds to live, `None` when there is no such lease.
+    /// Renews the leases `ids` in one request to the leader and returns one result for each.
     ///
     /// # Errors
-    /// When no leader answered in time.
-    pub async fn renew(&self, id: LeaseId) -> Result<Option<i64>, ProposeError> {
-        let answer = self.ask(id, LeaseRequest::Renew).await?;
-        Ok(answer.map(|(view, _)| view.remaining))
+    /// If no leader responded in time.
+    pub async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Renewal>, ProposeError> {
+        self.ask(|leader| self.renew_at(leader, ids)).await
     }
 
     /// How long a lease has left and, when asked, its keys; `None` when there is no such lease.
@@ -66,12 +84,15 @@ impl LeaseForwarder {
     /// # Errors
     /// When no leader answered in time.
     pub async fn time_to_live(&self, id: LeaseId, keys: bool) -> Result<Option<(LeaderLeaseState, Vec<Bytes>)>, ProposeError> {
-        self.ask(id, LeaseRequest::TimeToLive { keys }).await
+        self.ask(|leader| self.time_to_live_at(leader, id, keys)).await
     }
 
     /// Asks whoever leads until there is an answer or the time is over. A member that led and lost the others says so once they had the time
     /// to elect another: its client can ask them.
-    async fn ask(&self, id: LeaseId, question: LeaseRequest) -> Result<LeaseResponse, ProposeError> {
+    async fn ask<'a, T, F>(&'a self, request: impl Fn(Leader<'a>) -> F) -> Result<T, ProposeError>
+    where
+        F: Future<Output = Result<T, ProposeError>>,
+    {
         let node = self.inner.node.get().ok_or(ProposeError::NoLeader)?;
         let deadline = Instant::now() + self.timeout;
         let (mut led, mut leaderless) = (false, None);
@@ -85,7 +106,7 @@ impl LeaseForwarder {
             let mut leaders = node.leader_changes();
             let another = async { drop(leaders.wait_for(|leader| *leader != status.leader).await) };
             let answered = tokio::select! {
-                answered = tokio::time::timeout_at(deadline, self.attempt(node, id, question)) => answered,
+                answered = tokio::time::timeout_at(deadline, async { request(self.leader(node)?).await }) => answered,
                 // Whoever led when it was asked may never answer.
                 () = another => Ok(Err(ProposeError::LeaderChanged)),
             };
@@ -99,42 +120,48 @@ impl LeaseForwarder {
         }
     }
 
-    async fn attempt(&self, node: &NodeHandle, id: LeaseId, question: LeaseRequest) -> Result<LeaseResponse, ProposeError> {
+    fn leader<'a>(&self, node: &'a NodeHandle) -> Result<Leader<'a>, ProposeError> {
         let status = node.status();
         if status.is_leader {
-            return here(node, id, question).await;
+            return Ok(Leader::Local(node));
         }
         let channel = self.inner.links.load().get(&status.leader).and_then(|l| l.calls()).ok_or(ProposeError::NoLeader)?;
-        self.there(channel, id, question).await
+        Ok(Leader::Remote(PeerClient::new(channel).max_decoding_message_size(MAX_MESSAGE)))
     }
 
-    async fn there(&self, channel: Channel, id: LeaseId, question: LeaseRequest) -> Result<LeaseResponse, ProposeError> {
+    async fn renew_at(&self, leader: Leader<'_>, ids: &[LeaseId]) -> Result<Vec<Renewal>, ProposeError> {
+        let mut client = match leader {
+            Leader::Local(node) => return node.renew(ids).await,
+            Leader::Remote(client) => client,
+        };
         let (cluster, from) = (self.inner.cluster_id, self.inner.member_id);
-        let mut client = PeerClient::new(channel).max_decoding_message_size(MAX_MESSAGE);
-        match question {
-            LeaseRequest::Renew => {
-                let answer =
-                    client.lease_renew(LeaseRenewRequest { cluster, from, ids: vec![id] }).await.map_err(refused)?.into_inner();
-                let ttl = answer.ttls.first().copied().unwrap_or_default();
-                Ok((ttl > 0).then(|| (LeaderLeaseState { granted: ttl, remaining: ttl }, Vec::new())))
-            }
-            LeaseRequest::TimeToLive { keys } => {
-                let request = LeaseTimeToLiveRequest { cluster, from, id, keys };
-                let answer = client.lease_time_to_live(request).await.map_err(refused)?.into_inner();
-                let view = LeaderLeaseState { granted: answer.granted_ttl, remaining: answer.remaining_ttl };
-                Ok(answer.found.then_some((view, answer.keys)))
-            }
-        }
+        let request = LeaseRenewRequest { cluster, from, ids: ids.to_vec(), allow_pending: true };
+        let ttls = client.lease_renew(request).await.map_err(refused)?.into_inner().ttls;
+        let renewal = |at| match ttls.get(at) {
+            Some(&ttl @ 1..) => Renewal::Full(ttl),
+            Some(0) => Renewal::Gone,
+            _ => Renewal::Pending,
+        };
+        Ok((0..ids.len()).map(renewal).collect())
     }
-}
 
-async fn here(node: &NodeHandle, id: LeaseId, question: LeaseRequest) -> Result<LeaseResponse, ProposeError> {
-    match question {
-        LeaseRequest::Renew => Ok(node.renew(id).await?.map(|ttl| (LeaderLeaseState { granted: ttl, remaining: ttl }, Vec::new()))),
-        LeaseRequest::TimeToLive { keys } => {
-            let Some(view) = node.lease(id).await? else { return Ok(None) };
-            let keys = if keys { keys_of(node, id).await? } else { Vec::new() };
-            Ok(Some((view, keys)))
+    async fn time_to_live_at(
+        &self,
+        leader: Leader<'_>,
+        id: LeaseId,
+        keys: bool,
+    ) -> Result<Option<(LeaderLeaseState, Vec<Bytes>)>, ProposeError> {
+        match leader {
+            Leader::Local(node) => {
+                let Some(view) = node.lease(id).await? else { return Ok(None) };
+                Ok(Some((view, if keys { keys_of(node, id).await? } else { Vec::new() })))
+            }
+            Leader::Remote(mut client) => {
+                let request = LeaseTimeToLiveRequest { cluster: self.inner.cluster_id, from: self.inner.member_id, id, keys };
+                let response = client.lease_time_to_live(request).await.map_err(refused)?.into_inner();
+                let view = LeaderLeaseState { granted: response.granted_ttl, remaining: response.remaining_ttl };
+                Ok(response.found.then_some((view, response.keys)))
+            }
         }
     }
 }

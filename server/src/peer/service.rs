@@ -265,11 +265,7 @@ impl Peer for Service {
         if request.ids.len() > MAX_LEASE_IDS {
             return Err(Status::invalid_argument(format!("more than {MAX_LEASE_IDS} leases in one request")));
         }
-        let node = self.node()?;
-        let mut ttls = Vec::with_capacity(request.ids.len());
-        for id in request.ids {
-            ttls.push(node.renew(id).await.map_err(Self::lease_refusal)?.unwrap_or_default());
-        }
+        let ttls = super::lease::serve_renewals(self.node()?, &request).await.map_err(Self::lease_refusal)?;
         Ok(Response::new(LeaseRenewResponse { ttls, error: String::new() }))
     }
 

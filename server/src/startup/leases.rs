@@ -1,7 +1,7 @@
 //! Leases asked of this member.
 
 use crate::api::{LeaseError, LeaseService, LeaseTimes};
-use crate::node::ProposeError;
+use crate::node::{ProposeError, Renewal};
 use crate::peer::LeaseForwarder;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,8 +32,8 @@ fn lease_error(e: ProposeError) -> LeaseError {
 
 #[tonic::async_trait]
 impl LeaseService for LeaseRpcAdapter {
-    async fn renew(&self, id: i64) -> Result<i64, LeaseError> {
-        self.forwarder()?.renew(id).await.map_err(lease_error)?.ok_or(LeaseError::NotFound)
+    async fn renew(&self, ids: &[i64]) -> Result<Vec<Renewal>, LeaseError> {
+        self.forwarder()?.renew(ids).await.map_err(lease_error)
     }
 
     async fn time_to_live(&self, id: i64, keys: bool) -> Result<LeaseTimes, LeaseError> {

@@ -77,6 +77,7 @@ pub(crate) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSett
         election: config.election_timeout,
         pre_vote: config.pre_vote,
         request_timeout: config.request_timeout(),
+        lease_checkpoints: config.features.lease_checkpoint,
         catch_up_entries: config.snapshot_catchup_entries,
         no_sync: config.unsafe_no_fsync,
         rocks: RocksOptions {

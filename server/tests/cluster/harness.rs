@@ -29,11 +29,12 @@ pub struct Tuning {
     pub catch_up_entries: u64,
     pub freeze_bytes: usize,
     pub checks: CorruptionSettings,
+    pub lease_checkpoints: bool,
 }
 
 impl Default for Tuning {
     fn default() -> Self {
-        Self { catch_up_entries: 100_000, freeze_bytes: 4 << 20, checks: CorruptionSettings::default() }
+        Self { catch_up_entries: 100_000, freeze_bytes: 4 << 20, checks: CorruptionSettings::default(), lease_checkpoints: false }
     }
 }
 
@@ -179,6 +180,7 @@ impl Cluster {
             election: Duration::from_millis(500),
             pre_vote: true,
             request_timeout: Duration::from_secs(10),
+            lease_checkpoints: self.tuning.lease_checkpoints,
             catch_up_entries: self.tuning.catch_up_entries,
             no_sync: false,
             rocks: RocksOptions { block_cache: 8 << 20, write_buffer: 8 << 20, background_jobs: 1 },

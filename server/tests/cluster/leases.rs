@@ -1,9 +1,10 @@
 //! Leases among real members: who is told what, and what is left of them when leaders change.
 
-use crate::harness::{Cluster, Tuning, eventually, must};
-use quorate::node::{LeaderLeaseState, ProposeError};
+use crate::harness::{CLUSTER, Cluster, Tuning, eventually, must, put};
+use quorate::node::{LeaderLeaseState, ProposeError, Renewal};
 use quorate_proto::entry::{self, Command, command::Op};
-use std::time::Duration;
+use quorate_proto::peer::{LeaseRenewRequest, peer_client::PeerClient};
+use std::time::{Duration, Instant};
 
 async fn grant(cluster: &Cluster, ttl: i64) {
     let grant = entry::LeaseGrant { id: 7, ttl };
@@ -16,10 +17,22 @@ async fn view(cluster: &Cluster) -> LeaderLeaseState {
     leases.time_to_live(7, false).await.expect("an answer").expect("the lease").0
 }
 
-/// What a lease has left whose owner is silent survives changes of leaders; one whose owner shows itself has its full time.
+/// Renews a lease at the member `at` and retries while the renewal is pending.
+async fn renew(cluster: &Cluster, at: usize, id: i64) -> Renewal {
+    let leases = cluster.running(at).peers.leases(Duration::from_secs(30));
+    for _ in 0..3000 {
+        match leases.renew(&[id]).await.expect("a response")[0] {
+            Renewal::Pending => tokio::time::sleep(Duration::from_millis(10)).await,
+            decided => return decided,
+        }
+    }
+    panic!("the renewal of lease {id} stays pending");
+}
+
+/// With checkpoints, the remaining time of a lease survives leader changes until it is renewed.
 async fn time_goes_on(size: u64) {
     const TTL: i64 = 12;
-    let mut cluster = Cluster::start(size, Tuning::default());
+    let mut cluster = Cluster::start(size, Tuning { lease_checkpoints: true, ..Tuning::default() });
     grant(&cluster, TTL).await;
     while view(&cluster).await.remaining > TTL / 3 {
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -32,8 +45,7 @@ async fn time_goes_on(size: u64) {
         let handle = cluster.handle(cluster.leader());
         eventually("it is written down", || handle.shared().lease(7).is_some_and(|l| l.left_term == handle.status().term));
     }
-    let renewed = cluster.running(cluster.leader()).peers.leases(Duration::from_secs(30)).renew(7).await;
-    assert_eq!(renewed, Ok(Some(TTL)));
+    assert_eq!(renew(&cluster, cluster.leader(), 7).await, Renewal::Full(TTL));
     change_leader(&mut cluster);
     assert!(view(&cluster).await.remaining > TTL / 2);
 }
@@ -59,6 +71,58 @@ async fn time_goes_on_over_elections() {
     time_goes_on(3).await;
 }
 
+#[tokio::test]
+async fn by_default_a_new_leader_grants_the_full_ttl() {
+    const TTL: i64 = 12;
+    let mut cluster = Cluster::start(1, Tuning::default());
+    grant(&cluster, TTL).await;
+    while view(&cluster).await.remaining > TTL / 3 {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert!(!cluster.handle(0).shared().lease(7).expect("the lease").has_record());
+    change_leader(&mut cluster);
+    assert!(view(&cluster).await.remaining > TTL / 2);
+}
+
+/// Only the leases with an unapplied grant or revocation wait for the leader's apply thread.
+#[tokio::test]
+#[expect(clippy::await_holding_lock, reason = "the lock blocks the leader's apply thread")]
+async fn renewals_continue_while_the_leader_cannot_apply() {
+    const TTL: i64 = 4;
+    let (live, revoked, granted, unknown) = (1, 2, 3, 4);
+    let cluster = Cluster::start(3, Tuning::default());
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let propose = |op| must(cluster.handle(follower), Command { op: Some(op) });
+    propose(Op::LeaseGrant(entry::LeaseGrant { id: revoked, ttl: 600 })).await;
+    propose(Op::LeaseGrant(entry::LeaseGrant { id: live, ttl: TTL })).await;
+    assert_eq!(renew(&cluster, leader, live).await, Renewal::Full(TTL));
+
+    let blocked = cluster.running(leader).told.lock().unwrap();
+    must(cluster.handle(follower), put("key", b"its event blocks the leader")).await;
+    propose(Op::LeaseRevoke(entry::LeaseRevoke { ids: vec![revoked] })).await;
+    propose(Op::LeaseGrant(entry::LeaseGrant { id: granted, ttl: 600 })).await;
+    // An older member does not accept a pending result, so its request must wait.
+    let leader_url = cluster.handle(leader).shared().members()[leader].peer_urls[0].clone();
+    let request =
+        LeaseRenewRequest { cluster: CLUSTER, from: cluster.slots[follower].id, ids: vec![granted], allow_pending: false };
+    let older = tokio::spawn(async { PeerClient::connect(leader_url).await.unwrap().lease_renew(request).await });
+    let start = Instant::now();
+    while start.elapsed().as_secs() <= TTL as u64 {
+        for at in [leader, follower] {
+            let renewals =
+                cluster.running(at).peers.leases(Duration::from_secs(30)).renew(&[live, revoked, granted, unknown]).await;
+            assert_eq!(renewals.unwrap(), [Renewal::Full(TTL), Renewal::Pending, Renewal::Pending, Renewal::Gone]);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert!(!older.is_finished());
+
+    drop(blocked);
+    assert_eq!(renew(&cluster, follower, live).await, Renewal::Full(TTL));
+    assert_eq!(renew(&cluster, follower, revoked).await, Renewal::Gone);
+    assert_eq!(older.await.unwrap().unwrap().into_inner().ttls, [600]);
+}
+
 /// A leader that lost the others says so to whoever asks it for a lease, as soon as they had the time to elect another.
 #[tokio::test]
 async fn a_leader_left_alone_sends_its_clients_on() {
@@ -71,7 +135,7 @@ async fn a_leader_left_alone_sends_its_clients_on() {
     let patience = Duration::from_secs(600);
     let leases = cluster.running(leader).peers.leases(patience);
     // As long as nobody else can lead it still answers.
-    let renewing = async { while leases.renew(7).await.inspect_err(|e| assert_eq!(*e, ProposeError::NoLeader)).is_ok() {} };
+    let renewing = async { while leases.renew(&[7]).await.inspect_err(|e| assert_eq!(*e, ProposeError::NoLeader)).is_ok() {} };
     let asking =
         async { while leases.time_to_live(7, false).await.inspect_err(|e| assert_eq!(*e, ProposeError::NoLeader)).is_ok() {} };
     let both = async { tokio::join!(renewing, asking) };

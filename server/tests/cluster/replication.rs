@@ -97,7 +97,7 @@ async fn a_leader_knows_of_a_lease_what_a_follower_told() {
         must(handle, Command { op: Some(Op::Put(attach)) }).await;
         let (_, keys) = leases.time_to_live(id, true).await.expect("an answer").expect("the lease");
         assert_eq!(keys, [key]);
-        assert_eq!(leases.renew(id).await.expect("an answer"), Some(60));
+        assert_eq!(leases.renew(&[id]).await.expect("an answer"), [quorate::node::Renewal::Full(60)]);
     }
 }
 

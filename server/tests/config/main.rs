@@ -510,8 +510,8 @@ fn what_has_no_effect_is_warned_of_when_it_is_not_the_default() {
         ("--backend-batch-interval=0", Level::Note),
         ("--backend-batch-interval=10ms", Level::Warn),
         ("--distributed-tracing-address=collector:4317", Level::Warn),
-        ("--feature-gates=LeaseCheckpoint=true", Level::Warn),
-        ("--feature-gates=LeaseCheckpoint=false", Level::Note),
+        ("--feature-gates=LeaseCheckpoint=true,LeaseCheckpointPersist=true", Level::Warn),
+        ("--feature-gates=LeaseCheckpointPersist=false", Level::Note),
         ("--cluster-active-size", Level::Note),
     ] {
         let (_, warnings) = run(&["--name=a", arg], &[], None);

@@ -91,7 +91,7 @@ impl Simulation {
         if status.is_leader {
             let delay = self.moment();
             let over = self.has_ended(id);
-            self.after(delay, Event::Renew { client, lease: id, at, life, hops, upto: status.raft_index, over });
+            self.after(delay, Event::Renew { client, lease: id, at, life, hops, over });
         } else if hops < HOPS
             && let Some(leader) = self.index_of(status.leader)
             && !self.net.is_cut(at, leader)
@@ -117,23 +117,18 @@ impl Simulation {
         lease.granted_by > 0 && self.current().into_iter().any(applied_end)
     }
 
-    /// A keep-alive at the leader, as the API layer does it: everything that was committed when it looked is applied, then the clock is asked,
-    /// and where it is not certain who leads a round asks.
-    pub fn renew(&mut self, client: usize, id: i64, (at, life): (usize, u32), hops: u32, (upto, over): (u64, bool)) {
+    /// Executes a keep-alive at the leader. Starts a ReadIndex round if the leader is not confirmed.
+    pub fn renew(&mut self, client: usize, id: i64, (at, life): (usize, u32), hops: u32, over: bool) {
         let now = self.now;
         self.members[at].set_clock(now);
         let Some(running) = self.members[at].running.as_ref().filter(|_| self.members[at].life == life) else { return };
-        if running.node.handle().status().applied_index < upto {
-            let delay = MS + self.moment();
-            return self.after(delay, Event::Renew { client, lease: id, at, life, hops, upto, over });
-        }
-        let renewed = running.node.handle().renew_here(id);
-        if renewed == Ok(Renewal::Unsure) {
+        let renewed = running.node.handle().try_renew(&[id]).map(|renewals| renewals.map(|renewals| renewals[0]));
+        if renewed == Ok(None) {
             let _ = running.node.read();
         }
         let Some(lease) = self.leases.all.get_mut(&id) else { return };
         match renewed {
-            Ok(Renewal::Full(ttl)) => {
+            Ok(Some(Renewal::Full(ttl))) => {
                 let before = std::mem::replace(&mut lease.full_at, now);
                 lease.earlier.push(before);
                 self.leases.renewed += 1;
@@ -151,13 +146,13 @@ impl Simulation {
                     self.violation(format!("lease {id} was granted for {granted} s and renewed for {ttl} s by member {at}"));
                 }
             }
-            Ok(Renewal::Gone) => {
+            Ok(Some(Renewal::Gone)) => {
                 lease.gone = true;
                 if !lease.revoke_asked {
                     self.check_gone(id, &format!("who keeps it alive at member {at}"));
                 }
             }
-            Ok(Renewal::Ending | Renewal::Recorded | Renewal::Unsure) | Err(_) if hops < HOPS => {
+            Ok(Some(Renewal::Pending) | None) | Err(_) if hops < HOPS => {
                 let delay = self.chance.between(5 * MS, 20 * MS);
                 self.after(delay, Event::KeepAlive { client, lease: id, at, hops: hops + 1 });
             }

@@ -180,6 +180,7 @@ pub fn settings() -> SteppedSettings {
         segments: (8 << 10, 32 << 10),
         sweep_rows: 8,
         check_history: Some(Duration::from_millis(2500)),
+        lease_checkpoints: false,
     }
 }
 
@@ -280,9 +281,11 @@ impl Member {
             hub = Some(made.clone());
             Box::new(Sink { hub: made, published: published.clone() }) as Box<dyn EventSink>
         };
+        // Varies by member and restart, so leaders with and without the gate follow each other.
+        let lease_checkpoints = !self.seed.wrapping_add(u64::from(self.life)).is_multiple_of(3);
         let node = SteppedNode::start(
             &self.disk,
-            &settings(),
+            &SteppedSettings { lease_checkpoints, ..settings() },
             Identity { cluster: CLUSTER, member: self.id },
             Incarnation { number: self.life, seed: self.seed.wrapping_add(u64::from(self.life) << 20) | 1 },
             Clock::manual(self.clock.clone()),

@@ -114,14 +114,13 @@ pub enum Event {
         at: usize,
         hops: u32,
     },
-    /// A keep-alive that the leader has taken in looks at the lease's clock, once everything up to an entry is applied.
+    /// The leader executes a keep-alive that it has received.
     Renew {
         client: usize,
         lease: i64,
         at: usize,
         life: u32,
         hops: u32,
-        upto: u64,
         /// Some member had applied its end when it came.
         over: bool,
     },
@@ -393,8 +392,8 @@ impl Simulation {
             Event::Timeout { operation } => self.timeout(operation),
             Event::KeepAlive { client, lease, at, hops } => self.keep_alive(client, lease, at, hops),
             Event::Page { operation } => self.page(operation),
-            Event::Renew { client, lease, at, life, hops, upto, over } => {
-                self.renew(client, lease, (at, life), hops, (upto, over));
+            Event::Renew { client, lease, at, life, hops, over } => {
+                self.renew(client, lease, (at, life), hops, over);
             }
             Event::Watch { watcher } => self.watch(watcher),
             Event::Share { sharer } => self.share(sharer),

@@ -2,6 +2,9 @@
 
 use super::*;
 
+/// The interval at which a renewal checks whether a quorum has confirmed this leader.
+const CONFIRMATION_POLL: Duration = Duration::from_millis(5);
+
 impl NodeHandle {
     /// Waits until what is committed now is applied here. A follower may have applied, and its client been told of, what its leader
     /// has committed and not applied yet.
@@ -15,22 +18,33 @@ impl NodeHandle {
         tokio::time::timeout(self.0.limits.timeout, applied).await.map_err(|_| self.timed_out())
     }
 
-    /// Gives a lease its full time again: its seconds to live, `Ok(None)` when there is no such lease. Neither is said by a member that
-    /// cannot know whether it still leads, such as one that was paused: another may have granted the lease, or let it live.
+    /// Renews the leases `ids` and returns one result for each.
+    ///
+    /// Waits only until a quorum has confirmed this member as the leader. A deposed leader must not
+    /// respond, because its successor may have granted or renewed a lease.
     ///
     /// # Errors
-    /// `NotLeader` when another member is to be asked.
-    pub async fn renew(&self, id: LeaseId) -> Result<Option<i64>, ProposeError> {
+    /// `NotLeader` if the caller must retry, possibly at another member.
+    pub async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<Renewal>, ProposeError> {
         let begun = self.0.time.now();
         loop {
-            self.caught_up().await?;
-            match self.renew_here(id)? {
-                Renewal::Full(ttl) => return Ok(Some(ttl)),
-                Renewal::Gone => return Ok(None),
-                Renewal::Ending | Renewal::Recorded => tokio::time::sleep(ENDING_PAUSE).await,
-                Renewal::Unsure => self.read_barrier().await?,
+            if let Some(renewals) = self.try_renew(ids)? {
+                return Ok(renewals);
             }
+            self.confirm_leadership().await?;
             self.still_time(begun)?;
+        }
+    }
+
+    /// Runs a ReadIndex round. Unlike a read, this does not have to wait for apply.
+    async fn confirm_leadership(&self) -> Result<(), ProposeError> {
+        let mut round = std::pin::pin!(self.read_barrier());
+        loop {
+            match tokio::time::timeout(CONFIRMATION_POLL, &mut round).await {
+                Ok(result) => return result,
+                Err(_) if self.surely_leads() => return Ok(()),
+                Err(_) => {}
+            }
         }
     }
 
@@ -62,27 +76,46 @@ impl NodeHandle {
         gauges.reads_are_fresh.load(Ordering::Acquire) || self.0.time.now() < until || mutation::is(Mutation::UnprovenLeader)
     }
 
-    /// Gives a lease its full time again, if this is known to be the leader.
+    /// Resets the deadlines of the leases `ids` and returns one result for each, without waiting.
+    ///
+    /// Returns `None` if no quorum has recently confirmed this leader. The deadlines are reset even
+    /// then, so that a lease does not expire while its renewal waits.
     ///
     /// # Errors
-    /// `NotLeader`.
-    pub fn renew_here(&self, id: LeaseId) -> Result<Renewal, ProposeError> {
-        let mut clock = self.0.clock.lock();
-        if !clock.leading() {
+    /// `NotLeader` if this member does not lead or its lease table is not ready.
+    pub fn try_renew(&self, ids: &[LeaseId]) -> Result<Option<Vec<Renewal>>, ProposeError> {
+        let inner = &self.0;
+        let mut clock = inner.clock.lock();
+        let unapplied = inner.unapplied_leases.lock();
+        // Both are read before the lease table, which then reflects at least `applied`.
+        let (committed, applied) = (inner.gauges.committed.load(Ordering::Acquire), inner.shared.applied_index());
+        // True if another member may have applied the entry at `index` and this one has not.
+        let is_ahead = |index: u64| index.min(committed) > applied && !mutation::is(Mutation::RenewBeforeApply);
+        if !clock.leading() || is_ahead(unapplied.import_index()) {
             return Err(ProposeError::NotLeader);
         }
-        if !self.surely_leads() {
-            return Ok(Renewal::Unsure);
-        }
-        Ok(match clock.renew(id, self.0.time.now()) {
-            Some(_) if clock.has_record(id) => Renewal::Recorded,
-            Some(ttl) => {
-                self.0.meter.lease_renewed();
-                Renewal::Full(ttl)
+        let is_confirmed = self.surely_leads();
+        let (now, is_held, had_stale_records) = (inner.time.now(), inner.are_leases_held(), clock.has_stale_records());
+        let renew = |&id: &LeaseId| {
+            let is_renewed = clock.renew(id, now, is_held);
+            // The table decides whether a lease exists, because apply updates the clock afterwards.
+            match inner.shared.lease(id) {
+                None if is_ahead(unapplied.grant_index(id)) => Renewal::Pending,
+                None => Renewal::Gone,
+                Some(_) if !is_renewed || clock.has_record(id) || is_ahead(unapplied.revocation_index(id)) => Renewal::Pending,
+                Some(lease) => Renewal::Full(lease.ttl),
             }
-            None if clock.knows(id) => Renewal::Ending,
-            None => Renewal::Gone,
-        })
+        };
+        let renewals: Vec<_> = ids.iter().map(renew).collect();
+        if !had_stale_records && clock.has_stale_records() {
+            // If the inbox is full, the next tick clears the records.
+            let _ = self.send(LoopEvent::ClearLeaseRecords);
+        }
+        if !is_confirmed {
+            return Ok(None);
+        }
+        renewals.iter().filter(|renewal| matches!(renewal, Renewal::Full(_))).for_each(|_| inner.meter.lease_renewed());
+        Ok(Some(renewals))
     }
 
     /// Seconds a lease has left, as far as this member knows.

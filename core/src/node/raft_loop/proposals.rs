@@ -14,10 +14,6 @@ const MAX_CHANGES: usize = 64;
 const NEARLY_ALL: u64 = 100;
 /// The part of the leader's log that a learner must have before it may vote.
 const READY_PART: f64 = 0.9;
-/// Leases revoked in one entry.
-const MAX_EXPIRED: usize = 256;
-/// Leases whose time left is written down in one entry.
-const MAX_NOTES: usize = 1024;
 /// Proposals that wait for a leader, or for the log to catch up, and their bytes; beyond either new ones are dropped and time out. The
 /// API layer refuses at fewer bytes, but counts only those whose clients still wait.
 const MAX_WAITING: usize = 65_536;
@@ -123,6 +119,7 @@ impl RaftLoop {
             if !self.driver.propose(entry) {
                 return;
             }
+            self.track_lease_changes(self.own.iter().chain(self.waiting.iter()).take(count));
             self.pace_of_entries.made(now, count, !self.driver.alone());
             let own = count.min(self.own.len());
             self.own.drain(..own);
@@ -250,25 +247,6 @@ impl RaftLoop {
         let (matched, own) = self.driver.progress(id).ok_or(ApplyError::MemberNotFound)?;
         let behind = self.driver.conf_state().learners.contains(&id) && (matched as f64) < own as f64 * READY_PART;
         if behind { Err(ApplyError::LearnerNotReady) } else { Ok(()) }
-    }
-
-    pub(super) fn expire_leases(&mut self, now: Duration) {
-        // While the log takes nothing, what it is asked again and again would pile up here.
-        if !self.driver.is_leader() || self.inner.is_fenced() || !self.own.is_empty() {
-            return;
-        }
-        if (self.inner.time.wall().as_millis() as i64) < self.inner.shared.lease_hold_ms() {
-            return;
-        }
-        let ids = self.inner.clock.lock().expired(now, MAX_EXPIRED);
-        if !ids.is_empty() {
-            self.propose_own(Op::LeaseRevoke(entry::LeaseRevoke { ids }));
-        }
-        let notes = self.inner.clock.lock().notes(now, MAX_NOTES);
-        if !notes.is_empty() {
-            let note = |(id, left)| entry::LeaseRemaining { id, remaining_ttl: 0, left };
-            self.propose_own(Op::LeaseCheckpoint(entry::LeaseCheckpoint { leases: notes.into_iter().map(note).collect() }));
-        }
     }
 
     /// Puts a command of this member's own among those to propose, which count only while it leads.

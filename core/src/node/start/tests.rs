@@ -20,6 +20,7 @@ pub(crate) fn settings(dir: &Path) -> NodeSettings {
         election: Duration::from_secs(1),
         pre_vote: true,
         request_timeout: Duration::from_secs(5),
+        lease_checkpoints: false,
         catch_up_entries: 100,
         no_sync: false,
         rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1 },

@@ -179,7 +179,11 @@ impl StateMachine {
 
     fn renew_leases(&self, applied: &mut Applied) {
         let leases = self.shared.leases.read();
-        applied.leases.extend(leases.all().map(|lease| LeaseChange::Granted { id: lease.id, ttl: lease.ttl }));
+        applied.leases.extend(leases.all().map(|lease| LeaseChange::Granted {
+            id: lease.id,
+            ttl: lease.ttl,
+            has_record: lease.has_record(),
+        }));
     }
 }
 

@@ -1,0 +1,55 @@
+//! Proposes the leader's own lease commands: expiry, checkpoints and the clearing of checkpoints.
+
+use super::RaftLoop;
+use crate::types::LeaseId;
+use bytes::Bytes;
+use quorate_proto::entry::{LeaseCheckpoint, LeaseRemaining, LeaseRevoke, command::Op};
+use std::time::Duration;
+
+/// Leases revoked in one tick.
+const MAX_EXPIRED: usize = 256;
+/// Leases in one `LeaseCheckpoint` command.
+const MAX_RECORDS: usize = 1024;
+
+impl RaftLoop {
+    /// Records the lease commands among the `proposals` of the entry that was just appended.
+    pub(super) fn track_lease_changes<'a>(&self, proposals: impl Iterator<Item = &'a Bytes>) {
+        let (index, _) = self.driver.last();
+        let mut unapplied = self.inner.unapplied_leases.lock();
+        proposals.for_each(|proposal| unapplied.record(index, proposal));
+    }
+
+    pub(super) fn tick_leases(&mut self, now: Duration) {
+        self.inner.unapplied_leases.lock().prune(self.inner.shared.applied_index());
+        // Expiry and checkpoints repeat, so they would pile up while the log accepts no entries.
+        let is_log_blocked = !self.own.is_empty();
+        self.clear_lease_records();
+        if !self.driver.is_leader() || self.inner.is_fenced() || is_log_blocked || self.inner.are_leases_held() {
+            return;
+        }
+        let ids = self.inner.clock.lock().expired(now, MAX_EXPIRED);
+        if !ids.is_empty() {
+            self.propose_own(Op::LeaseRevoke(LeaseRevoke { ids }));
+        }
+        let mut records = self.inner.clock.lock().notes(now, MAX_RECORDS);
+        // A record that follows a revocation in the log could hit a new lease with the same ID.
+        records.retain(|(id, _)| self.inner.unapplied_leases.lock().revocation_index(*id) == 0);
+        self.propose_lease_records(&records);
+    }
+
+    /// Proposes to clear the records of all leases that were renewed since they were recorded.
+    pub(super) fn clear_lease_records(&mut self) {
+        if self.driver.is_leader() && !self.inner.is_fenced() {
+            let ids = self.inner.clock.lock().take_stale_records();
+            self.propose_lease_records(&ids.into_iter().map(|id| (id, 0)).collect::<Vec<_>>());
+        }
+    }
+
+    /// Proposes the remaining seconds of each lease in `records`. 0 clears the record.
+    fn propose_lease_records(&mut self, records: &[(LeaseId, i64)]) {
+        for chunk in records.chunks(MAX_RECORDS) {
+            let leases = chunk.iter().map(|&(id, left)| LeaseRemaining { id, remaining_ttl: 0, left }).collect();
+            self.propose_own(Op::LeaseCheckpoint(LeaseCheckpoint { leases }));
+        }
+    }
+}
