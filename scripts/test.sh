@@ -102,7 +102,7 @@ own_suites() {
     if ! wanted upgrade && ! wanted mixed; then :
     elif older=$(scripts/older.sh 2>"$logs/older.log"); then
       stage upgrade "$target/debug/robustness" --server "$server" --older "$older" --out "$logs/upgrade"
-      stage mixed env OLDER_BIN="$older" cargo test --workspace --test mixed -- --ignored
+      stage mixed env OLDER_BIN="$older" cargo test --workspace --test mixed --test leases -- --ignored
     else
       skip upgrade "no older build: $(tail -n 1 "$logs/older.log")"
       skip mixed "as before"

@@ -262,7 +262,7 @@ impl Peer for Service {
     async fn lease_renew(&self, request: Request<LeaseRenewRequest>) -> Result<Response<LeaseRenewResponse>, Status> {
         let request = request.into_inner();
         self.check_caller(request.cluster, request.from)?;
-        if request.ids.len() > MAX_LEASE_IDS {
+        if request.ids.len() + request.batch.len() > MAX_LEASE_IDS {
             return Err(Status::invalid_argument(format!("more than {MAX_LEASE_IDS} leases in one request")));
         }
         let ttls = super::lease::serve_renewals(self.node()?, &request).await.map_err(Self::lease_refusal)?;

@@ -103,8 +103,7 @@ async fn renewals_continue_while_the_leader_cannot_apply() {
     propose(Op::LeaseGrant(entry::LeaseGrant { id: granted, ttl: 600 })).await;
     // An older member does not accept a pending result, so its request must wait.
     let leader_url = cluster.handle(leader).shared().members()[leader].peer_urls[0].clone();
-    let request =
-        LeaseRenewRequest { cluster: CLUSTER, from: cluster.slots[follower].id, ids: vec![granted], allow_pending: false };
+    let request = LeaseRenewRequest { cluster: CLUSTER, from: cluster.slots[follower].id, ids: vec![granted], batch: vec![] };
     let older = tokio::spawn(async { PeerClient::connect(leader_url).await.unwrap().lease_renew(request).await });
     let start = Instant::now();
     while start.elapsed().as_secs() <= TTL as u64 {

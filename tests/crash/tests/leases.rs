@@ -34,8 +34,13 @@ struct Cluster {
 
 impl Cluster {
     fn start(size: usize, gates: &'static str) -> Self {
+        Self::of(Group::new(size), gates)
+    }
+
+    fn of(group: Group, gates: &'static str) -> Self {
+        let size = group.places.len();
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let mut cluster = Self { group: Group::new(size), gates, runtime };
+        let mut cluster = Self { group, gates, runtime };
         (0..size).for_each(|at| cluster.spawn(at));
         (0..size).for_each(|at| cluster.group.ready(at));
         cluster
@@ -69,8 +74,8 @@ impl Cluster {
         crash_tests::group::until("a leader", || (0..self.group.places.len()).find(is_leader))
     }
 
-    fn move_leader(&self) {
-        let target_id = self.member_id((self.leader() + 1) % self.group.places.len());
+    fn move_leader(&self, to: usize) {
+        let target_id = self.member_id(to);
         crash_tests::group::until("a leadership transfer", || {
             let mut client = MaintenanceClient::new(self.channel(self.leader()));
             self.runtime.block_on(client.move_leader(pb::MoveLeaderRequest { target_id })).ok()
@@ -109,6 +114,15 @@ impl Cluster {
     /// Returns the lease ID and TTL of the next response, or `None` at the end of the stream.
     fn receive(&self, responses: &mut Streaming<pb::LeaseKeepAliveResponse>) -> Option<(i64, i64)> {
         self.runtime.block_on(responses.message()).unwrap().map(|response| (response.id, response.ttl))
+    }
+
+    /// Grants `count` leases and keeps them alive through `endpoints` until the cluster is dropped.
+    fn start_client(&self, endpoints: Vec<String>, count: i64) -> Arc<KeepAliveClient> {
+        let client = Arc::new(KeepAliveClient::default());
+        self.runtime.spawn(client.clone().run(endpoints));
+        self.runtime.block_on(client.clone().grant_leases(self.channel(0), count));
+        client.await_renewals_after("the grants");
+        client
     }
 
     fn renew(&self, id: i64) -> i64 {
@@ -156,13 +170,13 @@ impl KeepAliveClient {
         }
     }
 
-    async fn grant_leases(self: Arc<Self>, channel: Channel) {
+    async fn grant_leases(self: Arc<Self>, channel: Channel, count: i64) {
         const CONCURRENCY: usize = 100;
         let mut tasks = JoinSet::new();
         for first in 1..=CONCURRENCY as i64 {
             let (client, mut leases) = (self.clone(), LeaseClient::new(channel.clone()));
             tasks.spawn(async move {
-                for id in (first..=LEASES).step_by(CONCURRENCY) {
+                for id in (first..=count).step_by(CONCURRENCY) {
                     let request = pb::LeaseGrantRequest { id, ttl: TTL };
                     // A busy machine can cause an election, which fails the grants in flight.
                     while leases.lease_grant(request).await.is_err_and(|error| !error.message().contains("already exists")) {
@@ -193,12 +207,9 @@ impl KeepAliveClient {
 
 fn keep_many_leases(size: usize, gates: &'static str) {
     let mut cluster = Cluster::start(size, gates);
-    let client = Arc::new(KeepAliveClient::default());
-    cluster.runtime.spawn(client.clone().run(cluster.group.places.iter().map(|place| place.client.clone()).collect()));
-    cluster.runtime.block_on(client.clone().grant_leases(cluster.channel(0)));
-    client.await_renewals_after("the grants");
+    let client = cluster.start_client(cluster.group.places.iter().map(|place| place.client.clone()).collect(), LEASES);
     if size > 1 {
-        cluster.move_leader();
+        cluster.move_leader((cluster.leader() + 1) % size);
         client.await_renewals_after("a leadership transfer");
     }
     let leader = cluster.leader();
@@ -227,6 +238,24 @@ fn one_stream_keeps_10000_leases_through_elections_and_a_rolling_restart() {
 #[test]
 fn one_stream_keeps_10000_leases_with_lease_checkpoints() {
     keep_many_leases(3, CHECKPOINTS);
+}
+
+/// Run with `OLDER_BIN=$(scripts/older.sh d2b5dd8)`.
+#[test]
+#[ignore = "needs an older build"]
+fn follower_keeps_its_leases_under_a_newly_elected_older_leader() {
+    let mut group = Group::new(3);
+    for place in &mut group.places[1..] {
+        place.program = std::env::var_os("OLDER_BIN").expect("OLDER_BIN is the path of an older server").into();
+        place.environment = vec![("QUORATE_TEST_SIZES", "delta=65536,segment=65536".into())];
+    }
+    let cluster = Cluster::of(group, DEFAULT_GATES);
+    cluster.move_leader(0);
+    let client = cluster.start_client(vec![cluster.group.places[0].client.clone()], 500);
+    for leader in [1, 2, 0] {
+        cluster.move_leader(leader);
+        client.await_renewals_after("a leadership transfer");
+    }
 }
 
 /// A CORRUPT alarm rejects revocations, so the expired lease stays undecided until it is cleared.
