@@ -19,6 +19,9 @@ pub struct LeaseClock {
     /// Whether this member writes and uses remaining-time records.
     checkpoints: bool,
     leading: bool,
+    /// The end of a migration hold in milliseconds since the Unix epoch, or 0. It is kept here so
+    /// that a hold ends under the same lock that resets the deadlines.
+    hold_until_ms: i64,
     leases: HashMap<LeaseId, Kept>,
     order: BTreeSet<(Duration, LeaseId)>,
     /// When what is left of each is written down next.
@@ -92,6 +95,16 @@ impl LeaseClock {
     /// Stops being the leader's clock.
     pub fn follow(&mut self) {
         *self = Self::new(self.checkpoints);
+    }
+
+    /// Sets the end of the migration hold; 0 releases it.
+    pub fn set_hold(&mut self, until_ms: i64) {
+        self.hold_until_ms = until_ms;
+    }
+
+    /// Returns true if a migration hold suspends expiry at `wall`, the time since the Unix epoch.
+    pub fn is_held(&self, wall: Duration) -> bool {
+        (wall.as_millis() as i64) < self.hold_until_ms
     }
 
     pub fn leading(&self) -> bool {

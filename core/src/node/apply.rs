@@ -350,6 +350,7 @@ impl Applier {
                         self.inner.meter.lease_granted(id, ttl);
                         clock.granted(id, ttl, has_record, now);
                     }
+                    LeaseChange::Hold { until_ms } => clock.set_hold(until_ms),
                     LeaseChange::Unrecorded { id } => clock.record_gone(id),
                     LeaseChange::Revoked { id } => {
                         self.inner.meter.lease_revoked(id);

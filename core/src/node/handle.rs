@@ -174,12 +174,6 @@ pub(super) struct Inner {
 }
 
 impl Inner {
-    /// Returns true while a migration hold suspends the expiry of leases.
-    pub fn are_leases_held(&self) -> bool {
-        let until_ms = self.shared.lease_hold_ms();
-        until_ms > 0 && (self.time.wall().as_millis() as i64) < until_ms
-    }
-
     /// The feature level that an entry made here carries.
     pub fn entry_level(&self) -> u32 {
         self.shared.feature_level().max(self.gauges.raise_level.load(Ordering::Acquire))

@@ -107,6 +107,8 @@ pub(super) struct RaftLoop {
     caught_up: LocalReadState,
     /// The leases' clock runs here.
     keeps_time: bool,
+    /// The log's last index at the previous tick.
+    last_index_at_tick: u64,
     /// A view was asked for and has not come.
     view_asked: bool,
     /// How the view for followers is getting on.
@@ -182,6 +184,7 @@ impl RaftLoop {
             fresh: LocalReadState::default(),
             caught_up: LocalReadState::default(),
             keeps_time: false,
+            last_index_at_tick: 0,
             view_asked: false,
             view_use: SnapshotUsage::default(),
             installing: None,

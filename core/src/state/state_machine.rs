@@ -65,6 +65,10 @@ pub enum LeaseChange {
     Revoked {
         id: LeaseId,
     },
+    /// A migration hold lasts until this time of the entry clock; 0 releases it.
+    Hold {
+        until_ms: i64,
+    },
     /// Nothing is on record of the time that it had left.
     Unrecorded {
         id: LeaseId,

@@ -1,6 +1,7 @@
 //! Leases among real members: who is told what, and what is left of them when leaders change.
 
 use crate::harness::{CLUSTER, Cluster, Tuning, eventually, must, put};
+use prost::Message;
 use quorate::node::{LeaderLeaseState, ProposeError, Renewal};
 use quorate_proto::entry::{self, Command, command::Op};
 use quorate_proto::peer::{LeaseRenewRequest, peer_client::PeerClient};
@@ -120,6 +121,34 @@ async fn renewals_continue_while_the_leader_cannot_apply() {
     assert_eq!(renew(&cluster, follower, live).await, Renewal::Full(TTL));
     assert_eq!(renew(&cluster, follower, revoked).await, Renewal::Gone);
     assert_eq!(older.await.unwrap().unwrap().into_inner().ttls, [600]);
+}
+
+/// The deletion shares a log entry with the release, so ticks pass while that entry is applied.
+#[tokio::test]
+async fn overdue_lease_survives_a_slow_release_of_a_migration_hold() {
+    const TTL: i64 = 3;
+    let cluster = Cluster::start(1, Tuning::default());
+    let handle = cluster.handle(cluster.leader());
+    let txn = |ops: Vec<entry::op::Op>| {
+        let success = ops.into_iter().map(|op| entry::Op { op: Some(op) }).collect();
+        Command { op: Some(Op::Txn(entry::Txn { success, ..Default::default() })) }
+    };
+    let hold = |seconds| Command { op: Some(Op::LeaseHold(entry::LeaseHold { seconds })) };
+    for batch in 0..100 {
+        let put = |n| entry::op::Op::Put(entry::Put { key: format!("junk/{batch}/{n}").into(), ..Default::default() });
+        must(handle, txn((0..1000).map(put).collect())).await;
+    }
+    must(handle, hold(600)).await;
+    grant(&cluster, TTL).await;
+    tokio::time::sleep(Duration::from_secs(TTL as u64)).await;
+
+    let delete = entry::DeleteRange { key: "junk/".into(), range_end: "junk0".into(), ..Default::default() };
+    // The large put keeps the log busy, so the next two proposals are appended together.
+    let commands = [put("large", &[0; 1 << 20]), hold(0), txn(vec![entry::op::Op::DeleteRange(delete)])];
+    let encode = |command| entry::Proposal { command: Some(command), ..Default::default() }.encode_to_vec().into();
+    handle.proposals_again(commands.map(encode).to_vec()).unwrap();
+    must(handle, put("after", b"the release")).await;
+    assert_eq!(renew(&cluster, 0, 7).await, Renewal::Full(TTL));
 }
 
 /// A leader that lost the others says so to whoever asks it for a lease, as soon as they had the time to elect another.

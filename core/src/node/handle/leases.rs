@@ -95,7 +95,7 @@ impl NodeHandle {
             return Err(ProposeError::NotLeader);
         }
         let is_confirmed = self.surely_leads();
-        let (now, is_held, had_stale_records) = (inner.time.now(), inner.are_leases_held(), clock.has_stale_records());
+        let (now, is_held, had_stale_records) = (inner.time.now(), clock.is_held(inner.time.wall()), clock.has_stale_records());
         let renew = |&id: &LeaseId| {
             let is_renewed = clock.renew(id, now, is_held);
             // The table decides whether a lease exists, because apply updates the clock afterwards.

@@ -53,6 +53,7 @@ impl RaftLoop {
                 let grace = self.inner.limits.election;
                 let shared = &self.inner.shared;
                 clock.lead(shared.leases().into_iter(), shared.term_before(), self.inner.time.now(), grace);
+                clock.set_hold(shared.lease_hold_ms());
             } else {
                 clock.follow();
             }

@@ -22,16 +22,22 @@ impl RaftLoop {
     pub(super) fn tick_leases(&mut self, now: Duration) {
         self.inner.unapplied_leases.lock().prune(self.inner.shared.applied_index());
         // Expiry and checkpoints repeat, so they would pile up while the log accepts no entries.
-        let is_log_blocked = !self.own.is_empty();
+        let (last_index, _) = self.driver.last();
+        let is_log_blocked = std::mem::replace(&mut self.last_index_at_tick, last_index) == last_index && !self.own.is_empty();
         self.clear_lease_records();
-        if !self.driver.is_leader() || self.inner.is_fenced() || is_log_blocked || self.inner.are_leases_held() {
+        if !self.driver.is_leader() || self.inner.is_fenced() || is_log_blocked {
             return;
         }
-        let ids = self.inner.clock.lock().expired(now, MAX_EXPIRED);
+        let (ids, mut records) = {
+            let mut clock = self.inner.clock.lock();
+            if clock.is_held(self.inner.time.wall()) {
+                return;
+            }
+            (clock.expired(now, MAX_EXPIRED), clock.notes(now, MAX_RECORDS))
+        };
         if !ids.is_empty() {
             self.propose_own(Op::LeaseRevoke(LeaseRevoke { ids }));
         }
-        let mut records = self.inner.clock.lock().notes(now, MAX_RECORDS);
         // A record that follows a revocation in the log could hit a new lease with the same ID.
         records.retain(|(id, _)| self.inner.unapplied_leases.lock().revocation_index(*id) == 0);
         self.propose_lease_records(&records);

@@ -150,6 +150,7 @@ impl StateMachine {
         }
         self.store.put_sys(sys::single(sys::LEASE_HOLD), until.map(|until| Bytes::copy_from_slice(&until.to_be_bytes())));
         self.load_import()?;
+        applied.leases.push(LeaseChange::Hold { until_ms: self.shared.lease_hold_ms() });
         Ok(ApplyResult::Done)
     }
 
@@ -172,6 +173,7 @@ impl StateMachine {
         self.store.put_sys(sys::single(sys::LEASE_HOLD), Some(Bytes::copy_from_slice(&(-copied).to_be_bytes())));
         self.load_import()?;
         self.renew_leases(applied);
+        applied.leases.push(LeaseChange::Hold { until_ms: 0 });
         applied.imported = Some(revision);
         applied.compacted = Some(revision);
         Ok(ApplyResult::Done)
