@@ -1,29 +1,32 @@
 //! `etcdserverpb.Lease`: renewals of one lease by many clients are few to the members, and all renewals share a stream there.
 //!
 //! A renewal stands for those that follow within a tenth of the lease's time; they are told what is left of it. A client alone asks less
-//! often, so each of its renewals is one. Whoever signed in is judged by its own token, so its renewals are sent by themselves.
+//! often, so each of its renewals is one. An authenticated client gets its own upstream stream, which carries its token.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::caller::{Identity, passed};
 use super::metrics::ProxyMetrics;
 use super::namespace::Namespace;
 use super::rounds::Rounds;
 use super::upstream::Upstream;
-use crate::api::stream::{GeneratorStream, generate};
+use crate::api::stream::{GeneratorStream, Yielder, generate};
 
-/// Renewals of one client's stream that may be under way.
-const AT_ONCE: usize = 256;
+/// Distinct leases that one client stream may be renewing at a time.
+const MAX_IN_FLIGHT: usize = 16_384;
+/// Single-renewal upstream streams that one client stream may have open after a failure.
+const MAX_FALLBACK_STREAMS: usize = 256;
 /// Renewals that may wait for the shared stream.
 const QUEUE: usize = 4096;
 /// Renewals that are remembered.
@@ -49,6 +52,13 @@ struct Shared {
     common: mpsc::Sender<Asked>,
 }
 
+/// The route of one client stream to the members.
+struct Route {
+    asker: Identity,
+    stream: mpsc::Sender<Asked>,
+    fallback_streams: Semaphore,
+}
+
 /// What a renewal of some time ago says to whoever asks now, if it stands for a new one.
 fn standing(renewal: &pb::LeaseKeepAliveResponse, age: Duration) -> Option<pb::LeaseKeepAliveResponse> {
     let passed = i64::try_from(age.as_secs()).ok()?.checked_add(1)?;
@@ -59,7 +69,7 @@ impl Lease {
     /// Must be called where the shared stream is to live.
     pub fn new(upstream: Upstream, space: Namespace, metrics: Arc<ProxyMetrics>) -> Self {
         let (common, asked) = mpsc::channel(QUEUE);
-        tokio::spawn(renew_all(upstream.clone(), asked));
+        tokio::spawn(renew_all(upstream.clone(), Identity::default(), asked));
         Self(Arc::new(Shared { upstream, space, metrics, rounds: Rounds::default(), newest: Mutex::default(), common }))
     }
 
@@ -67,18 +77,83 @@ impl Lease {
         LeaseClient::new(self.0.upstream.clone()).max_decoding_message_size(self.0.upstream.max_receive_bytes())
     }
 
-    async fn renew(self, asker: Identity, id: i64) -> Renewal {
-        self.0.metrics.lease_renewals.inc();
-        let key = (asker, id);
+    fn route(&self, asker: Identity) -> Arc<Route> {
+        let stream = if asker.is_anonymous() {
+            self.0.common.clone()
+        } else {
+            let (stream, asked) = mpsc::channel(QUEUE);
+            tokio::spawn(renew_all(self.0.upstream.clone(), asker.clone(), asked));
+            stream
+        };
+        Arc::new(Route { asker, stream, fallback_streams: Semaphore::new(MAX_FALLBACK_STREAMS) })
+    }
+
+    /// Serves one client stream. Each lease has at most one renewal in flight, so a slow lease and
+    /// the client's repeated requests for it do not delay the others.
+    async fn keep_alive(
+        self,
+        route: Arc<Route>,
+        mut requests: Streaming<pb::LeaseKeepAliveRequest>,
+        mut out: Yielder<pb::LeaseKeepAliveResponse>,
+    ) -> Result<(), Status> {
+        // For each lease in flight, the requests that arrived after its renewal started.
+        let mut queued = HashMap::<i64, usize>::new();
+        let (mut renewals, mut is_open, mut successes) = (JoinSet::new(), true, 0u64);
+        let start = |id, count: usize, successes_before: u64| {
+            let renewal = self.clone().renew(route.clone(), id);
+            async move { (id, count, successes_before, renewal.await) }
+        };
+        while is_open || !renewals.is_empty() {
+            tokio::select! {
+                request = requests.next(), if is_open && renewals.len() < MAX_IN_FLIGHT => {
+                    let Some(request) = request else {
+                        is_open = false;
+                        continue;
+                    };
+                    self.0.metrics.lease_renewals.inc();
+                    match queued.entry(request?.id) {
+                        Entry::Occupied(mut lease) => *lease.get_mut() += 1,
+                        Entry::Vacant(lease) => {
+                            renewals.spawn(start(*lease.key(), 1, successes));
+                            lease.insert(0);
+                        }
+                    }
+                }
+                Some(joined) = renewals.join_next() => {
+                    let (id, count, successes_before, renewal) = joined.map_err(|e| Status::internal(e.to_string()))?;
+                    let mut unanswered = queued.remove(&id).unwrap_or(0);
+                    match renewal {
+                        Ok(response) => {
+                            successes += 1;
+                            for _ in 0..count {
+                                out.send(response).await;
+                            }
+                        }
+                        // Other leases were renewed in the meantime, so only this one is retried.
+                        Err(error) if error.code() == Code::Unavailable && successes > successes_before => unanswered += count,
+                        Err(error) => return Err(error),
+                    }
+                    if unanswered > 0 {
+                        queued.insert(id, 0);
+                        renewals.spawn(start(id, unanswered, successes));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn renew(self, route: Arc<Route>, id: i64) -> Renewal {
+        let key = (route.asker.clone(), id);
         if let Some(standing) = self.0.newest.lock().get(&key).and_then(|(at, renewal)| standing(renewal, at.elapsed())) {
             return Ok(standing);
         }
         let lease = self.clone();
         let put = move |key: (Identity, i64)| {
-            let lease = lease.clone();
+            let (lease, route) = (lease.clone(), route.clone());
             async move {
                 let begun = Instant::now();
-                let renewal = lease.renew_upstream(&key.0, key.1).await?;
+                let renewal = lease.renew_upstream(&route, key.1).await?;
                 lease.remember(key, begun, renewal);
                 Ok(renewal)
             }
@@ -96,19 +171,21 @@ impl Lease {
         }
     }
 
-    async fn renew_upstream(&self, asker: &Identity, id: i64) -> Renewal {
+    async fn renew_upstream(&self, route: &Route, id: i64) -> Renewal {
         self.0.metrics.upstream_lease_renewals.inc();
-        if asker.is_anonymous() {
-            let (asked, answer) = oneshot::channel();
-            if self.0.common.send((id, asked)).await.is_ok()
-                && let Ok(Ok(answer)) = tokio::time::timeout(PATIENCE, answer).await
-            {
-                return Ok(answer);
-            }
-            // The stream broke. What is wrong with this lease, if anything, a stream of its own tells.
+        let (asked, answer) = oneshot::channel();
+        if route.stream.send((id, asked)).await.is_ok()
+            && let Ok(Ok(answer)) = tokio::time::timeout(PATIENCE, answer).await
+        {
+            return Ok(answer);
         }
+        // The stream failed or the renewal timed out. A separate stream returns this lease's own error.
+        let alone = async {
+            let _permit = route.fallback_streams.acquire().await;
+            renew_alone(&self.0.upstream, &route.asker, id).await
+        };
         let late = || Status::unavailable("the members did not renew the lease in time");
-        tokio::time::timeout(PATIENCE, renew_alone(&self.0.upstream, asker, id)).await.unwrap_or_else(|_| Err(late()))
+        tokio::time::timeout(PATIENCE, alone).await.unwrap_or_else(|_| Err(late()))
     }
 }
 
@@ -134,36 +211,34 @@ async fn renew_alone(upstream: &Upstream, asker: &Identity, id: i64) -> Renewal 
 }
 
 /// Renews what is asked for on one stream, which is opened anew when it breaks; whoever waits then is left without an answer.
-async fn renew_all(upstream: Upstream, mut asked: mpsc::Receiver<Asked>) {
+async fn renew_all(upstream: Upstream, asker: Identity, mut asked: mpsc::Receiver<Asked>) {
     while let Some(first) = asked.recv().await {
         let member = upstream.pick();
         let (requests, stream) = mpsc::channel(QUEUE);
         let _ = requests.try_send(pb::LeaseKeepAliveRequest { id: first.0 });
         let mut waiting = HashMap::from([first]);
-        let opened = LeaseClient::new(member.channel()).lease_keep_alive(ReceiverStream::new(stream)).await;
-        let Ok(answers) = opened else {
-            member.pass_over();
-            continue;
+        let opened = LeaseClient::new(member.channel()).lease_keep_alive(asker.request(ReceiverStream::new(stream))).await;
+        let error = match opened.map(Response::into_inner) {
+            Err(error) => Some(error),
+            Ok(mut answers) => loop {
+                tokio::select! {
+                    answer = answers.message() => match answer {
+                        Ok(Some(answer)) => drop(waiting.remove(&answer.id).map(|waiter| waiter.send(answer))),
+                        end => break end.err(),
+                    },
+                    // Responses are still read while the request queue is full.
+                    (permit, next) = async { (requests.reserve().await, asked.recv().await) } => {
+                        let Some((id, waiter)) = next else { return };
+                        let Ok(permit) = permit else { break None };
+                        waiting.insert(id, waiter);
+                        permit.send(pb::LeaseKeepAliveRequest { id });
+                    }
+                }
+            },
         };
-        let mut answers = answers.into_inner();
-        loop {
-            tokio::select! {
-                answer = answers.message() => {
-                    let Ok(Some(answer)) = answer else { break };
-                    if let Some(asker) = waiting.remove(&answer.id) {
-                        let _ = asker.send(answer);
-                    }
-                }
-                next = asked.recv() => {
-                    let Some((id, asker)) = next else { return };
-                    waiting.insert(id, asker);
-                    if requests.send(pb::LeaseKeepAliveRequest { id }).await.is_err() {
-                        break;
-                    }
-                }
-            }
+        if !error.is_some_and(|error| matches!(error.code(), Code::PermissionDenied | Code::Unauthenticated)) {
+            member.pass_over();
         }
-        member.pass_over();
     }
 }
 
@@ -186,23 +261,8 @@ impl pb::lease_server::Lease for Lease {
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-        let asker = Identity::of(request.metadata());
-        let (mut requests, lease) = (request.into_inner(), self.clone());
-        Ok(Response::new(generate(|mut out| async move {
-            let (mut renewals, mut open) = (JoinSet::new(), true);
-            while open || !renewals.is_empty() {
-                tokio::select! {
-                    request = requests.next(), if open && renewals.len() < AT_ONCE => match request {
-                        Some(request) => drop(renewals.spawn(lease.clone().renew(asker.clone(), request?.id))),
-                        None => open = false,
-                    },
-                    Some(renewal) = renewals.join_next() => {
-                        out.send(renewal.map_err(|e| Status::internal(e.to_string()))??).await;
-                    }
-                }
-            }
-            Ok(())
-        })))
+        let (lease, route) = (self.clone(), self.route(Identity::of(request.metadata())));
+        Ok(Response::new(generate(|out| lease.keep_alive(route, request.into_inner(), out))))
     }
 
     async fn lease_time_to_live(
