@@ -87,8 +87,11 @@ impl Engine for SlowReads {
     }
 }
 
-/// The versions of each key in revision order. `None` is a deletion.
-struct Model(RwLock<Vec<Vec<(i64, Option<KeyValue>)>>>);
+/// The versions of one key in revision order. `None` is a deletion.
+type Versions = Vec<(i64, Option<KeyValue>)>;
+
+/// The expected history of every key.
+struct Model(RwLock<Vec<Versions>>);
 
 impl Model {
     fn get(&self, index: usize, revision: i64) -> Option<KeyValue> {
