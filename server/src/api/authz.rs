@@ -10,6 +10,7 @@ use tonic::Status;
 
 use super::{ApiContext, Method, call_info::CallInfo, status::ApiError};
 use crate::auth::{AccessKind, Identity, entry_of};
+use crate::lease::LeaseTable;
 
 /// What a caller shows to prove who they are; nothing when they show nothing, or nobody asked. Cheap to clone.
 #[derive(Clone, Default)]
@@ -114,6 +115,25 @@ impl ApiContext {
     pub async fn require_root(&self, caller: &Caller) -> Result<(), Status> {
         let who = self.identity(caller).await?;
         Ok(self.context.shared.auth().table().permits_all(&who).map_err(ApiError::from)?)
+    }
+
+    /// Returns an error unless `caller` has the permission `right` on every key attached to
+    /// `leases`. Always succeeds when authentication is disabled.
+    pub async fn authorize_lease_keys(&self, caller: &Caller, right: AccessKind, leases: &[i64]) -> Result<(), Status> {
+        let realm = self.context.shared.auth();
+        if !realm.is_on() {
+            return Ok(());
+        }
+        let who = self.require_user(caller).await?;
+        let table = realm.table();
+        if table.permits_all(&who).is_ok() {
+            return Ok(());
+        }
+        for id in leases {
+            let keys = LeaseTable::keys(&self.context.store, *id).map_err(|error| Status::unknown(error.to_string()))?;
+            keys.iter().try_for_each(|key| table.permits(&who, right, key, &[])).map_err(ApiError::from)?;
+        }
+        Ok(())
     }
 
     /// Refuses whoever may not read all of the ranges, each a key and a range end. To be asked before a read; what it gives is for

@@ -11,7 +11,7 @@ use quorate_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse}
 use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 
-use super::{ApiContext, authz::Caller, context::CountingSender, lease::judge_keys};
+use super::{ApiContext, authz::Caller, context::CountingSender};
 use crate::{auth::AccessKind, node::Renewal};
 
 /// Leases in one request to the leader.
@@ -76,7 +76,7 @@ impl KeepAliveStream {
             };
             self.out.received();
             // A renewal keeps the attached keys alive, so it requires write permission on them.
-            judge_keys(&self.ctx, &self.caller, AccessKind::Write, &[request.id]).await?;
+            self.ctx.authorize_lease_keys(&self.caller, AccessKind::Write, &[request.id]).await?;
             ids.push(request.id);
             next = if ids.len() < MAX_BATCH { requests.message().now_or_never() } else { None };
         }

@@ -19,7 +19,7 @@ use super::{
     status::ApiError,
     stream::GeneratorStream,
 };
-use crate::{auth::AccessKind, lease::LeaseTable, node::Renewal, state::ApplyResult};
+use crate::{auth::AccessKind, node::Renewal, state::ApplyResult};
 
 /// The half of leases that only the leader can answer. A member that does not lead asks the leader.
 #[tonic::async_trait]
@@ -129,24 +129,6 @@ pub async fn revoke(ctx: &ApiContext, caller: Caller, request: pb::LeaseRevokeRe
     Ok(pb::LeaseRevokeResponse { header: Some(header) })
 }
 
-/// Refuses whoever may not do something with every key that hangs on one of the leases.
-pub(super) async fn judge_keys(ctx: &ApiContext, caller: &Caller, right: AccessKind, leases: &[i64]) -> Result<(), Status> {
-    let realm = ctx.context.shared.auth();
-    if !realm.is_on() {
-        return Ok(());
-    }
-    let who = ctx.require_user(caller).await?;
-    let table = realm.table();
-    if table.permits_all(&who).is_ok() {
-        return Ok(());
-    }
-    for id in leases {
-        let keys = LeaseTable::keys(&ctx.context.store, *id).map_err(|error| Status::unknown(error.to_string()))?;
-        keys.iter().try_for_each(|key| table.permits(&who, right, key, &[])).map_err(ApiError::from)?;
-    }
-    Ok(())
-}
-
 /// Tells a lease's remaining time.
 pub async fn time_to_live(
     ctx: &ApiContext,
@@ -171,7 +153,7 @@ pub async fn time_to_live(
 /// Lists the leases this member knows.
 pub async fn leases(ctx: &ApiContext, caller: Caller) -> Result<pb::LeaseLeasesResponse, Status> {
     let ids: Vec<i64> = ctx.context.shared.leases().into_iter().map(|lease| lease.id).collect();
-    judge_keys(ctx, &caller, AccessKind::Read, &ids).await?;
+    ctx.authorize_lease_keys(&caller, AccessKind::Read, &ids).await?;
     let leases = ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
     Ok(pb::LeaseLeasesResponse { header: Some(ctx.header_now()), leases })
 }
