@@ -169,8 +169,9 @@ impl Drop for Group {
     }
 }
 
-/// Must be called on a runtime, which carries the connection.
-fn channel(url: &str) -> Channel {
+/// Returns a channel that connects to `url` on first use. Must be called on a Tokio runtime.
+#[must_use]
+pub fn channel(url: &str) -> Channel {
     Endpoint::from_shared(url.to_string()).expect("an address").connect_lazy()
 }
 

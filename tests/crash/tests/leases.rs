@@ -1,6 +1,6 @@
 //! Keep-alive streams against real member processes: a client that keeps renewing keeps its leases.
 
-use crash_tests::group::Group;
+use crash_tests::group::{Group, channel, until};
 use quorate_proto::etcdserverpb::{self as pb, lease_client::LeaseClient, maintenance_client::MaintenanceClient};
 use quorate_proto::migration::{HoldRequest, migration_client::MigrationClient};
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 const DEFAULT_GATES: &str = "LeaseCheckpoint=false";
@@ -21,10 +21,6 @@ const TTL: i64 = 10;
 const RETRY: Duration = Duration::from_millis(500);
 /// Bounds every wait, so that a failing test ends.
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-fn channel(url: &str) -> Channel {
-    Endpoint::from_shared(url.to_string()).unwrap().connect_lazy()
-}
 
 struct Cluster {
     group: Group,
@@ -71,12 +67,12 @@ impl Cluster {
 
     fn leader(&self) -> usize {
         let is_leader = |at: &usize| self.status(*at).leader == self.member_id(*at);
-        crash_tests::group::until("a leader", || (0..self.group.places.len()).find(is_leader))
+        until("a leader", || (0..self.group.places.len()).find(is_leader))
     }
 
     fn move_leader(&self, to: usize) {
         let target_id = self.member_id(to);
-        crash_tests::group::until("a leadership transfer", || {
+        until("a leadership transfer", || {
             let mut client = MaintenanceClient::new(self.channel(self.leader()));
             self.runtime.block_on(client.move_leader(pb::MoveLeaderRequest { target_id })).ok()
         });
@@ -92,7 +88,7 @@ impl Cluster {
     }
 
     fn await_time_to_live(&self, id: i64, at_most: i64) {
-        crash_tests::group::until("the TTL runs down", || (self.time_to_live(id) <= at_most).then_some(()));
+        until("the TTL runs down", || (self.time_to_live(id) <= at_most).then_some(()));
     }
 
     fn hold_leases(&self, seconds: i64) {
