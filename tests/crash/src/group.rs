@@ -123,6 +123,20 @@ impl Group {
         });
     }
 
+    /// Waits until a member reports itself as the leader and returns its index. Must not be called
+    /// on a Tokio runtime.
+    #[must_use]
+    pub fn leader(&self) -> usize {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let is_leader = |place: &Place| {
+            let status = runtime.block_on(async {
+                pb::maintenance_client::MaintenanceClient::new(channel(&place.client)).status(pb::StatusRequest::default()).await
+            });
+            status.is_ok_and(|status| status.get_ref().header.is_some_and(|header| header.member_id == status.get_ref().leader))
+        };
+        until("a leader", || self.places.iter().position(is_leader))
+    }
+
     fn ended(&mut self, at: usize) -> Option<ExitStatus> {
         self.places[at].child.as_mut().expect("it was started").try_wait().expect("a child can be waited for")
     }

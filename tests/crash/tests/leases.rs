@@ -65,15 +65,10 @@ impl Cluster {
         self.status(at).header.unwrap().member_id
     }
 
-    fn leader(&self) -> usize {
-        let is_leader = |at: &usize| self.status(*at).leader == self.member_id(*at);
-        until("a leader", || (0..self.group.places.len()).find(is_leader))
-    }
-
     fn move_leader(&self, to: usize) {
         let target_id = self.member_id(to);
         until("a leadership transfer", || {
-            let mut client = MaintenanceClient::new(self.channel(self.leader()));
+            let mut client = MaintenanceClient::new(self.channel(self.group.leader()));
             self.runtime.block_on(client.move_leader(pb::MoveLeaderRequest { target_id })).ok()
         });
     }
@@ -205,10 +200,10 @@ fn keep_many_leases(size: usize, gates: &'static str) {
     let mut cluster = Cluster::start(size, gates);
     let client = cluster.start_client(cluster.group.places.iter().map(|place| place.client.clone()).collect(), LEASES);
     if size > 1 {
-        cluster.move_leader((cluster.leader() + 1) % size);
+        cluster.move_leader((cluster.group.leader() + 1) % size);
         client.await_renewals_after("a leadership transfer");
     }
-    let leader = cluster.leader();
+    let leader = cluster.group.leader();
     cluster.group.kill(leader);
     cluster.restart(leader);
     client.await_renewals_after("a crash of the leader");

@@ -3,9 +3,10 @@
 //! Proves: what the surviving disk held is there afterwards and the cluster grows again; those left behind are refused, and say why; a
 //! recovery that is cut short happens exactly once; directories that are only looked at are not changed.
 
-use crash_tests::group::{Acknowledged, Group, Writer, add, cluster_id, members, offline, until, written};
+use crash_tests::group::{Acknowledged, Group, Writer, add, channel, cluster_id, key, members, offline, until, value, written};
 use crash_tests::server::was_killed;
 use crash_tests::tree;
+use quorate_proto::etcdserverpb::{PutRequest, kv_client::KvClient};
 use std::path::Path;
 
 const IN_USE: i32 = 3;
@@ -39,6 +40,20 @@ fn check(told: &Acknowledged, found: &Acknowledged, upto: i64) -> usize {
     had.len()
 }
 
+/// Returns the last revision that a member recovered at `revision` shares with the lost cluster.
+///
+/// Recovery commits the member's whole log, which can end with entries that a later leader replaced.
+/// Their revisions were acknowledged for other writes. None of these entries may itself have been
+/// acknowledged.
+fn last_shared_revision(told: &Acknowledged, found: &Acknowledged, revision: i64) -> i64 {
+    let replaced = found.iter().filter(|(n, at)| !told.contains_key(n) && told.values().any(|other| other == *at));
+    let shared = replaced.map(|(_, at)| at - 1).min().unwrap_or(revision);
+    for (n, at) in found.iter().filter(|(_, at)| **at > shared) {
+        assert_eq!(told.get(n), None, "write {n} at revision {at} follows a replaced entry");
+    }
+    shared
+}
+
 /// Three members under load lose two disks; the third goes on by `quorate recover` with all it had, two new members join it, and the
 /// old two, when they come back with their old disks, are refused and end.
 #[test]
@@ -50,8 +65,8 @@ fn the_third_member_goes_on() {
     let writer = Writer::start((0..3).map(|at| group.places[at].client.clone()).collect(), 0);
     writer.more(300);
     // The survivor lags behind what the other two acknowledge without it, and not behind the beginning.
-    until("the third has the first writes", || {
-        (runtime().block_on(written(&group.places[2].client, false)).len() >= 300).then_some(())
+    let applied = until("the third has the first writes", || {
+        Some(runtime().block_on(written(&group.places[2].client, false))).filter(|applied| applied.len() >= 300)
     });
     group.kill(2);
     writer.more(20);
@@ -84,12 +99,11 @@ fn the_third_member_goes_on() {
     assert!(twice.status.code() == Some(WRONG_DATA) && said(&twice).contains("already"), "{}", said(&twice));
     group.spawn(2, &[], None);
     group.ready(2);
-    runtime().block_on(async {
-        let found = written(&group.places[2].client, true).await;
-        let kept = check(&told, &found, revision);
-        assert!(kept >= 300, "{kept} of {} acknowledged writes were on the survivor", told.len());
-        assert_eq!(members(&group.places[2].client).await.len(), 1);
-    });
+    let found = runtime().block_on(written(&group.places[2].client, true));
+    let shared = last_shared_revision(&told, &found, revision);
+    assert_eq!(check(&applied, &found, shared), applied.len(), "the survivor had applied a write after revision {shared}");
+    check(&told, &found, shared);
+    assert_eq!(runtime().block_on(members(&group.places[2].client)).len(), 1);
 
     for at in [3, 4] {
         runtime().block_on(add(&group.places[2].client, &group.places[at].peer));
@@ -113,11 +127,55 @@ fn the_third_member_goes_on() {
     runtime().block_on(async {
         for at in 2..5 {
             let found = written(&group.places[at].client, true).await;
-            check(&told, &found, revision);
+            check(&told, &found, shared);
             check(&anew, &found, i64::MAX);
             assert_eq!(members(&group.places[at].client).await.len(), 3);
         }
     });
+}
+
+/// The leader appends a write that it cannot commit, and its successor assigns the same revision to
+/// another write. Recovery from the old leader keeps the uncommitted write, as documented.
+#[test]
+fn recovery_from_a_deposed_leader_keeps_its_uncommitted_write() {
+    const UNCOMMITTED: u64 = 1000;
+    let mut group = Group::new(3);
+    let list = group.list(&[0, 1, 2]);
+    // Without a quorum, the leader accepts writes for at least one election timeout.
+    (0..3).for_each(|at| group.spawn(at, &["--initial-cluster", &list, "--election-timeout", "2500"], None));
+    (0..3).for_each(|at| group.ready(at));
+    let writer = Writer::start(group.places.iter().map(|place| place.client.clone()).collect(), 0);
+    writer.more(20);
+    let mut told = writer.finish();
+    let before = told.len();
+
+    let leader = group.leader();
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    followers.iter().for_each(|at| group.kill(*at));
+    runtime().block_on(async {
+        let request = PutRequest { key: key(UNCOMMITTED).into(), value: value(UNCOMMITTED).into(), ..Default::default() };
+        let mut client = KvClient::new(channel(&group.places[leader].client));
+        client.put(request).await.expect_err("the leader has no quorum");
+    });
+    group.kill(leader);
+
+    followers.iter().for_each(|at| group.spawn(*at, &[], None));
+    followers.iter().for_each(|at| group.ready(*at));
+    let writer = Writer::start(followers.iter().map(|at| group.places[*at].client.clone()).collect(), UNCOMMITTED + 1);
+    writer.more(5);
+    told.extend(writer.finish());
+    followers.iter().for_each(|at| group.kill(*at));
+
+    let done = offline(&["recover", "--data-dir", text(group.dir(leader)), "--yes", "-w", "json"]);
+    assert!(done.status.success(), "{}", said(&done));
+    let revision = number(&String::from_utf8_lossy(&done.stdout), "revision");
+    group.spawn(leader, &[], None);
+    group.ready(leader);
+    let found = runtime().block_on(written(&group.places[leader].client, true));
+    assert_eq!(found.get(&UNCOMMITTED), Some(&revision));
+    let shared = last_shared_revision(&told, &found, revision);
+    assert_eq!(shared, revision - 1);
+    assert_eq!(check(&told, &found, shared), before);
 }
 
 /// A member that is down while the others go on: its cluster is not lost, and is not recovered from its disk by mistake.
@@ -245,6 +303,8 @@ fn the_ticket_names_the_member_that_goes_on() {
     let writer = Writer::start(group.places.iter().map(|p| p.client.clone()).collect(), 0);
     writer.more(100);
     let told = writer.finish();
+    // The other two are a quorum. A linearizable read waits until m2 has the last write too.
+    check(&told, &runtime().block_on(written(&group.places[2].client, true)), i64::MAX);
     let former = runtime().block_on(cluster_id(&group.places[2].client));
     (0..3).for_each(|at| group.kill(at));
     let lost = tree::read(group.dir(2)).expect("readable");
