@@ -21,7 +21,7 @@ if [ ! -x "$program" ]; then
   work=$(mktemp -d "$cache/older/build.XXXXXX"); trap 'rm -rf "$work"' EXIT
   git archive "$full" | tar -x -C "$work"
   libraries=$PWD/scripts/libraries.sh
-  (cd "$work" && CARGO_TARGET_DIR=$work/target "$libraries" cargo build --profile "$profile" -p quorate-server --bin quorate >&2)
+  (cd "$work" && CARGO_TARGET_DIR=$work/target "$libraries" cargo build --profile "$profile" --manifest-path server/Cargo.toml --bin quorate >&2)
   made=$work/target/$profile/quorate
   [ "$profile" != dev ] || made=$work/target/debug/quorate
   mkdir -p "$(dirname "$program")"
