@@ -56,7 +56,10 @@ impl EventSink for Recorder {
         }
     }
 
-    fn compacted(&self, _: i64) {}
+    fn compacted(&self, _: i64) {
+        // Tests hold this lock to block the apply thread.
+        drop(self.0.lock().unwrap());
+    }
 
     fn reset(&self, revision: i64) {
         let mut told = self.0.lock().unwrap();

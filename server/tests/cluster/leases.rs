@@ -2,9 +2,12 @@
 
 use crate::harness::{CLUSTER, Cluster, Tuning, eventually, must, put};
 use prost::Message;
+use quorate::engine::schema::sys;
 use quorate::node::{LeaderLeaseState, ProposeError, Renewal};
-use quorate_proto::entry::{self, Command, command::Op};
+use quorate::state::IMPORT_LEVEL;
+use quorate_proto::entry::{self, Command, command::Op, import};
 use quorate_proto::peer::{LeaseRenewRequest, peer_client::PeerClient};
+use quorate_proto::state::LeaseRow;
 use std::time::{Duration, Instant};
 
 async fn grant(cluster: &Cluster, ttl: i64) {
@@ -121,6 +124,36 @@ async fn renewals_continue_while_the_leader_cannot_apply() {
     assert_eq!(renew(&cluster, follower, live).await, Renewal::Full(TTL));
     assert_eq!(renew(&cluster, follower, revoked).await, Renewal::Gone);
     assert_eq!(older.await.unwrap().unwrap().into_inner().ttls, [600]);
+}
+
+/// The lease already exists on a follower, so the leader must not report it as expired.
+#[tokio::test]
+#[expect(clippy::await_holding_lock, reason = "the lock blocks the leader's apply thread")]
+async fn renewal_waits_until_the_leader_has_applied_an_import() {
+    let cluster = Cluster::start(3, Tuning::default());
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.handle(leader).raise_level(IMPORT_LEVEL);
+    eventually("imports are allowed", || cluster.handle(leader).shared().feature_level() >= IMPORT_LEVEL);
+    let propose = |op| must(cluster.handle(follower), Command { op: Some(op) });
+    let blocked = cluster.running(leader).told.lock().unwrap();
+    // An import needs an empty store, so a compaction blocks the leader instead of a put.
+    propose(Op::Compact(entry::Compact { revision: 1, ..Default::default() })).await;
+    let row = LeaseRow { id: 7, ttl: 600, ..Default::default() };
+    let side = vec![entry::ImportedRow { key: sys::lease(7), value: row.encode_to_vec().into() }];
+    for step in [
+        import::Op::Begin(entry::ImportBegin { id: 1 }),
+        import::Op::Rows(entry::ImportRows { id: 1, side, ..Default::default() }),
+        import::Op::Seal(entry::ImportSeal { id: 1, count: 1, revision: 1, compacted: 1 }),
+        import::Op::Step(entry::ImportStep {}),
+    ] {
+        propose(Op::Import(entry::Import { op: Some(step) })).await;
+    }
+    assert_eq!([follower, leader].map(|at| cluster.handle(at).shared().lease(7).is_some()), [true, false]);
+    let early = cluster.running(follower).peers.leases(Duration::from_millis(500)).renew(&[7]).await;
+    assert!(early.is_err(), "{early:?}");
+
+    drop(blocked);
+    assert_eq!(renew(&cluster, follower, 7).await, Renewal::Full(600));
 }
 
 /// The deletion shares a log entry with the release, so ticks pass while that entry is applied.

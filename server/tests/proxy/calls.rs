@@ -1,8 +1,7 @@
 //! Calls through the proxies that are no watches.
 
 use quorate_client::proto::etcdserverpb::{
-    AlarmRequest, AlarmType, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseTimeToLiveRequest, MemberListRequest, PutRequest,
-    RangeRequest, StatusRequest, alarm_request::AlarmAction, lease_client::LeaseClient, maintenance_client::MaintenanceClient,
+    LeaseGrantRequest, LeaseTimeToLiveRequest, MemberListRequest, PutRequest, RangeRequest, StatusRequest,
 };
 use quorate_client::proto::v3lockpb::LockRequest;
 
@@ -110,35 +109,4 @@ async fn proxies_are_listed() {
     }
     let (through, direct) = (one.client().status(StatusRequest {}).await.expect("a status"), member.process.client());
     assert_eq!(through.leader, direct.status(StatusRequest {}).await.expect("a status").leader);
-}
-
-/// A CORRUPT alarm rejects revocations, so the renewals of expired leases stay undecided.
-#[tokio::test]
-async fn expired_leases_do_not_block_a_keep_alive_stream() {
-    const EXPIRED: i64 = 300;
-    const LIVE: i64 = 1000;
-    let (member, proxy) = Member::with_proxy(&[]).await;
-    get(&proxy.client(), "ready", false).await;
-    let connect = |url| tonic::transport::Endpoint::from_shared(url).expect("a URL").connect_lazy();
-    let (mut direct, mut maintenance) =
-        (LeaseClient::new(connect(member.process.url())), MaintenanceClient::new(connect(member.process.url())));
-    let alarm = |action: AlarmAction| AlarmRequest { action: action.into(), member_id: 0, alarm: AlarmType::Corrupt.into() };
-    direct.lease_grant(LeaseGrantRequest { id: LIVE, ttl: 600 }).await.expect("a lease");
-    let grants = (1..=EXPIRED).map(|id| {
-        let mut direct = direct.clone();
-        async move { direct.lease_grant(LeaseGrantRequest { id, ttl: 5 }).await }
-    });
-    futures::future::try_join_all(grants).await.expect("leases");
-    maintenance.alarm(alarm(AlarmAction::Activate)).await.expect("the alarm");
-    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
-
-    let ids = (1..=EXPIRED).chain(1..=EXPIRED).chain([LIVE]);
-    let requests = tokio_stream::iter(ids.map(|id| LeaseKeepAliveRequest { id }));
-    let mut responses = LeaseClient::new(connect(proxy.url())).lease_keep_alive(requests).await.expect("a stream").into_inner();
-    assert_eq!(responses.message().await.expect("a response").map(|response| response.id), Some(LIVE));
-    maintenance.alarm(alarm(AlarmAction::Deactivate)).await.expect("the alarm is cleared");
-    for _ in 0..2 * EXPIRED {
-        assert_eq!(responses.message().await.expect("a response").map(|response| response.ttl), Some(0));
-    }
-    assert_eq!(responses.message().await.expect("the end of the stream"), None);
 }

@@ -2,5 +2,6 @@
 
 mod calls;
 mod harness;
+mod keep_alive;
 mod leasing;
 mod watches;

@@ -119,7 +119,7 @@ async fn progress_is_told() {
     assert!(answer.header.expect("a header").revision >= elsewhere);
 }
 
-async fn user(root: &Client, name: &str, role: &str) {
+pub async fn user(root: &Client, name: &str, role: &str) {
     let add = AuthUserAddRequest { name: name.into(), password: "pw".into(), ..Default::default() };
     root.user_add(add).await.expect("a user");
     root.user_grant_role(AuthUserGrantRoleRequest { user: name.into(), role: role.into() }).await.expect("a role");
