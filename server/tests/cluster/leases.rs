@@ -150,9 +150,8 @@ async fn renewal_waits_until_the_leader_has_applied_an_import() {
     }
     assert_eq!([follower, leader].map(|at| cluster.handle(at).shared().lease(7).is_some()), [true, false]);
     let early = cluster.running(follower).peers.leases(Duration::from_millis(500)).renew(&[7]).await;
-    assert!(early.is_err(), "{early:?}");
-
     drop(blocked);
+    assert!(early.is_err(), "{early:?}");
     assert_eq!(renew(&cluster, follower, 7).await, Renewal::Full(600));
 }
 

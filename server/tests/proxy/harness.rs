@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use ports::Port;
 use quorate_client::proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchResponse};
 use quorate_client::{Client, Config, Credentials, WatchStream, page};
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 /// How long anything may take on a machine that does other things.
@@ -55,6 +56,11 @@ impl Process {
         self.child = program.env_clear().args(&self.args).stdin(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
     }
 
+    /// Suspends the process. Its connections stay open.
+    pub fn freeze(&self) {
+        kill_process(Pid::from_child(&self.child), Signal::STOP).expect("the process runs");
+    }
+
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         self.child.wait().expect("it ended");
@@ -97,6 +103,11 @@ pub struct Member {
 impl Member {
     /// Returns when it serves.
     pub async fn start() -> Self {
+        Self::start_with(&[]).await
+    }
+
+    /// Starts a member with the additional flags `extra` and returns when it serves.
+    pub async fn start_with(extra: &[(&str, &str)]) -> Self {
         let (port, peers, dir) = (Port::free(), Port::free(), TempDir::new().expect("a folder"));
         let data = dir.path().join("data").display().to_string();
         let flags = [
@@ -109,7 +120,8 @@ impl Member {
             ("--initial-cluster", format!("m={}", peers.url())),
             ("--unsafe-no-fsync", "true".into()),
         ];
-        let args = flags.into_iter().map(|(flag, value)| format!("{flag}={value}")).collect();
+        let extra = extra.iter().map(|&(flag, value)| (flag, value.to_owned()));
+        let args = flags.into_iter().chain(extra).map(|(flag, value)| format!("{flag}={value}")).collect();
         let member = Self { process: Process::run(args, port), _dir: dir, _peers: peers };
         get(&member.process.client(), "ready", false).await;
         member

@@ -145,3 +145,43 @@ async fn renewals_use_the_permissions_of_each_client() {
         assert_eq!(stream.receive().await.unwrap_err().code(), code, "{user:?}");
     }
 }
+
+#[tokio::test]
+async fn idle_authenticated_streams_do_not_use_up_the_stream_limit_of_a_member() {
+    let member = Member::start_with(&[("--max-concurrent-streams", "2")]).await;
+    let proxy = Process::proxy("grpc-proxy", &member.process.url(), &[]);
+    let client = proxy.client();
+    grant(&member, [LIVE], 600).await;
+    client.role_add(pb::AuthRoleAddRequest { name: "root".into() }).await.unwrap();
+    user(&client, "root", "root").await;
+    client.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
+
+    let mut streams = Vec::new();
+    for _ in 0..4 {
+        streams.push(tokio::time::timeout(PATIENCE, KeepAliveStream::open(&proxy, Some("root"))).await.unwrap());
+        let stream = streams.last_mut().unwrap();
+        stream.send([LIVE]);
+        assert_eq!(stream.receive().await.unwrap(), Some((LIVE, true)));
+    }
+}
+
+/// The two members are independent, so a response shows which of them renewed the lease.
+#[tokio::test]
+async fn renewals_move_from_a_frozen_member_to_another() {
+    const TTL: i64 = 5;
+    let members = [Member::start().await, Member::start().await];
+    let proxy = Process::proxy("grpc-proxy", &members.each_ref().map(|member| member.process.url()).join(","), &[]);
+    get(&proxy.client(), "ready", false).await;
+    grant(&members[1], [LIVE], 600).await;
+    let mut stream = KeepAliveStream::open(&proxy, None).await;
+    stream.send([LIVE]);
+    let current = usize::from(stream.receive().await.unwrap() == Some((LIVE, true)));
+
+    members[current].process.freeze();
+    grant(&members[1 - current], [1], TTL).await;
+    for _ in 0..TTL {
+        stream.send([1]);
+        assert_eq!(stream.receive().await.unwrap(), Some((1, true)));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}

@@ -10,10 +10,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
-use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::caller::{Identity, passed};
@@ -21,21 +19,13 @@ use super::metrics::ProxyMetrics;
 use super::namespace::Namespace;
 use super::rounds::Rounds;
 use super::upstream::Upstream;
+use super::upstream_renewer::{Renewal, UpstreamRenewer};
 use crate::api::stream::{GeneratorStream, Yielder, generate};
 
 /// Distinct leases that one client stream may be renewing at a time.
 const MAX_IN_FLIGHT: usize = 16_384;
-/// Single-renewal upstream streams that one client stream may have open after a failure.
-const MAX_FALLBACK_STREAMS: usize = 256;
-/// Renewals that may wait for the shared stream.
-const QUEUE: usize = 4096;
 /// Renewals that are remembered.
 const REMEMBERED: usize = 16_384;
-/// How long members may take for a renewal.
-const PATIENCE: Duration = Duration::from_secs(5);
-
-type Renewal = Result<pb::LeaseKeepAliveResponse, Status>;
-type Asked = (i64, oneshot::Sender<pb::LeaseKeepAliveResponse>);
 
 /// The service. Clones share all of it.
 #[derive(Clone)]
@@ -49,14 +39,7 @@ struct Shared {
     /// The newest renewals, with the time they were asked for.
     newest: Mutex<HashMap<(Identity, i64), (Instant, pb::LeaseKeepAliveResponse)>>,
     /// To the stream that renews for everybody who did not sign in.
-    common: mpsc::Sender<Asked>,
-}
-
-/// The route of one client stream to the members.
-struct Route {
-    asker: Identity,
-    stream: mpsc::Sender<Asked>,
-    fallback_streams: Semaphore,
+    common: UpstreamRenewer,
 }
 
 /// What a renewal of some time ago says to whoever asks now, if it stands for a new one.
@@ -68,8 +51,7 @@ fn standing(renewal: &pb::LeaseKeepAliveResponse, age: Duration) -> Option<pb::L
 impl Lease {
     /// Must be called where the shared stream is to live.
     pub fn new(upstream: Upstream, space: Namespace, metrics: Arc<ProxyMetrics>) -> Self {
-        let (common, asked) = mpsc::channel(QUEUE);
-        tokio::spawn(renew_all(upstream.clone(), Identity::default(), asked));
+        let common = UpstreamRenewer::start(upstream.clone(), Identity::default());
         Self(Arc::new(Shared { upstream, space, metrics, rounds: Rounds::default(), newest: Mutex::default(), common }))
     }
 
@@ -77,22 +59,15 @@ impl Lease {
         LeaseClient::new(self.0.upstream.clone()).max_decoding_message_size(self.0.upstream.max_receive_bytes())
     }
 
-    fn route(&self, asker: Identity) -> Arc<Route> {
-        let stream = if asker.is_anonymous() {
-            self.0.common.clone()
-        } else {
-            let (stream, asked) = mpsc::channel(QUEUE);
-            tokio::spawn(renew_all(self.0.upstream.clone(), asker.clone(), asked));
-            stream
-        };
-        Arc::new(Route { asker, stream, fallback_streams: Semaphore::new(MAX_FALLBACK_STREAMS) })
+    fn renewer(&self, asker: Identity) -> UpstreamRenewer {
+        if asker.is_anonymous() { self.0.common.share() } else { UpstreamRenewer::start(self.0.upstream.clone(), asker) }
     }
 
     /// Serves one client stream. Each lease has at most one renewal in flight, so a slow lease and
     /// the client's repeated requests for it do not delay the others.
     async fn keep_alive(
         self,
-        route: Arc<Route>,
+        renewer: Arc<UpstreamRenewer>,
         mut requests: Streaming<pb::LeaseKeepAliveRequest>,
         mut out: Yielder<pb::LeaseKeepAliveResponse>,
     ) -> Result<(), Status> {
@@ -100,7 +75,7 @@ impl Lease {
         let mut queued = HashMap::<i64, usize>::new();
         let (mut renewals, mut is_open, mut successes) = (JoinSet::new(), true, 0u64);
         let start = |id, count: usize, successes_before: u64| {
-            let renewal = self.clone().renew(route.clone(), id);
+            let renewal = self.clone().renew(renewer.clone(), id);
             async move { (id, count, successes_before, renewal.await) }
         };
         while is_open || !renewals.is_empty() {
@@ -143,17 +118,18 @@ impl Lease {
         Ok(())
     }
 
-    async fn renew(self, route: Arc<Route>, id: i64) -> Renewal {
-        let key = (route.asker.clone(), id);
+    async fn renew(self, renewer: Arc<UpstreamRenewer>, id: i64) -> Renewal {
+        let key = (renewer.identity().clone(), id);
         if let Some(standing) = self.0.newest.lock().get(&key).and_then(|(at, renewal)| standing(renewal, at.elapsed())) {
             return Ok(standing);
         }
         let lease = self.clone();
         let put = move |key: (Identity, i64)| {
-            let (lease, route) = (lease.clone(), route.clone());
+            let (lease, renewer) = (lease.clone(), renewer.clone());
             async move {
                 let begun = Instant::now();
-                let renewal = lease.renew_upstream(&route, key.1).await?;
+                lease.0.metrics.upstream_lease_renewals.inc();
+                let renewal = renewer.renew(key.1).await?;
                 lease.remember(key, begun, renewal);
                 Ok(renewal)
             }
@@ -168,76 +144,6 @@ impl Lease {
         }
         if newest.len() < REMEMBERED {
             newest.insert(key, (at, renewal));
-        }
-    }
-
-    async fn renew_upstream(&self, route: &Route, id: i64) -> Renewal {
-        self.0.metrics.upstream_lease_renewals.inc();
-        let (asked, answer) = oneshot::channel();
-        if route.stream.send((id, asked)).await.is_ok()
-            && let Ok(Ok(answer)) = tokio::time::timeout(PATIENCE, answer).await
-        {
-            return Ok(answer);
-        }
-        // The stream failed or the renewal timed out. A separate stream returns this lease's own error.
-        let alone = async {
-            let _permit = route.fallback_streams.acquire().await;
-            renew_alone(&self.0.upstream, &route.asker, id).await
-        };
-        let late = || Status::unavailable("the members did not renew the lease in time");
-        tokio::time::timeout(PATIENCE, alone).await.unwrap_or_else(|_| Err(late()))
-    }
-}
-
-/// One renewal on a stream of its own.
-async fn renew_alone(upstream: &Upstream, asker: &Identity, id: i64) -> Renewal {
-    let mut others = upstream.count() - 1;
-    loop {
-        let member = upstream.pick();
-        let once = asker.request(tokio_stream::once(pb::LeaseKeepAliveRequest { id }));
-        let opened = LeaseClient::new(member.channel()).lease_keep_alive(once).await;
-        let answer = match opened {
-            Ok(answers) => answers.into_inner().message().await,
-            Err(e) => Err(e),
-        };
-        match answer {
-            Ok(Some(answer)) => return Ok(answer),
-            Err(e) if e.code() != tonic::Code::Unavailable || others == 0 => return Err(e),
-            Ok(None) if others == 0 => return Err(Status::unavailable("the member ended the stream")),
-            _ => member.pass_over(),
-        }
-        others -= 1;
-    }
-}
-
-/// Renews what is asked for on one stream, which is opened anew when it breaks; whoever waits then is left without an answer.
-async fn renew_all(upstream: Upstream, asker: Identity, mut asked: mpsc::Receiver<Asked>) {
-    while let Some(first) = asked.recv().await {
-        let member = upstream.pick();
-        let (requests, stream) = mpsc::channel(QUEUE);
-        let _ = requests.try_send(pb::LeaseKeepAliveRequest { id: first.0 });
-        let mut waiting = HashMap::from([first]);
-        let opened = LeaseClient::new(member.channel()).lease_keep_alive(asker.request(ReceiverStream::new(stream))).await;
-        let error = match opened.map(Response::into_inner) {
-            Err(error) => Some(error),
-            Ok(mut answers) => loop {
-                tokio::select! {
-                    answer = answers.message() => match answer {
-                        Ok(Some(answer)) => drop(waiting.remove(&answer.id).map(|waiter| waiter.send(answer))),
-                        end => break end.err(),
-                    },
-                    // Responses are still read while the request queue is full.
-                    (permit, next) = async { (requests.reserve().await, asked.recv().await) } => {
-                        let Some((id, waiter)) = next else { return };
-                        let Ok(permit) = permit else { break None };
-                        waiting.insert(id, waiter);
-                        permit.send(pb::LeaseKeepAliveRequest { id });
-                    }
-                }
-            },
-        };
-        if !error.is_some_and(|error| matches!(error.code(), Code::PermissionDenied | Code::Unauthenticated)) {
-            member.pass_over();
         }
     }
 }
@@ -261,8 +167,8 @@ impl pb::lease_server::Lease for Lease {
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-        let (lease, route) = (self.clone(), self.route(Identity::of(request.metadata())));
-        Ok(Response::new(generate(|out| lease.keep_alive(route, request.into_inner(), out))))
+        let (lease, renewer) = (self.clone(), Arc::new(self.renewer(Identity::of(request.metadata()))));
+        Ok(Response::new(generate(|out| lease.keep_alive(renewer, request.into_inner(), out))))
     }
 
     async fn lease_time_to_live(

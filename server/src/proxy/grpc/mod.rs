@@ -23,6 +23,7 @@ mod recipes;
 mod rights;
 mod rounds;
 mod upstream;
+mod upstream_renewer;
 mod watch;
 
 use std::sync::Arc;
