@@ -20,8 +20,10 @@ if [ ! -x "$program" ]; then
   echo "building the server of commit ${full:0:12} once" >&2
   work=$(mktemp -d "$cache/older/build.XXXXXX"); trap 'rm -rf "$work"' EXIT
   git archive "$full" | tar -x -C "$work"
-  libraries=$PWD/scripts/libraries.sh
-  (cd "$work" && CARGO_TARGET_DIR=$work/target "$libraries" cargo build --profile "$profile" --manifest-path server/Cargo.toml --bin quorate >&2)
+  libraries=("$PWD/scripts/libraries.sh")
+  # A commit without this script expects prefixed jemalloc symbols, so it builds its own library.
+  [ -f "$work/scripts/jemalloc.sh" ] || libraries+=(env -u JEMALLOC_OVERRIDE)
+  (cd "$work" && CARGO_TARGET_DIR=$work/target "${libraries[@]}" cargo build --profile "$profile" --manifest-path server/Cargo.toml --bin quorate >&2)
   made=$work/target/$profile/quorate
   [ "$profile" != dev ] || made=$work/target/debug/quorate
   mkdir -p "$(dirname "$program")"

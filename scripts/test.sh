@@ -103,6 +103,10 @@ own_suites() {
     elif older=$(scripts/older.sh 2>"$logs/older.log"); then
       stage upgrade "$target/debug/robustness" --server "$server" --older "$older" --out "$logs/upgrade"
       stage mixed env OLDER_BIN="$older" cargo test --workspace --test mixed --test leases -- --ignored
+    elif [ $? -ne 3 ]; then
+      report_older_build() { cat "$logs/older.log"; return 1; }
+      stage upgrade report_older_build
+      stage mixed report_older_build
     else
       skip upgrade "no older build: $(tail -n 1 "$logs/older.log")"
       skip mixed "as before"
