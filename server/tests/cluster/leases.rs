@@ -137,7 +137,7 @@ async fn renewal_waits_until_the_leader_has_applied_an_import() {
     let propose = |op| must(cluster.handle(follower), Command { op: Some(op) });
     let blocked = cluster.running(leader).told.lock().unwrap();
     // An import needs an empty store, so a compaction blocks the leader instead of a put.
-    propose(Op::Compact(entry::Compact { revision: 1, ..Default::default() })).await;
+    propose(Op::Compact(entry::Compact { revision: 1 })).await;
     let row = LeaseRow { id: 7, ttl: 600, ..Default::default() };
     let side = vec![entry::ImportedRow { key: sys::lease(7), value: row.encode_to_vec().into() }];
     for step in [

@@ -38,7 +38,7 @@ struct Shared {
     rounds: Rounds<(Identity, i64), Renewal>,
     /// The newest renewals, with the time they were asked for.
     newest: Mutex<HashMap<(Identity, i64), (Instant, pb::LeaseKeepAliveResponse)>>,
-    /// To the stream that renews for everybody who did not sign in.
+    /// Shared by all anonymous clients.
     common: UpstreamRenewer,
 }
 
