@@ -229,18 +229,19 @@ async fn refusals_and_order_of_changes() {
     assert!(updated.iter().any(|m| m.id == learner.id && m.learner && m.peer_urls == url(3)));
     membership.remove(learner.id).await.expect("a learner leaves");
 
-    // Three at once through three members: each is applied.
+    // Three concurrent changes through three members are all applied. Each member keeps its working
+    // URL, because a follower opens a new connection to the leader for its change.
+    let members = cluster.handle(follower).shared().members();
+    let urls = |at: usize| [members[at].peer_urls.clone(), url(40 + at as u32)].concat();
     let adding = cluster.up().into_iter().map(|at| {
-        let membership = cluster.running(at).membership.clone();
-        tokio::spawn(async move { membership.update(at as u64 + 1, vec![format!("http://127.0.0.1:{}", 40 + at)]).await })
+        let (membership, urls) = (cluster.running(at).membership.clone(), urls(at));
+        tokio::spawn(async move { membership.update(at as u64 + 1, urls).await })
     });
     for change in adding.collect::<Vec<_>>() {
         change.await.expect("the task").expect("the change");
     }
     eventually("all three are applied everywhere", || {
-        let moved = |at: usize| {
-            cluster.handle(at).shared().members().iter().all(|m| m.peer_urls == [format!("http://127.0.0.1:{}", 39 + m.id)])
-        };
+        let moved = |at: usize| cluster.handle(at).shared().members().iter().map(|m| m.peer_urls.clone()).eq((0..3).map(urls));
         cluster.up().into_iter().all(moved)
     });
 }
