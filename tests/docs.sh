@@ -160,7 +160,7 @@ standby() {
     three standby$i $i "s/10[.]0[.]0[.]/10.0.1./g; s/my-cluster/standby/; s/m([123]=)/standby\\1/g" || return 1
   done
   within 30 quoratectl $there endpoint health --cluster && serve follows docs/migration.md "--dest-cacert" &&
-    within 30 shows etcd quoratectl $there get from && stop follows cp1 cp2 cp3 &&
+    within 30 grep -q " 0 behind" follows.log && within 30 shows etcd quoratectl $there get from && stop follows cp1 cp2 cp3 &&
     shows "took over" run docs/migration.md "--failover" "$failover" && quoratectl $there put standby leads || return 1
   for i in 1 2 3; do three cp$i $i "s/m([123]=)/cp\\1/g" || return 1; done
   within 30 secure 1 endpoint health --cluster && shows "refuses writes from now on" run docs/migration.md "--failover" "$failover" &&
