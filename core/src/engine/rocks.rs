@@ -9,8 +9,8 @@ use crate::env::{failpoint, scheduling};
 use bytes::Bytes;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions,
-    CompactionDecision, DB, DBCompressionType, DBRawIteratorWithThreadMode, FlushOptions, Options, ReadOptions, SliceTransform,
-    WriteBatch, WriteOptions,
+    CompactionDecision, DB, DBCompressionType, DBRawIteratorWithThreadMode, FlushOptions, Options, ReadOptions, WriteBatch,
+    WriteOptions,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Once;
@@ -118,7 +118,6 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
         }
         ColumnFamilyId::Hist => {
             table.set_block_size(8 << 10);
-            opts.set_prefix_extractor(SliceTransform::create_noop());
             opts.set_level_zero_file_num_compaction_trigger(UNJOINED_FILES);
             opts.set_compression_type(DBCompressionType::Lz4);
             opts.set_target_file_size_base(32 << 20);

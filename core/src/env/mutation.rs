@@ -76,17 +76,13 @@ pub enum Mutation {
     TrustedCache = 35,
     /// Raft is told of old log that cannot be read as of any other error.
     UnreadableLogEnds = 36,
-    /// Readers see the keys of a deletion that is under way.
-    HalfDeletedRead = 37,
-    /// The events of what overtakes a deletion go ahead of the deletion's.
-    EarlyEvents = 38,
     /// The leader decides a renewal before it has applied a committed grant or revocation.
     RenewBeforeApply = 39,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 38] = [
+    pub const ALL: [Mutation; 36] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -122,8 +118,6 @@ impl Mutation {
         Mutation::ProgressOfSome,
         Mutation::TrustedCache,
         Mutation::UnreadableLogEnds,
-        Mutation::HalfDeletedRead,
-        Mutation::EarlyEvents,
         Mutation::RenewBeforeApply,
     ];
 

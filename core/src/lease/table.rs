@@ -109,8 +109,6 @@ impl LeaseTable {
     pub fn keys(store: &Store, id: LeaseId) -> Result<Vec<Bytes>, EngineError> {
         let (lower, upper) = sys::lease_key_range(id);
         let rows = store.sys_scan(&lower, &upper, usize::MAX)?;
-        let hidden = store.range_being_deleted();
-        let keys = rows.into_iter().map(|(row, _)| sys::lease_key_of(&row));
-        Ok(keys.filter(|key| !hidden.as_ref().is_some_and(|range| range.contains(key))).collect())
+        Ok(rows.into_iter().map(|(row, _)| sys::lease_key_of(&row)).collect())
     }
 }

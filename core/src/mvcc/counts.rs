@@ -139,7 +139,7 @@ impl StoreVersion {
     pub(super) fn counted(&self, range: &KeyRange, at: i64) -> Result<Option<i64>, ReadError> {
         let (joined, newer) = {
             let layers = self.layers.read();
-            let is_known = layers.overtaken.is_none() && at >= layers.counts.revision();
+            let is_known = at >= layers.counts.revision();
             let Some(joined) = layers.counts.inside(range).filter(|_| is_known) else { return Ok(None) };
             let newer: i64 = layers.deltas().map(|delta| delta.live_in(&joined.range, at)).sum();
             (joined, newer)
@@ -164,7 +164,7 @@ impl StoreVersion {
         if to < from {
             return Ok(-self.change(range, to, from)?);
         }
-        if to > self.complete_revision() {
+        if to > self.revision() {
             return Err(ReadError::FutureRevision);
         }
         let (mut next, mut sum) = (Revision::new(from + 1, 0), 0);

@@ -14,7 +14,6 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_proto::mvccpb::KeyValue;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 /// A hash and the bounds it was taken at.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -32,16 +31,9 @@ const KEPT_HASHES: usize = 10;
 /// Logical bytes of history up to which a compaction takes the time to hash it.
 const KEPT_HASH_BYTES: u64 = 256 << 20;
 
-/// Pause before it is looked again whether a revision is complete.
-const COMPLETION: Duration = Duration::from_millis(2);
-
 impl StoreVersion {
     /// Hashes the history up to `rev`; 0 means the newest revision.
     pub fn hash_kv(&self, rev: i64) -> Result<HashKv, ReadError> {
-        // The rows of a deletion that was overtaken are not all there yet.
-        while self.complete_revision() < self.revision().min(if rev == 0 { i64::MAX } else { rev }) && !self.is_closing() {
-            std::thread::sleep(COMPLETION);
-        }
         let marks = || (self.compact_revision(), self.sweeping.load(Ordering::SeqCst));
         loop {
             let (compacted, sweeping) = marks();

@@ -35,7 +35,7 @@ pub(super) fn durable_end(to: i64, first: Option<Revision>) -> Revision {
 impl StoreVersion {
     /// Rows from `from` on, up to main revision `to`, until their KeyValues make `max_bytes`; at least one, if there is one.
     pub(super) fn history(&self, from: Revision, to: i64, max_bytes: usize) -> Result<History, ReadError> {
-        let to = to.min(self.complete_revision());
+        let to = to.min(self.revision());
         // Memory is looked at before the durable rows: what is dropped in between is durable by then. A row may be met in both.
         let mut memory = Vec::new();
         let (mut first, mut bytes, mut more) = (None, 0, false);

@@ -124,13 +124,6 @@ impl Memtable {
         self.log.push(row);
     }
 
-    /// Takes over the rows of another, all of which are newer and none of the `sys` family.
-    pub fn append(&mut self, newer: Self) {
-        debug_assert!(newer.sys.is_empty());
-        self.reserve(newer.log.len());
-        newer.log.into_iter().for_each(|row| self.push(row));
-    }
-
     pub fn put_sys(&mut self, key: Bytes, value: Option<Bytes>) {
         self.sys_bytes += key.len() + value.as_ref().map_or(0, |v| v.len()) + 64;
         self.sys.insert(key, value);

@@ -8,7 +8,6 @@
 //! [`store`] is the front that stays when a snapshot puts other durable rows in place. [`history`] gives the rows of the log as they are,
 //! [`gc_hold`] keeps them from being swept while somebody copies them, [`meta_changes`] tells what changed beside them, [`replay`] puts
 //! copied rows back, [`import`] takes up those of another store. [`kv_cache`] caches point reads.
-//! [`overtaken`] lets writes pass a deletion of many keys.
 //! [`interval_counts`] spares counts most of their walk, [`counts`] remembers them.
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
 //! durable rows; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
@@ -29,7 +28,6 @@ mod key_hash;
 mod kv_cache;
 mod memtable;
 mod meta_changes;
-mod overtaken;
 mod range;
 mod read;
 mod replay;
@@ -121,13 +119,19 @@ pub(crate) fn row_usage(tombstone: bool, kv: usize) -> i64 {
 
 struct Memtables {
     active: Memtable,
-    overtaken: Option<overtaken::Overtaken>,
     /// How many keys are alive below the deltas.
     counts: Arc<interval_counts::IntervalCounts>,
     /// Oldest first; at most [`MAX_FROZEN`].
     frozen: Vec<Arc<Memtable>>,
     /// Frozen deltas dropped so far: a durable cursor older than the last drop misses rows.
     dropped: u64,
+}
+
+impl Memtables {
+    /// Returns all memtables, oldest first.
+    fn deltas(&self) -> impl Iterator<Item = &Memtable> {
+        self.frozen.iter().map(|delta| delta.as_ref()).chain([&self.active])
+    }
 }
 
 /// What a freeze that waits must know.
@@ -251,8 +255,7 @@ impl StoreVersion {
             Some(counts) => counts,
             None => IntervalCounts::of_rows(base.cursor(ColumnFamilyId::Latest, &[], None)?.row().is_none(), revision),
         };
-        let layers =
-            Memtables { active: Memtable::default(), overtaken: None, counts: Arc::new(counts), frozen: Vec::new(), dropped: 0 };
+        let layers = Memtables { active: Memtable::default(), counts: Arc::new(counts), frozen: Vec::new(), dropped: 0 };
         Ok(Self {
             base,
             layers: RwLock::new(layers),

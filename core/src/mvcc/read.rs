@@ -28,29 +28,17 @@ impl StoreVersion {
     /// The same for who writes the key: with its place in the delta that takes new rows, if it has one there.
     pub(super) fn find_place(&self, key: Hashed<'_>, at: i64) -> Result<(Option<u32>, Option<VersionRef>), EngineError> {
         match self.find_in_memtables(key, at) {
-            (place, Some(found)) => Ok((place, found)),
             (place, None) => Ok((place, self.base_at(key.key, at)?)),
+            found => Ok(found),
         }
     }
 
-    /// Returns the key's place in the newest memtable and the result of the lookup. The result is
-    /// `None` if the durable rows must be read, and `Some(None)` if a running deletion hides the key.
-    fn find_in_memtables(&self, key: Hashed<'_>, at: i64) -> (Option<u32>, Option<Option<VersionRef>>) {
+    /// Returns the key's place in the active memtable, and its version if any memtable has one.
+    fn find_in_memtables(&self, key: Hashed<'_>, at: i64) -> (Option<u32>, Option<VersionRef>) {
         let layers = self.layers.read();
-        let newest = layers.newest();
-        let place = newest.place(key.hash, key.key);
-        if let Some(found) = place.and_then(|place| newest.version(place, at)) {
-            return (place, Some(Some(found)));
-        }
-        if let Some(deletion) = &layers.overtaken {
-            if deletion.hidden(at).is_some_and(|range| range.contains(key.key)) {
-                return (place, Some(None));
-            }
-            if let Some(found) = layers.active.get(key, at) {
-                return (place, Some(Some(found)));
-            }
-        }
-        (place, layers.frozen.iter().rev().find_map(|delta| delta.get(key, at)).map(Some))
+        let place = layers.active.place(key.hash, key.key);
+        let active = place.and_then(|place| layers.active.version(place, at));
+        (place, active.or_else(|| layers.frozen.iter().rev().find_map(|delta| delta.get(key, at))))
     }
 
     /// Returns the same version as [`StoreVersion::get_at`], through the read cache. A live version
@@ -58,7 +46,7 @@ impl StoreVersion {
     pub(super) fn get_cached(&self, key: &[u8], at: i64) -> Result<Option<VersionRef>, EngineError> {
         let key = Hashed::of(key);
         if let (_, Some(found)) = self.find_in_memtables(key, at) {
-            return Ok(found);
+            return Ok(Some(found));
         }
         self.pairs.get_or_load(key, at, || {
             let Some(mut found) = self.base_at(key.key, at)? else { return Ok(None) };

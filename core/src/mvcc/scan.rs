@@ -25,8 +25,6 @@ pub(super) struct Scan<'a> {
     dropped: u64,
     chunk: VecDeque<(Bytes, VersionRef)>,
     chunk_size: usize,
-    /// What a deletion under way hides from this chunk on.
-    hidden: Option<KeyRange>,
     done: bool,
 }
 
@@ -46,7 +44,6 @@ impl<'a> Scan<'a> {
             dropped: 0,
             chunk: VecDeque::new(),
             chunk_size: FIRST_CHUNK,
-            hidden: None,
             done: range.is_empty(),
         }
     }
@@ -76,7 +73,6 @@ impl<'a> Scan<'a> {
         {
             let layers = self.store.layers.read();
             dropped = layers.dropped;
-            self.hidden = layers.overtaken.as_ref().and_then(|deletion| deletion.hidden(self.at)).cloned();
             for delta in layers.deltas() {
                 if delta.scan(&self.from, upper, self.at, self.chunk_size, &mut rows) {
                     let mut next = rows.last().expect("a full chunk has a last key").0.to_vec();
@@ -103,7 +99,6 @@ impl<'a> Scan<'a> {
     /// Walks both sources up to `bound`; false when `visit` wants no more.
     fn merge(&mut self, bound: Option<&[u8]>, visit: &mut impl FnMut(&[u8], VersionRef) -> bool) -> Result<bool, EngineError> {
         let cursor = self.cursor.as_mut().expect("fill made a cursor");
-        let is_hidden = |key: &[u8]| self.hidden.as_ref().is_some_and(|range| range.contains(key));
         loop {
             let row = cursor.row().filter(|(k, _)| bound.is_none_or(|b| *k < b));
             let newer = self.chunk.front();
@@ -118,15 +113,14 @@ impl<'a> Scan<'a> {
                 if row.is_some_and(|(k, _)| k == key.as_ref()) {
                     cursor.advance()?;
                 }
-                if !found.tombstone && !is_hidden(&key) && !visit(&key, found) {
+                if !found.tombstone && !visit(&key, found) {
                     return Ok(false);
                 }
                 continue;
             }
             let (key, value) = row.expect("one of the two is there");
             let latest = Latest::decode(value).ok_or_else(|| corrupt("latest", key))?;
-            if !is_hidden(key)
-                && let Some(found) = self.store.resolve(key, latest, self.at)?
+            if let Some(found) = self.store.resolve(key, latest, self.at)?
                 && !found.tombstone
                 && !visit(key, found)
             {

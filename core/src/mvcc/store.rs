@@ -102,17 +102,6 @@ impl Store {
         self.rows.load().revision()
     }
 
-    /// The revision up to which the history has all rows. Behind [`Store::revision`] only while a deletion of many keys is under way that others
-    /// write past.
-    pub fn complete_revision(&self) -> i64 {
-        self.rows.load().complete_revision()
-    }
-
-    /// The range of that deletion: none of its keys is alive any more, whatever is still on record of them.
-    pub(crate) fn range_being_deleted(&self) -> Option<KeyRange> {
-        self.rows.load().range_being_deleted()
-    }
-
     /// The revision below which history is gone; below 1 when nothing was ever compacted.
     pub fn compact_revision(&self) -> i64 {
         self.rows.load().compact_revision()
@@ -327,11 +316,6 @@ impl Store {
     /// Marks history below `rev` as gone. The deterministic half: readers refuse from here on.
     pub fn compact(&self, rev: i64) -> Result<(), ReadError> {
         self.rows.load().compact(rev)
-    }
-
-    /// True when so much has been written past a deletion that it should be completed first.
-    pub(crate) fn is_overtaken_by_much(&self) -> bool {
-        self.rows.load().is_overtaken_by_much()
     }
 
     /// True when the active delta has reached its size.

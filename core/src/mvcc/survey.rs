@@ -70,7 +70,7 @@ impl Survey {
 impl Store {
     /// Begins a walk over the history as it is now.
     pub fn survey(&self) -> Survey {
-        let (swept, revision) = (self.swept_revision(), self.complete_revision());
+        let (swept, revision) = (self.swept_revision(), self.revision());
         let learns = swept > 0;
         let next = Revision::new(if learns { swept + 1 } else { 0 }, 0);
         let changed = learns.then(|| vec![0; (FILTER_BITS / 64) as usize]);

@@ -22,16 +22,15 @@ pub struct Attachment {
     pub to: LeaseId,
 }
 
-/// A part of a deletion has as many keys as a delta has times so many bytes, and never more than the largest, which takes a third of a millisecond.
+/// A part of a deletion has one key for every `PART` bytes of the memtable limit, and at most
+/// `LARGEST_PART` keys. This bounds how far a part can overfill the memtable.
 const PART: usize = 4096;
-const LARGEST_PART: usize = 256;
+const LARGEST_PART: usize = 2048;
 
 /// The changes of one request. Only the apply thread makes one; nothing of it is visible to readers before [`WriteTxn::finish`].
 pub struct WriteTxn {
     store: Arc<StoreVersion>,
     main: i64,
-    /// Others write past it, and it is a deletion.
-    is_overtaken: bool,
     /// Changes so far.
     changes: i64,
     /// Puts so far, and the bytes of their keys and values.
@@ -45,16 +44,7 @@ impl StoreVersion {
     /// Starts the changes that follow the newest published revision. The caller is the only writer.
     pub fn write(self: &Arc<Self>) -> WriteTxn {
         let main = self.revision() + 1;
-        WriteTxn {
-            store: self.clone(),
-            main,
-            is_overtaken: false,
-            changes: 0,
-            puts: 0,
-            put_bytes: 0,
-            events: Vec::new(),
-            attachments: Vec::new(),
-        }
+        WriteTxn { store: self.clone(), main, changes: 0, puts: 0, put_bytes: 0, events: Vec::new(), attachments: Vec::new() }
     }
 
     /// Writes or deletes a row of the `sys` family; durable with the next checkpoint, together with the applied position.
@@ -191,7 +181,7 @@ impl WriteTxn {
         self.puts += 1;
         self.put_bytes += (key.len() + value.len()) as u64;
         let row = Row { key, rev, tombstone: false, create, version, lease, kv, prev };
-        self.store.layers.write().table(self.main).push_at(place, row, hashed.hash);
+        self.store.layers.write().active.push_at(place, row, hashed.hash);
         Ok(live)
     }
 
@@ -225,14 +215,6 @@ impl WriteTxn {
         Ok(self.changes - before)
     }
 
-    /// Lets others write past this deletion of `range`, of which some keys are deleted and more follow: for readers all of them are gone from
-    /// now on.
-    pub fn let_overtake(&mut self, range: &KeyRange) {
-        debug_assert!(self.changes > 0);
-        self.store.begin_overtaking(range, self.main);
-        self.is_overtaken = true;
-    }
-
     /// As [`WriteTxn::delete_range`], the next keys from `from` on alone, which is where the range starts at first; gives the versions deleted
     /// and where to go on, if there is more. Only then may rows be frozen.
     pub fn delete_some(&mut self, range: &KeyRange, from: &Bytes) -> Result<(Vec<VersionRef>, Option<Bytes>), EngineError> {
@@ -246,9 +228,7 @@ impl WriteTxn {
         }
         let most = (self.store.policy.freeze_bytes / PART).clamp(1, LARGEST_PART);
         let (mut doomed, mut next) = (Vec::new(), None);
-        // Once others overtake it, its own revision shows none of its keys.
-        let at = self.main - i64::from(self.is_overtaken);
-        Scan::from(&self.store, range, at, from).each(|key, found| {
+        Scan::from(&self.store, range, self.main, from).each(|key, found| {
             if doomed.len() == most {
                 next = Some(Bytes::copy_from_slice(key));
                 return false;
@@ -261,7 +241,7 @@ impl WriteTxn {
 
     fn delete(&mut self, doomed: Vec<(Deletion, VersionRef)>) -> Result<Vec<VersionRef>, EngineError> {
         self.events.reserve(doomed.len());
-        self.store.layers.write().table(self.main).reserve(doomed.len());
+        self.store.layers.write().active.reserve(doomed.len());
         let mut deleted = Vec::with_capacity(doomed.len());
         for (Deletion { event, kept, key }, found) in doomed {
             let (_, _, lease) = self.store.numbers(&found)?;
@@ -280,7 +260,7 @@ impl WriteTxn {
                 lease: 0,
             });
             let row = Row { key, rev, tombstone: true, create: 0, version: 0, lease: 0, kv: kept, prev: Some((found.rev, false)) };
-            self.store.layers.write().table(self.main).push(row);
+            self.store.layers.write().active.push(row);
             deleted.push(found);
         }
         Ok(deleted)
@@ -293,11 +273,7 @@ impl WriteTxn {
         }
         self.store.stats.puts.fetch_add(self.puts, Ordering::Relaxed);
         self.store.stats.put_bytes.fetch_add(self.put_bytes, Ordering::Relaxed);
-        if self.is_overtaken {
-            self.store.end_overtaking();
-        } else {
-            self.store.published.store(self.main, Ordering::Release);
-        }
+        self.store.published.store(self.main, Ordering::Release);
         (Some(RevisionEvents { revision: self.main, events: self.events }), self.attachments)
     }
 }

@@ -12,7 +12,6 @@ use crate::engine::EngineError;
 use crate::mvcc::{EventSink, Store};
 use crate::queue::{Receiver, Sender};
 use crate::state::{Applied, ApplyHost, EntryResult, LeaseChange, StateMachine, brief};
-use crossbeam_channel::RecvTimeoutError;
 use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_proto::entry::Batch;
@@ -61,8 +60,6 @@ pub(super) struct Applier {
     /// The loop ended while a change of the configuration waited for it: nothing more is applied.
     pub ended: bool,
     pub hasher: HashWorker,
-    /// The entry of the deletion that is under way, and when it began.
-    pub deleting: Option<(u64, Duration)>,
 }
 
 /// What an entry meets while it is applied.
@@ -83,10 +80,6 @@ impl ApplyHost for Host<'_> {
         self.inner.meter.applied(op, well, now.saturating_sub(self.last.replace(now)));
     }
 
-    fn returns(&self) -> bool {
-        true
-    }
-
     fn make_room(&self, store: &Store) {
         if store.freeze_rows() {
             let _ = self.checkpointer.send(CheckpointTask::Checkpoint(None));
@@ -105,37 +98,22 @@ pub(super) fn ask_loop(inbox: Sender<LoopEvent>) -> Reconfigure {
     })
 }
 
-/// Pause of a deletion that waits for the disk, if nobody wants anything else.
-const DISK_PAUSE: Duration = Duration::from_millis(1);
-
-/// Does tasks until told to stop; then leaves a checkpoint, so that the next start has nothing to replay. Between two tasks, and while there is
-/// none, it goes on with a deletion.
+/// Runs tasks until [`ApplyTask::Stop`], which leaves a checkpoint so that the next start has
+/// nothing to replay.
 pub(super) fn run(applier: &Mutex<Applier>, tasks: &Receiver<ApplyTask>) {
-    let mut pause = None;
-    loop {
-        let task = match pause {
-            None => tasks.recv().map_err(|_| RecvTimeoutError::Disconnected),
-            Some(pause) => tasks.recv_timeout(pause),
-        };
+    while let Ok(task) = tasks.recv() {
         match task {
-            Ok(ApplyTask::Install(snapshot)) => {
+            ApplyTask::Install(snapshot) => {
                 let is_done = applier.lock().ask_install(&snapshot);
                 if is_done.recv().is_ok() {
                     applier.lock().installed(&snapshot);
                 }
             }
-            Ok(task) => {
+            task => {
                 if !applier.lock().step(task) {
                     return;
                 }
             }
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => return,
-        }
-        pause = applier.lock().go_on();
-        if pause == Some(Duration::ZERO) && tasks.is_empty() {
-            // Better here than at the kernel's choice, in the middle of a part that others' entries wait for.
-            std::thread::yield_now();
         }
     }
 }
@@ -185,49 +163,13 @@ impl Applier {
     fn apply_now(&mut self, entries: Vec<Entry>) -> Result<bool, Vec<Entry>> {
         // The thread may have taken a task out of the queue and not begun it.
         let is_next = entries.first().is_some_and(|e| e.index == self.machine.position().index + 1);
-        // Nor may one have a deletion completed first.
-        let is_free = |batch: &Batch| self.machine.may_apply(batch.proposals.iter().flat_map(|p| &p.command).flat_map(|c| &c.op));
         let is_normal = |e: &Entry| is_next && e.get_entry_type() == EntryType::EntryNormal;
-        let may = |e: &Entry| if is_normal(e) { brief(&e.data).filter(is_free) } else { None };
+        let may = |e: &Entry| if is_normal(e) { brief(&e.data) } else { None };
         let Some(batches) = entries.iter().map(may).collect::<Option<Vec<_>>>() else {
             return Err(entries);
         };
         self.apply(entries.into_iter().zip(batches.into_iter().map(Some)));
-        Ok(!self.machine.is_deleting() && self.machine.store().wants_freeze())
-    }
-
-    /// Goes on with a deletion that others overtake, by one part; how long to wait for tasks before the next one, if there is more of it.
-    pub fn go_on(&mut self) -> Option<Duration> {
-        self.deleting?;
-        if self.machine.awaits_checkpoint() {
-            return Some(DISK_PAUSE);
-        }
-        self.delete_part();
-        if self.deleting.is_none() {
-            self.settle(false);
-        }
-        self.deleting.map(|_| Duration::ZERO)
-    }
-
-    fn delete_part(&mut self) {
-        let Some((index, began)) = self.deleting else { return };
-        let host = Host { inner: &self.inner, checkpointer: &self.checkpointer, last: Cell::new(began) };
-        match self.machine.go_on(&host) {
-            Ok(None) => {}
-            Ok(Some(applied)) => {
-                self.deleting = None;
-                self.tell(index, began, applied);
-                self.stand();
-            }
-            Err(e) => cannot_apply(&e),
-        }
-    }
-
-    /// Completes a deletion that is under way.
-    pub fn complete_deletion(&mut self) {
-        while self.deleting.is_some() {
-            self.delete_part();
-        }
+        Ok(self.machine.store().wants_freeze())
     }
 
     /// False when the loop ended in between.
@@ -243,9 +185,6 @@ impl Applier {
     }
 
     fn settle(&mut self, force: bool) {
-        if force {
-            self.complete_deletion();
-        }
         if self.machine.settle(force) {
             let _ = self.checkpointer.send(CheckpointTask::Checkpoint(Some(self.machine.position())));
         }
@@ -253,7 +192,6 @@ impl Applier {
 
     /// Has the checkpointer take up a snapshot whose rows wait in their folder and whose mark the log holds.
     pub fn ask_install(&mut self, snapshot: &Snapshot) -> Receiver<()> {
-        self.complete_deletion();
         let (done, is_done) = crate::queue::bounded(1);
         self.inner.meter.installing(true);
         let _ = self.checkpointer.send(CheckpointTask::Install { index: snapshot.get_metadata().index, done });
@@ -297,7 +235,6 @@ impl Applier {
                         Some(batch) => self.machine.apply_batch(e.index, e.term, batch, &host)?,
                         None => self.machine.apply(e.index, e.term, e.data, &host)?,
                     };
-                    self.deleting = self.machine.is_deleting().then(|| self.deleting.unwrap_or((e.index, began)));
                     if applied.digest_begun {
                         self.inner.standing.began(e.index);
                     }
@@ -306,24 +243,16 @@ impl Applier {
                     }
                     self.tell(e.index, began, applied);
                 }
-                EntryType::EntryConfChangeV2 | EntryType::EntryConfChange => {
-                    self.complete_deletion();
-                    self.change(e)?;
-                }
+                EntryType::EntryConfChangeV2 | EntryType::EntryConfChange => self.change(e)?,
             }
-            if self.deleting.is_none() {
-                self.inner.standing.mark(self.machine.position());
-            }
+            self.inner.standing.mark(self.machine.position());
         }
         Ok(!self.ended)
     }
 
     /// Says where this member stands after what it applied, and whether it is set aside.
     fn stand(&self) {
-        // In the middle of a deletion there is no digest of the position.
-        if self.deleting.is_none() {
-            self.inner.standing.moved(self.machine.position());
-        }
+        self.inner.standing.moved(self.machine.position());
         let fenced = self.inner.is_fenced();
         let changed = self.inner.fenced.send_if_modified(|was| std::mem::replace(was, fenced) != fenced);
         match (changed, fenced) {

@@ -286,11 +286,11 @@ impl SteppedNode {
     pub fn apply_has_work(&self) -> bool {
         match &self.installing {
             Some((_, done)) => !done.is_empty(),
-            None => (!self.apply_tasks.is_empty() || self.applier.lock().deleting.is_some()) && !self.handle.0.store.freeze_waits(),
+            None => !self.apply_tasks.is_empty() && !self.handle.0.store.freeze_waits(),
         }
     }
 
-    /// Does the next task of apply, and the next part of a deletion.
+    /// Does the next task of apply.
     pub fn step_apply(&mut self) {
         if let Some((snapshot, done)) = self.installing.take() {
             match done.try_recv() {
@@ -310,9 +310,6 @@ impl SteppedNode {
             }
             Ok(task) => drop(self.applier.lock().step(task)),
             Err(_) => {}
-        }
-        if !self.handle.0.store.freeze_waits() {
-            self.applier.lock().go_on();
         }
     }
 

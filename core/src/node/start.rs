@@ -287,7 +287,6 @@ impl NodeBuilder {
             sink,
             reconfigure: reconfigure(inbox),
             ended: false,
-            deleting: None,
             hasher,
         };
         let applier = Arc::new(Mutex::new(applier));

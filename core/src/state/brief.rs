@@ -1,7 +1,6 @@
 //! Which entries take a moment to apply, whatever the store holds: only those may be applied on the consensus loop's thread, whose followers would
 //! take a leader that is busy for one that is gone.
 
-use crate::types::KeyRange;
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::entry::{self, command::Op, op};
@@ -20,36 +19,21 @@ fn names_its_keys(op: &Op) -> bool {
     match op {
         // A lease may have any number of keys, and an import brings as many.
         Op::LeaseRevoke(_) | Op::Import(_) => false,
-        _ => names_keys(op, &|_| true),
-    }
-}
-
-/// True for a command on keys that names each of them, none in `range`.
-pub(super) fn names_other_keys(op: &Op, range: &KeyRange) -> bool {
-    names_keys(op, &|key| !range.contains(key))
-}
-
-/// True when a command names the keys that it touches, if any, and all are `wanted`.
-fn names_keys(op: &Op, wanted: &dyn Fn(&[u8]) -> bool) -> bool {
-    match op {
-        Op::Put(put) => wanted(&put.key),
-        Op::DeleteRange(delete) => delete.range_end.is_empty() && wanted(&delete.key),
-        Op::Range(range) => range.range_end.is_empty() && wanted(&range.key),
-        Op::Txn(txn) => in_transaction(txn, wanted),
+        Op::DeleteRange(delete) => delete.range_end.is_empty(),
+        Op::Range(range) => range.range_end.is_empty(),
+        Op::Txn(txn) => in_transaction(txn),
         _ => true,
     }
 }
 
-fn in_transaction(txn: &entry::Txn, wanted: &dyn Fn(&[u8]) -> bool) -> bool {
+fn in_transaction(txn: &entry::Txn) -> bool {
     let names_keys = |op: &entry::Op| match &op.op {
-        Some(op::Op::DeleteRange(delete)) => delete.range_end.is_empty() && wanted(&delete.key),
-        Some(op::Op::Range(range)) => range.range_end.is_empty() && wanted(&range.key),
-        Some(op::Op::Txn(txn)) => in_transaction(txn, wanted),
-        Some(op::Op::Put(put)) => wanted(&put.key),
-        None => true,
+        Some(op::Op::DeleteRange(delete)) => delete.range_end.is_empty(),
+        Some(op::Op::Range(range)) => range.range_end.is_empty(),
+        Some(op::Op::Txn(txn)) => in_transaction(txn),
+        Some(op::Op::Put(_)) | None => true,
     };
-    txn.compare.iter().all(|compare| compare.range_end.is_empty() && wanted(&compare.key))
-        && txn.success.iter().chain(&txn.failure).all(names_keys)
+    txn.compare.iter().all(|compare| compare.range_end.is_empty()) && txn.success.iter().chain(&txn.failure).all(names_keys)
 }
 
 #[cfg(test)]

@@ -11,11 +11,6 @@ pub trait ApplyHost {
     /// A command is done: its name, and whether it was not refused. As in etcd a compacted revision is no refusal.
     fn ran(&self, _op: &'static str, _well: bool) {}
 
-    /// Whether it comes back to a deletion of many keys ([`super::StateMachine::go_on`]). Otherwise all of it is done at once.
-    fn returns(&self) -> bool {
-        false
-    }
-
     /// The changes of the entry so far take as much memory as a delta may, and more follow: their rows may be written before its end. May wait for
     /// the disk; entries that are brief ([`super::brief()`]) never come to this.
     fn make_room(&self, _store: &Store) {}

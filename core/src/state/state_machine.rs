@@ -1,12 +1,10 @@
 //! The machine: applies committed entries one after the other.
 
-mod deletion;
 mod import;
 mod long_write;
 mod users;
 
-use self::deletion::{Change, Deletion};
-use self::long_write::{LongWrite, Relieved};
+use self::long_write::LongWrite;
 use super::digest;
 use super::fences::{self, Fence};
 use super::host::ApplyHost;
@@ -117,16 +115,14 @@ pub struct StateMachine {
     store: Arc<Store>,
     shared: Arc<Shared>,
     members: Members,
-    /// While there is one, its digest is that of the entries before it.
     position: AppliedPosition,
-    deletion: Option<Deletion>,
 }
 
 impl StateMachine {
     /// Takes up the machine where the durable rows left it.
     pub fn open(store: Arc<Store>) -> Result<Self, EngineError> {
         let shared = Arc::new(Shared::default());
-        let mut machine = Self { store, shared, members: Members::default(), position: AppliedPosition::default(), deletion: None };
+        let mut machine = Self { store, shared, members: Members::default(), position: AppliedPosition::default() };
         machine.reload()?;
         Ok(machine)
     }
@@ -235,9 +231,6 @@ impl StateMachine {
         }
         for proposal in proposals {
             let op = proposal.command.and_then(|c| c.op);
-            if !self.may_apply(&op) {
-                self.complete(host, &mut applied)?;
-            }
             let name = op.as_ref().map_or("", op_name);
             let (origin, sequence) = (proposal.origin, proposal.sequence);
             let asked = Requester { origin, sequence, user: &proposal.user, auth_revision: proposal.auth_revision, term };
@@ -245,8 +238,7 @@ impl StateMachine {
                 // Passed over it would be done on the members that know it and not on this one.
                 None => return Err(feature_level::unknown_command(index)),
                 Some(op) => match self.run(index, op, asked, host, &mut applied) {
-                    Ok(Some(outcome)) => Ok(outcome),
-                    Ok(None) => continue,
+                    Ok(outcome) => Ok(outcome),
                     Err(ApplyFailure::Refused(e)) => Err(e),
                     Err(ApplyFailure::Fatal(e)) => return Err(e),
                 },
@@ -259,7 +251,6 @@ impl StateMachine {
         Ok(applied)
     }
 
-    /// `None`: the answer comes later.
     fn run(
         &mut self,
         index: u64,
@@ -267,29 +258,15 @@ impl StateMachine {
         asked: Requester<'_>,
         host: &dyn ApplyHost,
         applied: &mut Applied,
-    ) -> Result<Option<ApplyResult>, ApplyFailure> {
+    ) -> Result<ApplyResult, ApplyFailure> {
         self.refuse_under_alarm(&op)?;
         if self.shared.auth.is_on() && asked.origin != 0 {
             self.allow(&Identity { user: asked.user.into(), revision: asked.auth_revision }, &op)?;
         }
-        match op {
-            Op::DeleteRange(d) if !d.range_end.is_empty() => self.delete_range(&d, &asked, host, applied),
-            op => self.execute(index, op, &asked, host, applied).map(Some),
-        }
-    }
-
-    fn execute(
-        &mut self,
-        index: u64,
-        op: Op,
-        asked: &Requester<'_>,
-        host: &dyn ApplyHost,
-        applied: &mut Applied,
-    ) -> Result<ApplyResult, ApplyFailure> {
         let awaited = || host.awaits(asked.origin, asked.sequence);
         match op {
             Op::Put(put) => self.put(&put, &awaited, applied),
-            Op::DeleteRange(d) => self.delete(&d, &awaited, applied),
+            Op::DeleteRange(d) => self.delete(&d, &awaited, host, applied),
             Op::Txn(t) => self.txn(&t, &awaited, host, applied),
             Op::Range(_) if !awaited() => Ok(ApplyResult::Range(RangeResult::default())),
             Op::Range(q) => Ok(ApplyResult::Range(self.store.range_at(&q, self.store.revision(), &mut |_| true)?)),
@@ -371,12 +348,13 @@ impl StateMachine {
         &mut self,
         d: &entry::DeleteRange,
         awaited: &dyn Fn() -> bool,
+        host: &dyn ApplyHost,
         applied: &mut Applied,
     ) -> Result<ApplyResult, ApplyFailure> {
-        let mut write = self.store.write();
+        let mut write = LongWrite::begin(&self.store, host, self.position.digest);
         let deleted = txn::run_delete(&mut write, d, awaited)?;
         txn::count(&self.store, &[txn::delete_steps(d)]);
-        self.finish(write, applied);
+        self.position.digest = write.finish(applied);
         Ok(ApplyResult::DeleteRange(deleted))
     }
 
@@ -390,10 +368,9 @@ impl StateMachine {
         let path = txn::prepare(&self.store, &self.shared.leases.read(), t)?;
         let outcome;
         if txn::is_long(t, &path) {
-            let mut long = Relieved { write: LongWrite::begin(&self.store, self.position.digest), store: &self.store, host };
-            outcome = txn::run_branch(&self.store, &mut long, t, &path, awaited)?;
-            let write = long.write;
-            self.finish_long(write, applied);
+            let mut write = LongWrite::begin(&self.store, host, self.position.digest);
+            outcome = txn::run_branch(&self.store, &mut write, t, &path, awaited)?;
+            self.position.digest = write.finish(applied);
         } else {
             let mut write = self.store.write();
             outcome = txn::run_branch(&self.store, &mut write, t, &path, awaited)?;
@@ -430,7 +407,8 @@ impl StateMachine {
         let (events, attachments) = write.finish();
         LeaseTable::attach(&self.store, &attachments);
         if let Some(events) = events {
-            self.take_in(Change::Events(events), applied);
+            self.position.digest = digest::events(self.position.digest, &events.events);
+            applied.events.push(events);
         }
     }
 
@@ -443,8 +421,7 @@ impl StateMachine {
             return Err(ApplyError::LeaseExists.into());
         }
         leases.put(&self.store, Lease { id: g.id, ttl: g.ttl, granted_at_ms: self.position.time_ms, ..Default::default() });
-        drop(leases);
-        self.take_in(Change::LeaseGranted { id: g.id, ttl: g.ttl }, applied);
+        self.position.digest = digest::granted(self.position.digest, g.id, g.ttl);
         applied.leases.push(LeaseChange::Granted { id: g.id, ttl: g.ttl, has_record: false });
         Ok(ApplyResult::LeaseGrant { id: g.id, ttl: g.ttl })
     }
@@ -462,12 +439,12 @@ impl StateMachine {
             let is_long = keys.len() > MANY_KEYS;
             let keys = keys.into_iter().skip(leaves).map(|start| KeyRange { start, end: RangeEnd::Single });
             if is_long {
-                let mut write = LongWrite::begin(&self.store, self.position.digest);
+                let mut write = LongWrite::begin(&self.store, host, self.position.digest);
                 for key in keys {
                     write.txn.delete_range(&key)?;
-                    write.relieve(&self.store, host);
+                    write.spill();
                 }
-                self.finish_long(write, applied);
+                self.position.digest = write.finish(applied);
             } else {
                 let mut write = self.store.write();
                 for key in keys {
@@ -476,7 +453,7 @@ impl StateMachine {
                 self.finish(write, applied);
             }
             self.shared.leases.write().remove(&self.store, id);
-            self.take_in(Change::LeaseRevoked { id }, applied);
+            self.position.digest = digest::revoked(self.position.digest, id);
             applied.leases.push(LeaseChange::Revoked { id });
             revoked += 1;
         }
@@ -645,9 +622,8 @@ impl StateMachine {
     }
 
     /// Writes the applied position beside the rows and freezes the delta when it is large enough, or when asked; true when frozen.
-    /// Not while a deletion is under way.
     pub fn settle(&self, force: bool) -> bool {
-        if self.is_deleting() || (!force && !self.store.wants_freeze()) {
+        if !force && !self.store.wants_freeze() {
             return false;
         }
         let p = self.position;

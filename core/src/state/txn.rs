@@ -262,59 +262,32 @@ impl Changes for WriteTxn {
     }
 }
 
-/// Executes a deletion at once.
+/// Executes a deletion in parts. `write` can release memory between two parts.
 pub(super) fn run_delete(
     write: &mut impl Changes,
     delete: &entry::DeleteRange,
     awaited: &dyn Fn() -> bool,
 ) -> Result<Deleted, EngineError> {
-    let mut deletion = Deletion::new(delete, delete.prev_kv && awaited());
-    while deletion.next(write.txn())? {
-        write.between_parts();
-    }
-    Ok(deletion.done())
-}
-
-/// A deletion, carried out in parts.
-pub(super) struct Deletion {
-    range: KeyRange,
-    /// Where the next part begins.
-    next: Bytes,
-    /// Its answer tells what was deleted.
-    shows: bool,
-    deleted: Deleted,
-    /// Bytes of the pairs in `deleted`.
-    held: usize,
-}
-
-impl Deletion {
-    pub fn new(delete: &entry::DeleteRange, shows: bool) -> Self {
-        let range = KeyRange::from_request(&delete.key, &delete.range_end);
-        Self { next: range.start.clone(), range, shows, deleted: Deleted::default(), held: 0 }
-    }
-
-    pub fn range(&self) -> &KeyRange {
-        &self.range
-    }
-
-    /// Does the next part; true when more follow.
-    pub fn next(&mut self, write: &mut WriteTxn) -> Result<bool, EngineError> {
-        let (part, next) = write.delete_some(&self.range, &self.next)?;
-        self.deleted.count += part.len() as i64;
-        for found in part.into_iter().filter(|_| self.shows) {
-            if self.held < HELD {
-                let pair = write.load(&found)?;
-                self.held += size_of::<RawKv>() + pair.0.len();
-                self.deleted.prev.push(pair);
+    let range = KeyRange::from_request(&delete.key, &delete.range_end);
+    let returns_previous = delete.prev_kv && awaited();
+    let (mut deleted, mut held) = (Deleted::default(), 0);
+    let mut from = range.start.clone();
+    loop {
+        let txn = write.txn();
+        let (part, next) = txn.delete_some(&range, &from)?;
+        deleted.count += part.len() as i64;
+        for found in part.into_iter().filter(|_| returns_previous) {
+            if held < HELD {
+                let pair = txn.load(&found)?;
+                held += size_of::<RawKv>() + pair.0.len();
+                deleted.prev.push(pair);
             } else {
-                self.deleted.stored.get_or_insert_with(|| write.stored_pairs()).push(found);
+                deleted.stored.get_or_insert_with(|| txn.stored_pairs()).push(found);
             }
         }
-        Ok(next.map(|next| self.next = next).is_some())
-    }
-
-    pub fn done(self) -> Deleted {
-        self.deleted
+        let Some(next) = next else { return Ok(deleted) };
+        from = next;
+        write.between_parts();
     }
 }
 

@@ -51,11 +51,6 @@ pub trait History: Send + Sync {
     /// The newest readable revision.
     fn revision(&self) -> i64;
 
-    /// The newest revision that has all its events, as have those before it.
-    fn complete_revision(&self) -> i64 {
-        self.revision()
-    }
-
     /// The newest compaction mark; zero or less when the store was never compacted.
     fn compact_revision(&self) -> i64;
 
@@ -72,10 +67,6 @@ pub trait History: Send + Sync {
 impl History for Store {
     fn revision(&self) -> i64 {
         Store::revision(self)
-    }
-
-    fn complete_revision(&self) -> i64 {
-        Store::complete_revision(self)
     }
 
     fn compact_revision(&self) -> i64 {

@@ -331,7 +331,7 @@ impl Shared {
     pub fn catch_up_round(&self, cursor: &mut i64) -> CatchUpRound {
         let wanted = |after| self.shards.iter().filter_map(|shard| shard.lock().core.wanted(after)).min();
         let Some(from) = wanted(*cursor).or_else(|| wanted(0)) else { return CatchUpRound::Idle };
-        let head = self.history.complete_revision();
+        let head = self.history.revision();
         if head < from {
             return CatchUpRound::NotYet;
         }

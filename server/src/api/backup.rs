@@ -98,11 +98,6 @@ async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingS
     let mut compacted = 0;
     loop {
         let (applied, upto) = (ctx.context.shared.applied_index(), ctx.context.store.revision());
-        if ctx.context.store.complete_revision() < upto {
-            // Rows of a large deletion are still coming.
-            tokio::time::sleep(PACE).await;
-            continue;
-        }
         // Read after the revision, so that it is not older than that.
         let time_ms = ctx.context.shared.time_ms();
         let mut message = pb::Delta { revision: upto, time_ms, cluster, ..pb::Delta::default() };

@@ -197,7 +197,7 @@ impl Simulation {
                     return Err(format!("watch {id} was created twice"));
                 }
                 sharers.watches[watch].id = Some(id);
-                self.check_created(stream.at, revision)?;
+                self.check_created(revision)?;
                 self.watch_told(stream.at, revision);
             }
             WatchMessage::Long { .. } => unreachable!("it was read whole"),

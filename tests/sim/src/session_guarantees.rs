@@ -14,13 +14,9 @@ use quorate::state::ApplyError;
 use quorate_proto::entry::command::Op;
 
 impl Simulation {
-    /// A watch is created at a revision that was published. Readers see a deletion that is under way, and what overtook it, before there are
-    /// events of those: then the member must have all before the deletion published.
-    pub fn check_created(&self, at: usize, revision: i64) -> Result<(), String> {
-        let head = self.history.head();
-        let store = self.members[at].running.as_ref().map(|running| running.node.handle().store());
-        let awaits_deletion = store.is_some_and(|store| store.complete_revision() <= head && revision <= store.revision());
-        if revision <= head || awaits_deletion {
+    /// Checks that a watch is created at a published revision.
+    pub fn check_created(&self, revision: i64) -> Result<(), String> {
+        if revision <= self.history.head() {
             Ok(())
         } else {
             Err(format!("created at revision {revision}, which nobody published"))

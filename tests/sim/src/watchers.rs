@@ -157,7 +157,7 @@ impl Simulation {
             WatchMessage::Long { .. } => unreachable!("it was read whole"),
             WatchMessage::Created { id, revision } => {
                 s.id = Some(id);
-                self.check_created(s.at, revision)?;
+                self.check_created(revision)?;
                 self.watch_told(s.at, revision);
                 if self.watchers[watcher].follow.next == 0 {
                     self.watchers[watcher].follow.next = revision + 1;

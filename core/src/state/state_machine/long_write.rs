@@ -1,6 +1,10 @@
-//! Changes of many keys under one revision, which do not have to fit into memory together.
+//! Writes that change many keys in one revision, in bounded memory.
+//!
+//! A deletion may be the only way to free space, and a member that runs out of memory during one
+//! meets it again on restart. A long write therefore drops its events and flushes its rows as it
+//! goes. Readers see none of it until [`LongWrite::finish`] publishes the revision.
 
-use super::{Applied, StateMachine};
+use super::Applied;
 use crate::lease::LeaseTable;
 use crate::mvcc::{Store, WriteTxn};
 use crate::state::digest::EventsDigest;
@@ -10,74 +14,62 @@ use crate::state::txn::Changes;
 /// Events of one revision that are kept for watchers. Of a longer one the history tells them.
 const MOST_EVENTS: usize = 16_384;
 
-pub(super) struct LongWrite {
+pub(super) struct LongWrite<'a> {
     pub txn: WriteTxn,
+    store: &'a Store,
+    host: &'a dyn ApplyHost,
+    /// The digest of all earlier revisions.
+    digest_before: u128,
     digest: EventsDigest,
-    /// Events that the digest has taken in, of those that are there.
+    /// The number of events in `txn` that `digest` already covers.
     digested: usize,
     /// Some events were given up.
     is_unlisted: bool,
 }
 
-impl LongWrite {
-    /// Begins where the digest is that of the revisions before.
-    pub fn begin(store: &Store, digest: u128) -> Self {
-        Self { txn: store.write(), digest: EventsDigest::begin(digest), digested: 0, is_unlisted: false }
+impl<'a> LongWrite<'a> {
+    pub fn begin(store: &'a Store, host: &'a dyn ApplyHost, digest_before: u128) -> Self {
+        let digest = EventsDigest::begin(digest_before);
+        Self { txn: store.write(), store, host, digest_before, digest, digested: 0, is_unlisted: false }
     }
 
-    fn digest(&mut self) {
+    fn digest_new_events(&mut self) {
         self.digest.take(&self.txn.events()[self.digested..]);
         self.digested = self.txn.events().len();
     }
 
-    /// Deals with the changes so far, so that nothing is left for the end, and lets go of what they hold in memory where that is much: of events,
-    /// which the history has, and of rows. A deletion of many keys may be what makes room where there is none, and a member that ends in
-    /// the middle of it meets it again at its next start.
-    pub fn relieve(&mut self, store: &Store, host: &dyn ApplyHost) {
-        self.relieve_of_events(store);
-        if store.wants_freeze() {
-            host.make_room(store);
-        }
-    }
-
-    /// The part of [`LongWrite::relieve`] that never waits.
-    pub fn relieve_of_events(&mut self, store: &Store) {
-        self.digest();
-        LeaseTable::attach(store, &self.txn.take_attachments());
+    /// Drops the buffered events and flushes the memtable if they exceed their limits. May wait
+    /// for a checkpoint.
+    pub fn spill(&mut self) {
+        self.digest_new_events();
+        LeaseTable::attach(self.store, &self.txn.take_attachments());
         if self.is_unlisted || self.digested >= MOST_EVENTS {
             self.txn.take_events();
             (self.digested, self.is_unlisted) = (0, true);
         }
+        if self.store.wants_freeze() {
+            self.host.make_room(self.store);
+        }
+    }
+
+    /// Publishes the revision, if anything changed, and returns the new digest.
+    pub fn finish(mut self, applied: &mut Applied) -> u128 {
+        self.digest_new_events();
+        let (events, attachments) = self.txn.finish();
+        LeaseTable::attach(self.store, &attachments);
+        let Some(events) = events else { return self.digest_before };
+        applied.is_unlisted |= self.is_unlisted;
+        applied.events.push(events);
+        self.digest.end()
     }
 }
 
-/// A long write that is relieved between the parts of its deletions.
-pub(super) struct Relieved<'a> {
-    pub write: LongWrite,
-    pub store: &'a Store,
-    pub host: &'a dyn ApplyHost,
-}
-
-impl Changes for Relieved<'_> {
+impl Changes for LongWrite<'_> {
     fn txn(&mut self) -> &mut WriteTxn {
-        &mut self.write.txn
+        &mut self.txn
     }
 
     fn between_parts(&mut self) {
-        self.write.relieve(self.store, self.host);
-    }
-}
-
-impl StateMachine {
-    /// Publishes what was written.
-    pub(super) fn finish_long(&mut self, mut write: LongWrite, applied: &mut Applied) {
-        write.digest();
-        let (events, attachments) = write.txn.finish();
-        LeaseTable::attach(&self.store, &attachments);
-        if let Some(events) = events {
-            self.position.digest = write.digest.end();
-            applied.is_unlisted |= write.is_unlisted;
-            applied.events.push(events);
-        }
+        self.spill();
     }
 }
