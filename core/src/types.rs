@@ -68,6 +68,12 @@ impl KeyRange {
         }
     }
 
+    /// Returns whether some key lies in both intervals.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let start = (&self.start).max(&other.start);
+        self.contains(start) && other.contains(start)
+    }
+
     /// True when no key can lie in the interval.
     pub fn is_empty(&self) -> bool {
         matches!(&self.end, RangeEnd::Before(end) if end <= &self.start)

@@ -12,4 +12,5 @@ pub mod host;
 pub mod in_progress;
 pub mod memory;
 pub mod mutation;
+pub mod paths;
 pub mod scheduling;

@@ -78,11 +78,15 @@ pub enum Mutation {
     UnreadableLogEnds = 36,
     /// The leader decides a renewal before it has applied a committed grant or revocation.
     RenewBeforeApply = 39,
+    /// A compaction cancels lagging watchers instead of waiting for them.
+    CompactionCancelsWatch = 40,
+    /// A sweep does not wait for responses and watch events in transit.
+    SweepIgnoresReaders = 41,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 36] = [
+    pub const ALL: [Mutation; 38] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -119,6 +123,8 @@ impl Mutation {
         Mutation::TrustedCache,
         Mutation::UnreadableLogEnds,
         Mutation::RenewBeforeApply,
+        Mutation::CompactionCancelsWatch,
+        Mutation::SweepIgnoresReaders,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

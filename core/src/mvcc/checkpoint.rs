@@ -109,7 +109,7 @@ impl StoreVersion {
         counts.add(delta.by_key());
         // In the middle of an entry there is no revision to read as of.
         if !delta.is_part() {
-            counts.tend(&|range, visit| self.walk_with(delta, range, visit))?;
+            counts.tend(self.thresholds.interval_keys, &|range, visit| self.walk_with(delta, range, visit))?;
         }
         Ok(counts)
     }

@@ -13,6 +13,7 @@ use crate::env::mutation::{self, Mutation};
 use bytes::Bytes;
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// How far one sweep has come.
 #[derive(Debug, Default)]
@@ -53,11 +54,11 @@ impl StoreVersion {
         *self.swept.lock()
     }
 
-    /// Waits until rows superseded at or before `rev` have been removed; false when other rows took the place of these first.
+    /// See [`super::Store::compaction_done`]. Returns false if a snapshot replaced these rows first.
     pub async fn compaction_done(&self, rev: i64) -> bool {
         loop {
             let notified = self.swept_notify.notified();
-            if self.swept_revision() >= rev {
+            if self.swept_revision() >= rev || self.read_holds.is_sweep_postponed() {
                 return true;
             }
             if self.retired.load(Ordering::Acquire) {
@@ -65,6 +66,15 @@ impl StoreVersion {
             }
             notified.await;
         }
+    }
+
+    /// See [`super::Store::readers_allow_sweep`].
+    pub(super) fn readers_allow_sweep(&self, target: i64, now: Duration) -> bool {
+        let is_allowed = self.read_holds.try_begin_sweep(target, self.quota_usage(), now);
+        if self.read_holds.is_sweep_postponed() {
+            self.swept_notify.notify_waiters();
+        }
+        is_allowed || mutation::is(Mutation::SweepIgnoresReaders)
     }
 
     /// Other rows took the place of these: whoever waits here looks again, and the files go once nobody reads them.
@@ -97,6 +107,7 @@ impl StoreVersion {
             self.keep_hash(target, self.swept_revision())?;
         }
         // Before the first row goes, and once its hash is kept: whoever walks looks here afterwards.
+        self.read_holds.raise_floor(target);
         self.sweeping.fetch_max(target, Ordering::SeqCst);
         let mut batch = Batch::default();
         let mut freed = Vec::new();

@@ -9,6 +9,7 @@
 
 use super::scan::Scan;
 use super::{Caches, ReadError, StoreVersion};
+use crate::env::paths::{self, Path};
 use crate::types::{KeyRange, RangeEnd, Revision};
 use bytes::Bytes;
 use prost::Message;
@@ -26,14 +27,10 @@ pub(super) struct CountCache {
 
 /// Intervals remembered of either kind; beyond it that kind starts anew.
 const MOST: usize = 256;
-/// A shorter walk is not worth remembering, in keys.
-const WORTH: i64 = 1000;
 /// Longest bounds remembered, in bytes: they come from clients.
 const LONGEST: usize = 4096;
 /// A revision of the history costs about as much as so many keys of a walk.
 const REVISION_COST: i64 = 4;
-/// Keys that are walked at the ends of a range whose inner part is counted.
-const ENDS: i64 = 4096;
 /// History read at once, in bytes of KeyValues.
 const CHUNK: usize = 1 << 20;
 
@@ -44,7 +41,7 @@ fn is_short(range: &KeyRange) -> bool {
 
 impl CountCache {
     fn keep_tail(&mut self, tail: KeyRange, at: i64, count: i64) {
-        if count >= WORTH && is_short(&tail) {
+        if is_short(&tail) {
             if self.tails.len() >= MOST {
                 self.tails.clear();
             }
@@ -53,7 +50,7 @@ impl CountCache {
     }
 
     fn keep(&mut self, range: &KeyRange, at: i64, count: i64) {
-        if count >= WORTH && is_short(range) {
+        if is_short(range) {
             if self.asked.len() >= MOST {
                 self.asked.clear();
             }
@@ -87,16 +84,23 @@ impl StoreVersion {
             (cache.asked.get(range).copied(), tail)
         };
         let count = match (asked, tail) {
-            (Some((known_at, count)), _) if known_at == at => count,
-            (_, Some(count)) => count,
+            (Some((known_at, count)), _) if known_at == at => {
+                paths::hit(Path::CountCacheHit);
+                count
+            }
+            (_, Some(count)) => {
+                paths::hit(Path::CountOfNextPage);
+                count
+            }
             _ => self.count_anew(range, asked, &rest, read, at)?,
         };
-        if at >= self.compact_revision() {
+        let min_count = self.thresholds.min_cached_count;
+        if at >= self.compact_revision() && count >= min_count {
             let mut cache = self.counts.lock();
             if cache.asked.get(range).is_none_or(|(known_at, _)| *known_at <= at) {
                 cache.keep(range, at, count);
             }
-            if let Some(page) = &page {
+            if let Some(page) = page.as_ref().filter(|page| count - page.keys >= min_count) {
                 cache.keep_tail(from(&page.past), at, count - page.keys);
             }
         }
@@ -118,12 +122,16 @@ impl StoreVersion {
                 return Ok(None);
             }
             match self.change(range, known_at, at) {
-                Ok(change) => Ok(Some(count + change)),
+                Ok(change) => {
+                    paths::hit(Path::CountFromHistory);
+                    Ok(Some(count + change))
+                }
                 Err(ReadError::Compacted | ReadError::FutureRevision) => Ok(None),
                 Err(e) => Err(e),
             }
         };
-        if let Some(count) = from_asked(ENDS)? {
+        // A count by intervals walks about one interval at each end of the range.
+        if let Some(count) = from_asked(2 * self.thresholds.interval_keys)? {
             return Ok(count);
         }
         if let Some(rest) = self.counted(rest, at)? {
@@ -144,6 +152,7 @@ impl StoreVersion {
             let newer: i64 = layers.deltas().map(|delta| delta.live_in(&joined.range, at)).sum();
             (joined, newer)
         };
+        paths::hit(Path::CountFromIntervals);
         let before = KeyRange { start: range.start.clone(), end: RangeEnd::Before(joined.range.start.clone()) };
         let after = joined.range.upper().map(|start| KeyRange { start, end: range.end.clone() });
         let after = after.map_or(Ok(0), |after| self.walk(&after, at))?;

@@ -1,7 +1,7 @@
 //! The history as events, for watchers.
 
 use super::{HistoryRow, ReadError, StoreVersion, encode};
-use crate::types::{LeaseId, Revision};
+use crate::types::{KeyRange, LeaseId, Revision};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::RawKv;
@@ -42,6 +42,9 @@ pub struct EventPage {
 /// Whoever wants to know what was applied; calls are in order and must not block.
 pub trait EventSink: Send {
     fn publish(&self, events: Vec<RevisionEvents>);
+    /// Publishes a revision whose events are only in the history. All of them lie within `keys`.
+    fn publish_unlisted(&self, revision: i64, keys: KeyRange);
+    /// Reports a compaction. Called before its sweep can start.
     fn compacted(&self, revision: i64);
     /// A snapshot put other rows in place: everything up to this revision is there, and was not published one by one.
     fn reset(&self, revision: i64);
@@ -49,6 +52,7 @@ pub trait EventSink: Send {
 
 impl EventSink for () {
     fn publish(&self, _: Vec<RevisionEvents>) {}
+    fn publish_unlisted(&self, _: i64, _: KeyRange) {}
     fn compacted(&self, _: i64) {}
     fn reset(&self, _: i64) {}
 }
@@ -69,13 +73,11 @@ fn event_of(HistoryRow { revision, tombstone, kv: stored }: HistoryRow) -> Resul
 }
 
 impl StoreVersion {
-    /// The events from `from` on, up to main revision `to`, until their KeyValues make about `max_bytes`. A watch may start at the compacted
-    /// revision itself: the newest versions at it are kept.
+    /// See [`super::Store::events`]. A sweep keeps the events of its own target revision.
     pub fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {
-        let is_kept = || if from.main < self.compact_revision() { Err(ReadError::Compacted) } else { Ok(()) };
-        is_kept()?;
+        self.check_overtaken(0, from.main)?;
         let history = self.history(from, to, max_bytes)?;
-        is_kept()?;
+        self.check_overtaken(0, from.main)?;
         let next = history.rows.last().filter(|_| history.more).map(|row| Revision::new(row.revision.main, row.revision.sub + 1));
         Ok(EventPage { events: history.rows.into_iter().map(event_of).collect::<Result<_, _>>()?, next })
     }

@@ -7,13 +7,12 @@
 
 use super::memtable::Row;
 use crate::engine::EngineError;
+use crate::env::paths::{self, Path};
 use crate::types::{KeyRange, RangeEnd};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::state as rows;
 
-/// Keys of an interval, at least; one is divided at twice as many.
-const KEYS: i64 = 2048;
 /// In a large store there are about so many intervals, and they grow with it.
 const MOST: i64 = 4096;
 /// Keys that are counted for the first time at once: some 30 ms.
@@ -94,15 +93,18 @@ impl IntervalCounts {
         }
     }
 
-    /// Keeps the intervals at a good size, and counts some more keys where that was never done. `walk` reads as of the revision.
-    pub fn tend(&mut self, walk: Walk) -> Result<(), EngineError> {
-        let size = KEYS.max(self.intervals.iter().map(|interval| interval.keys).sum::<i64>() / MOST);
+    /// Splits and merges intervals so that each has about `min_keys` keys or more, and counts some
+    /// of the uncounted keys. `walk` reads as of the revision.
+    pub fn tend(&mut self, min_keys: i64, walk: Walk) -> Result<(), EngineError> {
+        let size = min_keys.max(self.intervals.iter().map(|interval| interval.keys).sum::<i64>() / MOST);
         let mut tended: Vec<Interval> = Vec::with_capacity(self.intervals.len() + 1);
         let ends: Vec<_> = self.intervals.iter().skip(1).map(|next| Some(next.start.clone())).chain([self.end.clone()]).collect();
         for (old, end) in std::mem::take(&mut self.intervals).into_iter().zip(ends) {
             if old.keys > 2 * size {
+                paths::hit(Path::IntervalSplit);
                 divide(&interval(&old.start, end.as_ref()), size, i64::MAX, walk, &mut tended)?;
             } else if let Some(last) = tended.last_mut().filter(|last| last.keys + old.keys <= size / 2) {
+                paths::hit(Path::IntervalMerged);
                 last.keys += old.keys;
             } else {
                 tended.push(old);

@@ -8,6 +8,7 @@
 //! [`store`] is the front that stays when a snapshot puts other durable rows in place. [`history`] gives the rows of the log as they are,
 //! [`gc_hold`] keeps them from being swept while somebody copies them, [`meta_changes`] tells what changed beside them, [`replay`] puts
 //! copied rows back, [`import`] takes up those of another store. [`kv_cache`] caches point reads.
+//! [`read_hold`] delays sweeps for responses in transit. [`thresholds`] select the code paths.
 //! [`interval_counts`] spares counts most of their walk, [`counts`] remembers them.
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
 //! durable rows; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
@@ -30,6 +31,7 @@ mod memtable;
 mod meta_changes;
 mod range;
 mod read;
+mod read_hold;
 mod replay;
 mod scan;
 mod seen_keys;
@@ -38,6 +40,7 @@ mod sorted_keys;
 mod store;
 mod stored_pairs;
 mod survey;
+mod thresholds;
 mod versions;
 mod write;
 
@@ -48,9 +51,11 @@ pub use history::{History, HistoryRow};
 pub use import::HistoryImport;
 pub use meta_changes::MetaChangeCursor;
 pub use range::{Page, RangeResult};
+pub use read_hold::{HoldLimits, ReadHold, ReadHolds};
 pub use store::Store;
 pub use stored_pairs::{Keep, StoredPairs, repeated_len};
 pub use survey::{Survey, SurveyedRow};
+pub use thresholds::Thresholds;
 pub use write::{Attachment, WriteTxn};
 
 use crate::engine::schema::sys;
@@ -189,6 +194,9 @@ pub(crate) struct StoreVersion {
     base: Arc<dyn Engine>,
     layers: RwLock<Memtables>,
     policy: FlushPolicy,
+    thresholds: Thresholds,
+    read_holds: Arc<ReadHolds>,
+    /// The newest revision. Raised only when all of its rows exist.
     published: AtomicI64,
     opened_at: i64,
     compacted: AtomicI64,
@@ -233,7 +241,12 @@ pub struct Stats {
 
 impl StoreVersion {
     /// Opens the store over its durable rows; the history goes on from where they end.
-    pub fn open(base: Arc<dyn Engine>, policy: FlushPolicy, stats: Arc<Stats>) -> Result<Self, EngineError> {
+    pub fn open(
+        base: Arc<dyn Engine>,
+        policy: FlushPolicy,
+        thresholds: Thresholds,
+        stats: Arc<Stats>,
+    ) -> Result<Self, EngineError> {
         let applied = base.get(ColumnFamilyId::Sys, &sys::single(sys::APPLIED))?;
         let revision = match applied {
             Some(row) => {
@@ -260,6 +273,8 @@ impl StoreVersion {
             base,
             layers: RwLock::new(layers),
             policy,
+            thresholds,
+            read_holds: ReadHolds::new(compacted, thresholds.holds),
             published: AtomicI64::new(revision),
             opened_at: revision,
             compacted: AtomicI64::new(compacted),

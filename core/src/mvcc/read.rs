@@ -1,15 +1,17 @@
 //! Point reads: one key as of a revision, and rows of the `sys` family.
 
 use super::key_hash::Hashed;
-use super::{ReadError, StoreVersion, VersionRef};
+use super::{ReadError, ReadHold, StoreVersion, VersionRef};
 use crate::engine::schema::{hist, latest::Latest, log};
 use crate::engine::{ColumnFamilyId, EngineError};
 use crate::env::mutation::{self, Mutation};
+use crate::env::paths::{self, Path};
 use crate::types::{LeaseId, Revision};
 use bytes::Bytes;
 use quorate_proto::RawKv;
 use quorate_proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 pub(super) fn corrupt(what: &str, key: &[u8]) -> EngineError {
     EngineError::Corrupt(format!("damaged {what} row of key {:?}", String::from_utf8_lossy(key)))
@@ -48,13 +50,17 @@ impl StoreVersion {
         if let (_, Some(found)) = self.find_in_memtables(key, at) {
             return Ok(Some(found));
         }
-        self.pairs.get_or_load(key, at, || {
+        let mut path = Path::ReadCacheHit;
+        let found = self.pairs.get_or_load(key, at, || {
+            path = Path::ReadCacheMiss;
             let Some(mut found) = self.base_at(key.key, at)? else { return Ok(None) };
             if !found.tombstone {
                 found.kv = Some(self.load(&found)?.0);
             }
             Ok(Some(found))
-        })
+        });
+        paths::hit(path);
+        found
     }
 
     /// Returns the newest durable version of `key` at or before `at`.
@@ -116,15 +122,19 @@ impl StoreVersion {
         found.iter().map(&mut next).collect()
     }
 
-    /// The version of `key` just before main revision `before`; `None` when there was none, it was a deletion, or it is compacted.
-    pub fn previous(&self, key: &[u8], before: i64) -> Result<Option<RawKv>, ReadError> {
-        if before - 1 < self.compact_revision() {
+    /// See [`super::Store::previous`].
+    pub fn previous(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<RawKv>, ReadError> {
+        let is_gone = || match hold {
+            Some(hold) => before - 1 < hold.revision().max(self.sweeping.load(Ordering::SeqCst)),
+            None => before - 1 < self.compact_revision(),
+        };
+        if is_gone() {
             return Ok(None);
         }
         match self.get_at(key, before - 1)? {
             Some(found) if !found.tombstone => match self.load(&found) {
                 Ok(kv) => Ok(Some(kv)),
-                Err(_) if before - 1 < self.compact_revision() => Ok(None),
+                Err(_) if is_gone() => Ok(None),
                 Err(e) => Err(e.into()),
             },
             _ => Ok(None),

@@ -65,6 +65,7 @@ impl StoreVersion {
     /// The history that was put here had been compacted and swept at a revision.
     pub(super) fn begin_at(&self, mark: i64) {
         self.compacted.store(mark, Ordering::Release);
+        self.read_holds.raise_floor(mark);
         self.sweeping.fetch_max(mark, Ordering::SeqCst);
         *self.swept.lock() = mark;
         for tag in [sys::COMPACT, sys::SWEPT] {

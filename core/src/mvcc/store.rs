@@ -7,8 +7,8 @@ use super::compact::CompactionScan;
 use super::gc_hold::GcHolds;
 use super::meta_changes::{MetaChangeCursor, MetaChangeLog};
 use super::{
-    Caches, EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, Sizes, Stats, StoreVersion,
-    VersionRef, WriteTxn,
+    Caches, EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, ReadHold, Sizes, Stats,
+    StoreVersion, Thresholds, VersionRef, WriteTxn,
 };
 use crate::engine::schema::sys;
 use crate::engine::{Engine, EngineError};
@@ -28,6 +28,7 @@ use std::time::{Duration, Instant};
 pub struct Store {
     rows: ArcSwap<StoreVersion>,
     policy: FlushPolicy,
+    thresholds: Thresholds,
     holds: GcHolds,
     journal: Arc<MetaChangeLog>,
     pub stats: Arc<Stats>,
@@ -38,13 +39,19 @@ pub struct Store {
 impl Store {
     /// Opens the store over its durable rows; the history goes on from where they end.
     pub fn open(base: Arc<dyn Engine>, policy: FlushPolicy) -> Result<Self, EngineError> {
+        Self::open_with(base, policy, Thresholds::DEFAULT)
+    }
+
+    /// Opens the store like [`Store::open`], with other thresholds than the defaults.
+    pub fn open_with(base: Arc<dyn Engine>, policy: FlushPolicy, thresholds: Thresholds) -> Result<Self, EngineError> {
         let stats = Arc::<Stats>::default();
-        let rows = StoreVersion::open(base, policy, stats.clone())?;
+        let rows = StoreVersion::open(base, policy, thresholds, stats.clone())?;
         // A sweep of an earlier life may have ended half way.
         let holds = GcHolds::new(rows.compact_revision());
         Ok(Self {
             rows: ArcSwap::from_pointee(rows),
             policy,
+            thresholds,
             holds,
             journal: Arc::default(),
             stats,
@@ -56,7 +63,7 @@ impl Store {
     /// Puts other durable rows in place of all there is, memory included. Only the thread that writes the durable rows may call
     /// this, while the machine stands still. The old rows' files go when their last reader is done.
     pub fn replace(&self, base: Arc<dyn Engine>) -> Result<(), EngineError> {
-        let new = StoreVersion::open(base, self.policy, self.stats.clone())?;
+        let new = StoreVersion::open(base, self.policy, self.thresholds, self.stats.clone())?;
         self.holds.swept(new.compact_revision());
         self.rows.swap(Arc::new(new)).retire();
         if self.is_closing() {
@@ -64,6 +71,10 @@ impl Store {
         }
         self.journal.replaced();
         Ok(())
+    }
+
+    pub(crate) fn thresholds(&self) -> &Thresholds {
+        &self.thresholds
     }
 
     /// The durable rows.
@@ -112,7 +123,8 @@ impl Store {
         self.rows.load().swept_revision()
     }
 
-    /// Waits until rows superseded at or before `rev` have been removed.
+    /// Waits until rows superseded at or before `rev` have been removed, or until slow readers have
+    /// postponed the sweep. The caller may be what those readers wait for.
     pub async fn compaction_done(&self, rev: i64) {
         loop {
             let rows = self.rows.load_full();
@@ -179,12 +191,19 @@ impl Store {
         self.rows.load_full().count(range, at)
     }
 
-    /// The version of `key` just before main revision `before`; `None` when there was none, it was a deletion, or it is compacted.
-    pub fn previous(&self, key: &[u8], before: i64) -> Result<Option<RawKv>, ReadError> {
-        self.rows.load_full().previous(key, before)
+    /// Delays sweeps of the history from `revision` on; see [`ReadHold`].
+    pub fn hold_for_reading(&self, revision: i64) -> ReadHold {
+        self.rows.load().read_holds.hold(revision)
     }
 
-    /// The events from `from` on, up to main revision `to`, until their KeyValues make about `max_bytes`.
+    /// Returns the version of `key` just before main revision `before`, or `None` if there was none
+    /// or it is compacted. With a `hold`, a compacted version stays readable until it is swept.
+    pub fn previous(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<RawKv>, ReadError> {
+        self.rows.load_full().previous(key, before, hold)
+    }
+
+    /// Returns the events from `from` on, up to main revision `to`, until their KeyValues make about
+    /// `max_bytes`. Compacted events stay readable until they are swept.
     pub fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {
         self.rows.load_full().events(from, to, max_bytes)
     }
@@ -273,6 +292,12 @@ impl Store {
     /// True when a sweep up to `target` may go on; from then on it counts as begun.
     pub(crate) fn may_sweep_to(&self, target: i64, now: Instant) -> bool {
         self.holds.may_sweep_to(target, self.quota_usage(), now)
+    }
+
+    /// Returns whether responses and watchers in transit let a sweep to `target` run. `now` is the
+    /// member's monotonic time.
+    pub(crate) fn readers_allow_sweep(&self, target: i64, now: Duration) -> bool {
+        self.rows.load().readers_allow_sweep(target, now)
     }
 
     /// Takes up a copied row behind what there is; see [`super::replay`].

@@ -1,17 +1,20 @@
 //! Lists, however long: their pairs are in memory as far as there is room, else they stay where they are until they are
 //! wanted, and are read a second time then.
 //!
-//! Invariant: what is read later is what there was at the list's revision, or an error. A compaction beyond that revision may take it.
+//! Invariant: a later read returns the pairs of the list's revision, or an error. A [`ReadHold`]
+//! delays the sweep of those pairs, so the error occurs only beyond the hold's limits.
 
 use super::range::RangeResult;
 use super::selection::{Selection, selects_all};
 use super::versions::Versions;
-use super::{Caches, ReadError, StoreVersion, VersionRef};
+use super::{Caches, ReadError, ReadHold, StoreVersion, VersionRef};
+use crate::env::paths::{self, Path};
 use crate::types::KeyRange;
 use bytes::Bytes;
 use prost::encoding::encoded_len_varint;
 use quorate_proto::RawKv;
 use quorate_proto::entry::Range;
+use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,8 +26,9 @@ pub type Keep<'a> = &'a mut dyn FnMut(usize) -> bool;
 #[derive(Clone)]
 pub struct StoredPairs {
     store: Arc<StoreVersion>,
-    /// A compaction beyond this revision may take them.
     at: i64,
+    /// Released once the pairs are buffered.
+    hold: Option<ReadHold>,
     pairs: Listed,
     /// How many are read together.
     group: usize,
@@ -39,10 +43,10 @@ enum Listed {
     Selected(Versions),
     /// All keys without values, as the newest versions say: from the next key on, if there is one.
     KeysOnly(KeyRange, Option<Bytes>),
+    /// The unread pairs, in memory.
+    Buffered(VecDeque<RawKv>),
 }
 
-/// Pairs read together before it is known how large they are.
-const FIRST_GROUP: usize = 16;
 /// Bytes read together while pairs are counted.
 const GROUP: usize = 256 << 10;
 /// Bytes that a pair takes beside its own.
@@ -67,7 +71,8 @@ impl PartialEq for StoredPairs {
 
 impl StoredPairs {
     fn new(store: &Arc<StoreVersion>, at: i64, pairs: Listed) -> Box<Self> {
-        Box::new(Self { store: store.clone(), at, pairs, group: FIRST_GROUP, encoded_len: 0, is_measured: false })
+        let (hold, group) = (Some(store.read_holds.hold(at)), store.thresholds.first_read_pairs);
+        Box::new(Self { store: store.clone(), at, hold, pairs, group, encoded_len: 0, is_measured: false })
     }
 
     /// None yet, of those that are alive at revision `at`.
@@ -84,9 +89,16 @@ impl StoredPairs {
     /// The next pairs, about `bytes` of them; none at the end.
     ///
     /// # Errors
-    /// When a compaction has taken them, or the disk fails.
+    /// Fails if the hold has expired and a sweep has removed the pairs, or if the disk fails.
     pub fn read(&mut self, bytes: usize) -> Result<Vec<RawKv>, ReadError> {
+        if let Some(hold) = &self.hold {
+            hold.record_progress();
+            if self.at < self.store.compact_revision() {
+                paths::hit(Path::ResponseReadAfterCompaction);
+            }
+        }
         let read = match &mut self.pairs {
+            Listed::Buffered(pairs) => Ok(pairs.drain(..self.group.min(pairs.len())).collect()),
             Listed::Selected(versions) => self.store.load_all(&versions.read(self.group)).map_err(ReadError::from),
             Listed::KeysOnly(range, next) => next.take().map_or(Ok(Vec::new()), |start| {
                 let rest = KeyRange { start, ..range.clone() };
@@ -120,6 +132,21 @@ impl StoredPairs {
         Ok(())
     }
 
+    /// Measures the pairs and keeps them in memory if `keep` has room for all of them. Buffered
+    /// pairs no longer delay a sweep. Returns whether the pairs were buffered.
+    ///
+    /// # Errors
+    /// As [`StoredPairs::read`].
+    pub fn buffer_or_measure(&mut self, keep: Keep) -> Result<bool, ReadError> {
+        self.rewind();
+        (self.encoded_len, self.is_measured) = (0, false);
+        let Some(pairs) = self.load(keep)? else { return self.measure().map(|()| false) };
+        paths::hit(Path::WriteResponseBuffered);
+        self.rewind();
+        (self.pairs, self.hold, self.is_measured) = (Listed::Buffered(pairs.into()), None, true);
+        Ok(true)
+    }
+
     /// The [`repeated_len`] of all pairs.
     ///
     /// # Panics
@@ -137,10 +164,11 @@ impl StoredPairs {
     }
 
     fn rewind(&mut self) {
-        self.group = FIRST_GROUP;
+        self.group = self.store.thresholds.first_read_pairs;
         match &mut self.pairs {
             Listed::Selected(versions) => versions.rewind(),
             Listed::KeysOnly(range, next) => *next = Some(range.start.clone()),
+            Listed::Buffered(_) => unreachable!("buffered pairs are read once"),
         }
     }
 
@@ -200,6 +228,9 @@ impl StoreVersion {
         };
         let mut stored = StoredPairs::new(self, published, pairs);
         let kvs = stored.load(keep)?;
+        if kvs.is_none() {
+            paths::hit(if count.is_some() { Path::ListStored } else { Path::KeysOnlyListStored });
+        }
         let count = match count.or(kvs.as_ref().map(|kvs| kvs.len() as i64)) {
             Some(count) => count,
             None => self.count_at(&range, at, None, caches)?,
@@ -212,9 +243,10 @@ impl StoreVersion {
 mod tests {
     use super::*;
     use crate::engine::MemEngine;
-    use crate::mvcc::{FlushPolicy, Store};
+    use crate::mvcc::{FlushPolicy, HoldLimits, Store};
     use prost::Message as _;
     use quorate_proto::etcdserverpb::RangeResponse;
+    use std::time::Duration;
 
     fn put(store: &Store, key: usize, value: &[u8]) {
         let mut write = store.write();
@@ -274,9 +306,8 @@ mod tests {
         }
     }
 
-    /// Pairs that a compaction took before they were sent are not passed over.
     #[test]
-    fn a_list_that_was_compacted_away() {
+    fn stored_list_survives_a_compaction_and_fails_once_its_hold_expires() {
         let store = Store::open(Arc::new(MemEngine::new()), FlushPolicy { freeze_bytes: 64 << 20, has_keeper: false }).unwrap();
         (0..50).for_each(|key| put(&store, key, b"old"));
         save(&store);
@@ -287,6 +318,12 @@ mod tests {
         store.compact(store.revision()).unwrap();
         save(&store);
         let mut sweep = store.next_sweep().unwrap();
+        assert!(!store.readers_allow_sweep(sweep.target(), Duration::ZERO));
+        for mut stored in stored.clone() {
+            let pairs = std::iter::from_fn(|| Some(stored.read(1000).unwrap()).filter(|pairs| !pairs.is_empty())).flatten();
+            assert!(pairs.map(|pair| pair.decode().unwrap().mod_revision).eq(2..52));
+        }
+        assert!(store.readers_allow_sweep(sweep.target(), HoldLimits::DEFAULT.max_wait));
         while !store.sweep(&mut sweep, 100).unwrap() {}
         stored.into_iter().for_each(|mut stored| assert_eq!(stored.read(1000), Err(ReadError::Compacted)));
     }

@@ -4,8 +4,9 @@ use super::encode::{self, Deletion};
 use super::key_hash::Hashed;
 use super::memtable::{Memtable, Row};
 use super::scan::Scan;
-use super::{Event, MAX_FROZEN, RevisionEvents, StoreVersion, StoredPairs, VersionRef};
+use super::{Event, MAX_FROZEN, RevisionEvents, StoreVersion, StoredPairs, Thresholds, VersionRef};
 use crate::engine::EngineError;
+use crate::env::paths::{self, Path};
 use crate::types::{KeyRange, LeaseId, Revision};
 use bytes::Bytes;
 use quorate_proto::RawKv;
@@ -82,6 +83,9 @@ impl StoreVersion {
             let are_many = layers.active.row_bytes() >= self.freeze_at() / 2;
             are_many && (self.policy.has_keeper || layers.frozen.len() + 1 < MAX_FROZEN)
         };
+        if may {
+            paths::hit(Path::RowsFrozenDuringWrite);
+        }
         may && self.freeze_by(Memtable::take_rows)
     }
 
@@ -132,6 +136,10 @@ impl WriteTxn {
     /// The newest revision this transaction's reads see.
     pub fn revision(&self) -> i64 {
         if self.changes == 0 { self.main - 1 } else { self.main }
+    }
+
+    pub fn thresholds(&self) -> &Thresholds {
+        &self.store.thresholds
     }
 
     /// The live version of `key` as this transaction sees it.

@@ -9,6 +9,7 @@ use super::hasher::HashWorker;
 use super::inbox::{ApplyTask, CheckpointTask, LoopEvent};
 use super::log_store::configuration;
 use crate::engine::EngineError;
+use crate::env::paths::{self, Path};
 use crate::mvcc::{EventSink, Store};
 use crate::queue::{Receiver, Sender};
 use crate::state::{Applied, ApplyHost, EntryResult, LeaseChange, StateMachine, brief};
@@ -168,6 +169,7 @@ impl Applier {
         let Some(batches) = entries.iter().map(may).collect::<Option<Vec<_>>>() else {
             return Err(entries);
         };
+        paths::hit(Path::AppliedOnRaftThread);
         self.apply(entries.into_iter().zip(batches.into_iter().map(Some)));
         Ok(self.machine.store().wants_freeze())
     }
@@ -210,6 +212,7 @@ impl Applier {
         let found = self.machine.position().index;
         assert!(found == index, "a snapshot announced at entry {index} holds the data of entry {found}");
         let revision = self.machine.store().revision();
+        paths::hit(Path::SnapshotInstalled);
         tracing::info!(index, revision, "installed a snapshot");
         self.inner.meter.installing(false);
         self.sink.reset(revision);
@@ -290,10 +293,14 @@ impl Applier {
                 }
             }
         }
-        if applied.is_unlisted {
-            self.sink.reset(self.machine.store().revision());
-        } else if !applied.events.is_empty() {
-            self.sink.publish(applied.events);
+        let mut events = applied.events;
+        for (revision, keys) in applied.unlisted {
+            let later = events.split_off(events.partition_point(|earlier| earlier.revision < revision));
+            self.sink.publish(std::mem::replace(&mut events, later));
+            self.sink.publish_unlisted(revision, keys);
+        }
+        if !events.is_empty() {
+            self.sink.publish(events);
         }
         if let Some(revision) = applied.imported {
             self.sink.reset(revision);

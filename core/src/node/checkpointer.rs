@@ -1,10 +1,12 @@
 //! The checkpointer: the one thread that writes the durable rows. Checkpoints come first, sweeps run in slices between them.
 
+use super::handle::Inner;
 use super::inbox::{ApplyTask, CheckpointTask, LoopEvent, SnapshotConsumer};
 use super::observer::NodeObserver;
 use crate::engine::schema::log;
 use crate::engine::{ColumnFamilyId, Engine, EngineError};
 use crate::env::abort;
+use crate::env::clock::Clock;
 use crate::env::mutation::{self, Mutation};
 use crate::env::scheduling;
 use crate::mvcc::{CompactionScan, Store};
@@ -32,6 +34,7 @@ pub(super) struct Checkpointer {
     pace: CompactionThrottle,
     meter: Arc<dyn NodeObserver>,
     folders: Arc<dyn DataDirs>,
+    time: Clock,
     /// Tasks met while the disk was full.
     held: VecDeque<CheckpointTask>,
     /// The last write found no space.
@@ -55,8 +58,8 @@ pub(super) struct Checkpointer {
 
 /// Why a snapshot is not given out yet.
 const REPLAYS: &str = "this member is still replaying its log after a crash: try again later, or ask another member";
-/// Pause before a sweep that waits for a backup looks again.
-const HELD_PAUSE: Duration = Duration::from_millis(200);
+/// Pause before a sweep that waits for a backup or a reader checks again.
+const HELD_PAUSE: Duration = Duration::from_millis(50);
 /// Pause before a full disk is tried again.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
 /// Free bytes, beside those a checkpoint takes, at which a disk is no longer full.
@@ -67,23 +70,23 @@ const RESUMES: Duration = Duration::from_secs(20);
 
 impl Checkpointer {
     pub fn new(
-        store: Arc<Store>,
+        member: &Inner,
         tasks: Receiver<CheckpointTask>,
         apply: Sender<ApplyTask>,
-        node: Sender<LoopEvent>,
         pace: CompactionThrottle,
-        meter: Arc<dyn NodeObserver>,
         folders: Arc<dyn DataDirs>,
     ) -> Self {
+        let store = member.store.clone();
         let durable = store.revision_at_open();
         let mut checkpointer = Self {
             store,
             tasks,
             apply,
-            node,
+            node: member.inbox.clone(),
             pace,
-            meter,
+            meter: member.meter.clone(),
             folders,
+            time: member.time.clone(),
             held: VecDeque::new(),
             full: false,
             pause: false,
@@ -139,7 +142,9 @@ impl Checkpointer {
     /// True when a slice of a sweep may be done: the sweep looks at durable rows alone, so those up to its target must be there, and
     /// so must the mark, or a crash would leave a member that lacks rows and does not know it.
     pub fn may_sweep(&self) -> bool {
-        self.ready_target().is_some_and(|target| self.store.may_sweep_to(target, Instant::now()))
+        self.ready_target().is_some_and(|target| {
+            self.store.readers_allow_sweep(target, self.time.now()) && self.store.may_sweep_to(target, Instant::now())
+        })
     }
 
     /// Where a sweep goes whose rows and mark are durable.
@@ -175,7 +180,7 @@ impl Checkpointer {
             if self.ready_target().is_none() {
                 return self.tasks.recv().ok().map(Some);
             }
-            // A backup has not copied all that the sweep would remove, and nobody tells when it has.
+            // A backup or a reader holds the sweep back. Neither signals when it is done.
             match self.tasks.recv_timeout(HELD_PAUSE) {
                 Ok(task) => return Some(Some(task)),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -331,7 +336,7 @@ impl Checkpointer {
     fn begin_sweep(&mut self) {
         self.sweep = self.store.next_sweep();
         (self.sweep_begun, self.slice_due, self.sweep_again) = (None, true, false);
-        if self.sweep.is_some() && !self.may_sweep() {
+        if self.sweep.is_some() && self.ready_target().is_none() {
             let _ = self.apply.send(ApplyTask::Freeze);
         }
     }

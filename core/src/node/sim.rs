@@ -21,7 +21,7 @@ use crate::engine::RocksOptions;
 use crate::env::abort;
 use crate::env::clock::Clock;
 use crate::env::files_sim::SimFiles;
-use crate::mvcc::{EventSink, FlushPolicy, Store};
+use crate::mvcc::{EventSink, FlushPolicy, Store, Thresholds};
 use crate::queue::Receiver;
 use crate::snapshot::data_dirs_mem::MemFolders;
 use crate::snapshot::{Chunk, PinnedSnapshot, ReadCursor, Receiver as SnapshotReceiver, SnapshotError};
@@ -65,6 +65,7 @@ pub struct SteppedSettings {
     pub check_history: Option<Duration>,
     /// The `LeaseCheckpoint` feature gate.
     pub lease_checkpoints: bool,
+    pub thresholds: Thresholds,
 }
 
 /// What differs between two lives of a member, and must.
@@ -135,7 +136,7 @@ impl MemDisk {
         let (wal, replay) = Wal::open_with(Path::new(LOG_DIR), identity, self.files.shared(), settings.wal(salt))?;
         let mark = replay.snapshot.as_ref().map_or(0, |m| m.index);
         let open = || -> Result<(Arc<Store>, StateMachine), StartError> {
-            let store = Arc::new(Store::open(Arc::new(self.folders.current()), settings.delta())?);
+            let store = Arc::new(Store::open_with(Arc::new(self.folders.current()), settings.delta(), settings.thresholds)?);
             let machine = StateMachine::open(store.clone())?;
             Ok((store, machine))
         };
@@ -280,6 +281,11 @@ impl SteppedNode {
             main.take(input);
         }
         main.work();
+    }
+
+    /// Returns whether apply waits for the checkpointer to install a snapshot.
+    pub fn is_installing(&self) -> bool {
+        self.installing.is_some()
     }
 
     /// True when [`SteppedNode::step_apply`] can go on.
@@ -483,6 +489,7 @@ mod tests {
         sweep_rows: 16,
         check_history: None,
         lease_checkpoints: false,
+        thresholds: Thresholds::DEFAULT,
     };
 
     fn start(disk: &MemDisk, number: u32) -> SteppedNode {

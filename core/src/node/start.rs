@@ -270,15 +270,7 @@ impl NodeBuilder {
         let wal = log(self.wal, wal_hooks(inner.clone(), peers.clone()))?;
         let (apply, apply_tasks) = queue::unbounded();
         let (checkpointer, keeper_tasks) = queue::unbounded();
-        let keeper_thread = Checkpointer::new(
-            self.store,
-            keeper_tasks,
-            apply.clone(),
-            inbox.clone(),
-            settings.sweep,
-            settings.meter.clone(),
-            folders,
-        );
+        let keeper_thread = Checkpointer::new(&inner, keeper_tasks, apply.clone(), settings.sweep, folders);
         let last_time_ms = self.machine.position().time_ms;
         let applier = Applier {
             machine: self.machine,

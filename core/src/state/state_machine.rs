@@ -16,6 +16,7 @@ use crate::auth::{AuthTable, Identity};
 use crate::engine::EngineError;
 use crate::engine::schema::sys;
 use crate::env::mutation::{self, Mutation};
+use crate::env::paths::{self, Path};
 use crate::lease::{Lease, LeaseTable};
 use crate::mvcc::{RangeResult, RevisionEvents, Store, WriteTxn};
 use crate::types::{KeyRange, LeaseId, RangeEnd};
@@ -28,9 +29,6 @@ use std::sync::atomic::Ordering;
 
 /// The largest time to live a lease may have, in seconds; etcd's bound.
 const MAX_LEASE_TTL: i64 = 9_000_000_000;
-
-/// A lease with more keys takes a while to revoke.
-const MANY_KEYS: usize = 1000;
 
 /// Where the machine stands in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -78,8 +76,9 @@ pub enum LeaseChange {
 pub struct Applied {
     pub results: Vec<EntryResult>,
     pub events: Vec<RevisionEvents>,
-    /// There were too many events to keep: `events` are not all, and the history has them.
-    pub is_unlisted: bool,
+    /// Revisions with too many events to keep in `events`, each with a range that contains all of
+    /// its keys. Ascending.
+    pub unlisted: Vec<(i64, KeyRange)>,
     pub leases: Vec<LeaseChange>,
     /// The compaction mark moved here.
     pub compacted: Option<i64>,
@@ -150,6 +149,7 @@ impl StateMachine {
         let downgrade = store.sys_get(&sys::single(sys::DOWNGRADE))?.map(|v| String::from_utf8_lossy(&v).into_owned());
         self.shared.downgrade.store(Arc::new(downgrade));
         self.publish_members();
+        self.discard_hopeless_import()?;
         self.load_import()?;
         self.publish_alarms()?;
         self.shared.time_ms.store(self.position.time_ms, Ordering::Release);
@@ -225,6 +225,7 @@ impl StateMachine {
         self.position.time_ms = self.position.time_ms.max(batch.time_ms);
         // Before the first change shows, so that nothing shows which is newer than the clock.
         self.shared.time_ms.store(self.position.time_ms, Ordering::Release);
+        let was_unwritten = self.store.revision() <= 1;
         let mut proposals = batch.proposals;
         if mutation::is(Mutation::ApplyTwice) && index.is_multiple_of(61) {
             proposals.extend(proposals.clone());
@@ -246,6 +247,9 @@ impl StateMachine {
             host.ran(name, matches!(result, Ok(_) | Err(ApplyError::Compacted)));
             let answer = ApplyResponse { revision: self.store.revision(), term, result };
             applied.results.push(EntryResult { origin, sequence, answer });
+        }
+        if was_unwritten {
+            self.discard_hopeless_import()?;
         }
         self.moved(index, term, 0);
         Ok(applied)
@@ -284,7 +288,10 @@ impl StateMachine {
                     if let Some(lease) = leases.get(change.id) {
                         let lease = Lease { remaining: change.remaining_ttl, left: change.left, left_term: asked.term, ..lease };
                         leases.put(&self.store, lease);
-                        if !lease.has_record() {
+                        if lease.has_record() {
+                            paths::hit(Path::LeaseRecordWritten);
+                        } else {
+                            paths::hit(Path::LeaseRecordCleared);
                             applied.leases.push(LeaseChange::Unrecorded { id: lease.id });
                         }
                     }
@@ -368,6 +375,7 @@ impl StateMachine {
         let path = txn::prepare(&self.store, &self.shared.leases.read(), t)?;
         let outcome;
         if txn::is_long(t, &path) {
+            paths::hit(Path::LargeTransaction);
             let mut write = LongWrite::begin(&self.store, host, self.position.digest);
             outcome = txn::run_branch(&self.store, &mut write, t, &path, awaited)?;
             self.position.digest = write.finish(applied);
@@ -436,9 +444,10 @@ impl StateMachine {
             }
             let keys = LeaseTable::keys(&self.store, id)?;
             let leaves = if mutation::is(Mutation::LeaseLeavesKey) { 1 } else { 0 };
-            let is_long = keys.len() > MANY_KEYS;
+            let is_long = keys.len() > self.store.thresholds().max_small_lease_keys;
             let keys = keys.into_iter().skip(leaves).map(|start| KeyRange { start, end: RangeEnd::Single });
             if is_long {
+                paths::hit(Path::LargeLeaseRevocation);
                 let mut write = LongWrite::begin(&self.store, host, self.position.digest);
                 for key in keys {
                     write.txn.delete_range(&key)?;

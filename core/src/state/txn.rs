@@ -6,6 +6,7 @@
 use super::outcome::{ApplyError, ApplyFailure, Deleted, TxnOpOutcome, TxnOutcome};
 use crate::engine::EngineError;
 use crate::env::mutation::{self, Mutation};
+use crate::env::paths;
 use crate::lease::LeaseTable;
 use crate::mvcc::{Keep, RangeResult, ReadError, Store, WriteTxn};
 use crate::types::KeyRange;
@@ -246,9 +247,6 @@ pub(super) fn run_put(write: &mut WriteTxn, put: &entry::Put, awaited: &dyn Fn()
     replaced.filter(|_| put.prev_kv && awaited()).map(|found| write.load(&found)).transpose()
 }
 
-/// Bytes of pairs that are read for one operation while it is applied. More are read when its answer is sent, by another thread.
-const HELD: usize = 1 << 20;
-
 /// Where a command's changes go.
 pub(super) trait Changes {
     fn txn(&mut self) -> &mut WriteTxn;
@@ -277,16 +275,18 @@ pub(super) fn run_delete(
         let (part, next) = txn.delete_some(&range, &from)?;
         deleted.count += part.len() as i64;
         for found in part.into_iter().filter(|_| returns_previous) {
-            if held < HELD {
+            if held < txn.thresholds().max_applied_response_bytes {
                 let pair = txn.load(&found)?;
                 held += size_of::<RawKv>() + pair.0.len();
                 deleted.prev.push(pair);
             } else {
+                paths::hit(paths::Path::PreviousPairsStored);
                 deleted.stored.get_or_insert_with(|| txn.stored_pairs()).push(found);
             }
         }
         let Some(next) = next else { return Ok(deleted) };
         from = next;
+        paths::hit(paths::Path::DeletionInParts);
         write.between_parts();
     }
 }
@@ -334,7 +334,7 @@ pub(super) fn run_branch(
                 let mut held = 0;
                 let mut keep = |bytes| {
                     held += bytes;
-                    held <= HELD
+                    held <= store.thresholds().max_applied_response_bytes
                 };
                 TxnOpOutcome::Range(store.range_at(q, write.txn().revision(), &mut keep)?)
             }

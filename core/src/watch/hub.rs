@@ -32,11 +32,23 @@ pub struct HubOptions {
     pub seed: u64,
     /// Bytes of history read at once for lagging watchers; well below a stream's budget, so that a chunk mostly fits.
     pub chunk_bytes: usize,
+    /// Bytes of events that may wait for the fan-out thread. The default is one or two seconds of
+    /// writes at full speed.
+    pub queue_bytes: usize,
+    /// Bytes of events and previous pairs from which a message ends at the next revision boundary.
+    pub message_bytes: usize,
 }
 
 impl Default for HubOptions {
     fn default() -> Self {
-        Self { shards: 4, progress_interval: Duration::from_secs(600), seed: 1, chunk_bytes: 256 << 10 }
+        Self {
+            shards: 4,
+            progress_interval: Duration::from_secs(600),
+            seed: 1,
+            chunk_bytes: 256 << 10,
+            queue_bytes: 32 << 20,
+            message_bytes: 1 << 20,
+        }
     }
 }
 
@@ -74,6 +86,7 @@ impl WatchHub {
                 published,
                 interval,
                 options.seed.wrapping_add(n).wrapping_mul(0x9e37_79b9_7f4a_7c15),
+                options.message_bytes / 2,
                 counters.clone(),
             );
             Mutex::new(Shard { core, receivers: Vec::new(), requesters: Vec::new(), closed: false })
@@ -81,6 +94,8 @@ impl WatchHub {
         let shared = Shared {
             history,
             chunk_bytes: options.chunk_bytes,
+            queue_bytes: options.queue_bytes,
+            message_bytes: options.message_bytes,
             shards: (0..options.shards.max(1) as u64).map(shard).collect(),
             next_shard: AtomicUsize::new(0),
             queue: Mutex::default(),
@@ -101,7 +116,7 @@ impl WatchHub {
             && events(&revisions) <= FEW_EVENTS
         {
             // Who comes at this moment reads them from history. To let go of many would take a while.
-            return self.shared.enqueue(Job::Jump(last.revision), 0, last.revision);
+            return self.shared.enqueue(Job::Jump { revision: last.revision, floor: 0 }, 0, last.revision);
         }
         Counters::add(&self.shared.counters.pending, events(&revisions));
         let bytes = revisions.iter().flat_map(|r| &r.events).map(|e| OVERHEAD + e.kv.0.len()).sum();
@@ -110,14 +125,21 @@ impl WatchHub {
         }
     }
 
-    /// Ends the watches that need revisions below the new compaction mark.
-    pub fn compacted(&self, mark: i64) {
-        self.shared.enqueue(Job::Compacted(mark), 0, mark);
+    /// Queues a revision whose events are only in the history. Watchers outside `keys` stay live.
+    pub fn publish_unlisted(&self, revision: i64, keys: KeyRange) {
+        self.shared.enqueue(Job::Unlisted(revision, keys), 0, revision);
     }
 
-    /// The store was replaced by a snapshot at `revision`: each watcher resumes from its own next revision.
+    /// Reports a compaction whose sweep has not started. The sweep waits until every watcher has the
+    /// events below `mark`, within the limits of a [`crate::mvcc::ReadHold`].
+    pub fn compacted(&self, mark: i64) {
+        self.shared.enqueue(Job::Compacted(mark, self.shared.history.hold(i64::MIN)), 0, mark);
+    }
+
+    /// Reports that a snapshot, an import or a takeover moved the store to `revision`. Each watcher
+    /// resumes from its own next revision, and is canceled if that revision is compacted.
     pub fn reset(&self, revision: i64) {
-        self.shared.enqueue(Job::Jump(revision), 0, revision);
+        self.shared.enqueue(Job::Jump { revision, floor: self.shared.history.compact_revision() }, 0, revision);
     }
 
     /// Opens a stream. It ends when the receiver is dropped, when the handle closes it, or with the hub.
@@ -172,6 +194,10 @@ impl WatchHub {
 impl EventSink for Arc<WatchHub> {
     fn publish(&self, events: Vec<RevisionEvents>) {
         WatchHub::publish(self, events);
+    }
+
+    fn publish_unlisted(&self, revision: i64, keys: KeyRange) {
+        WatchHub::publish_unlisted(self, revision, keys);
     }
 
     fn compacted(&self, revision: i64) {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use super::History;
 use super::index::Options;
 use super::message::{EventBlock, SharedEvent};
-use crate::mvcc::ReadError;
+use crate::env::paths::{self, Path};
+use crate::mvcc::{ReadError, ReadHold};
 use crate::types::{KeyRange, Revision};
 
 /// Bytes of history read at once.
@@ -20,6 +21,8 @@ pub struct LongRevision {
     /// Those that follow.
     stored: Option<Stored>,
     prev_kv: bool,
+    /// Keeps the events and their previous pairs, so that every clone reads the same.
+    hold: ReadHold,
 }
 
 #[derive(Clone, Debug)]
@@ -33,13 +36,16 @@ struct Stored {
 
 impl LongRevision {
     /// The events in the history from `first` to `last` that a watcher of `range` wants, as it does these two.
-    pub(super) fn stored(range: KeyRange, options: Options, first: Revision, last: Revision) -> Self {
-        Self { ahead: VecDeque::new(), stored: Some(Stored { range, options, next: first, last }), prev_kv: options.prev_kv }
+    pub(super) fn stored(range: KeyRange, options: Options, first: Revision, last: Revision, hold: ReadHold) -> Self {
+        paths::hit(Path::LongRevisionStored);
+        Self { ahead: VecDeque::new(), stored: Some(Stored { range, options, next: first, last }), prev_kv: options.prev_kv, hold }
     }
 
     /// Events that are long by the pairs before them alone.
-    pub(super) fn with_previous(events: &[Arc<SharedEvent>]) -> Self {
-        Self { ahead: events.iter().cloned().collect(), stored: None, prev_kv: true }
+    pub(super) fn with_previous(events: &[Arc<SharedEvent>], hold: ReadHold) -> Self {
+        paths::hit(Path::LongRevisionByPreviousPairs);
+        // A watcher without a hold could otherwise mark a shared event's previous pair as compacted.
+        Self { ahead: events.iter().cloned().map(SharedEvent::unshared).collect(), stored: None, prev_kv: true, hold }
     }
 
     /// True when all were given.
@@ -50,15 +56,16 @@ impl LongRevision {
     /// The next events: as many as `max_bytes` hold, and at least one unless it is over.
     ///
     /// # Errors
-    /// `Compacted` when a compaction has passed the revision meanwhile.
+    /// Returns `Compacted` if the hold has expired and a sweep has passed the revision.
     pub fn read(&mut self, history: &dyn History, max_bytes: usize) -> Result<Arc<EventBlock>, ReadError> {
+        self.hold.record_progress();
         let (mut events, mut bytes) = (Vec::new(), 0);
         while !self.is_over() {
             let Some(event) = self.ahead.pop_front() else {
                 self.read_page(history)?;
                 continue;
             };
-            let event = if self.prev_kv { SharedEvent::with_previous(event, history) } else { event };
+            let event = if self.prev_kv { SharedEvent::with_previous(event, history, &self.hold) } else { event };
             bytes += event.told(self.prev_kv);
             if bytes > max_bytes && !events.is_empty() {
                 self.ahead.push_front(event);

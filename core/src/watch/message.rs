@@ -12,7 +12,7 @@ use bytes::Bytes;
 use quorate_proto::RawKv;
 
 use super::{History, LongRevision};
-use crate::mvcc::Event;
+use crate::mvcc::{Event, ReadHold};
 use crate::types::{KeyRange, Revision};
 
 /// Bytes of bookkeeping counted for each event and each message besides its payload.
@@ -158,21 +158,26 @@ impl SharedEvent {
     }
 
     /// Reads the pair before, unless it is known. One that cannot be read is left out, as a compacted one is.
-    fn fill_previous(&self, history: &dyn History) {
+    fn fill_previous(&self, history: &dyn History, hold: Option<&ReadHold>) {
         self.prev.get_or_init(|| {
             let Event { key, revision, .. } = &self.event;
-            history.previous(key, revision.main).unwrap_or_else(|error| {
+            history.previous(key, revision.main, hold).unwrap_or_else(|error| {
                 tracing::warn!(?error, revision = revision.main, "previous pair of a watched key not read");
                 None
             })
         });
     }
 
-    /// The event with its pair before, which others who share the event do not keep in memory.
-    pub(super) fn with_previous(event: Arc<Self>, history: &dyn History) -> Arc<Self> {
+    /// Returns the event, or a private copy if it is shared and its previous pair is still unread.
+    pub(super) fn unshared(event: Arc<Self>) -> Arc<Self> {
         let is_shared = event.prev.get().is_none() && Arc::strong_count(&event) > 1;
-        let own = if is_shared { Self::new(event.event.clone()) } else { event };
-        own.fill_previous(history);
+        if is_shared { Self::new(event.event.clone()) } else { event }
+    }
+
+    /// The event with its pair before, which others who share the event do not keep in memory.
+    pub(super) fn with_previous(event: Arc<Self>, history: &dyn History, hold: &ReadHold) -> Arc<Self> {
+        let own = Self::unshared(event);
+        own.fill_previous(history, Some(hold));
         own
     }
 
@@ -239,15 +244,15 @@ impl EventBlock {
                 let first = self.events.partition_point(|other| main(other) == self.first_revision());
                 return Some(if begins > 0 { Cut::At(begins) } else { Cut::Long(first) });
             }
-            shared.fill_previous(history);
+            shared.fill_previous(history, None);
             told += shared.told(true);
         }
         None
     }
 
     /// The block, which is one revision and shows the pairs before, to be read in parts.
-    pub(super) fn long(&self) -> LongRevision {
-        LongRevision::with_previous(&self.events)
+    pub(super) fn long(&self, history: &dyn History) -> LongRevision {
+        LongRevision::with_previous(&self.events, history.hold(self.first_revision() - 1))
     }
 
     /// The first `count` events, and the others.

@@ -15,6 +15,8 @@
 //! - Publish waits for nobody. A stream whose client is slow holds at most its byte budget and one oversized message; what is
 //!   beyond it is read from history again when the client has caught up.
 //! - A revision that is too long for memory stays in history; its message only says where ([`LongRevision`]).
+//! - A compaction does not cancel a watcher that exists. A lagging watcher or a long revision delays
+//!   the sweep instead, and fails only beyond the limits of its [`ReadHold`].
 //! - A progress message follows every event at or below its revision on that stream.
 //!
 //! The core ([`core`]) knows neither threads nor clocks; [`hub`] adds both. Encoding is left to the API layer.
@@ -34,7 +36,7 @@ mod tests;
 
 use quorate_proto::RawKv;
 
-use crate::mvcc::{EventPage, ReadError, Store};
+use crate::mvcc::{EventPage, ReadError, ReadHold, Store};
 use crate::types::Revision;
 
 pub use self::core::Limits;
@@ -57,11 +59,15 @@ pub trait History: Send + Sync {
     /// The events from `from` on, up to main revision `to`, ending at any event once about `max_bytes` were read.
     ///
     /// # Errors
-    /// `Compacted` when `from` is below the compaction mark; a watch may start at the mark itself.
+    /// Returns `Compacted` if a sweep has passed `from`.
     fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError>;
 
     /// The pair as it stood just before the main revision `before`; none when there was none or it is compacted.
-    fn previous(&self, key: &[u8], before: i64) -> Result<Option<RawKv>, ReadError>;
+    /// With a `hold`, a compacted pair stays readable until it is swept.
+    fn previous(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<RawKv>, ReadError>;
+
+    /// Delays sweeps of the history from `revision` on, or from the sweep position if that is later.
+    fn hold(&self, revision: i64) -> ReadHold;
 }
 
 impl History for Store {
@@ -77,7 +83,11 @@ impl History for Store {
         Store::events(self, from, to, max_bytes)
     }
 
-    fn previous(&self, key: &[u8], before: i64) -> Result<Option<RawKv>, ReadError> {
-        Store::previous(self, key, before)
+    fn previous(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<RawKv>, ReadError> {
+        Store::previous(self, key, before, hold)
+    }
+
+    fn hold(&self, revision: i64) -> ReadHold {
+        self.hold_for_reading(revision)
     }
 }

@@ -3,7 +3,7 @@
 //! The fan-out thread hands each batch to every shard in order; the catch-up thread reads history for lagging watchers, the farther and
 //! the nearer in turn. Locks are held for one batch or chunk in one shard, never across a read of history.
 //!
-//! Invariants: a shard sees batches in the order of publish; the queue holds at most [`QUEUE_BYTES`] and one batch, beyond which
+//! Invariants: a shard sees batches in the order of publish; the queue holds at most `queue_bytes` and one batch, beyond which
 //! its content is dropped and all watchers read that part from history.
 
 use std::collections::VecDeque;
@@ -19,11 +19,10 @@ use super::chunk::{self, Chunk};
 use super::core::{Batch, ShardEffects, Spans, StreamKey, WatchShard};
 use super::counters::Counters;
 use super::message::WatchMessage;
-use crate::mvcc::{ReadError, RevisionEvents};
-use crate::types::Revision;
+use crate::env::paths::{self, Path};
+use crate::mvcc::{ReadError, ReadHold, RevisionEvents};
+use crate::types::{KeyRange, Revision};
 
-/// Bytes of events that may wait for the fan-out thread: a second or two of writes at full speed.
-const QUEUE_BYTES: usize = 32 * 1024 * 1024;
 /// Bytes in a batch of jobs that the fan-out thread takes as one: what a busy store publishes meanwhile costs one wake a stream.
 const MERGE_BYTES: usize = 256 * 1024;
 /// Bytes of events that wait for the fan-out thread's next tick while nobody watches: a wake for each batch would serve nobody.
@@ -37,8 +36,10 @@ const RETRY: Duration = Duration::from_millis(1);
 
 pub(super) struct Shared {
     pub history: Arc<dyn History>,
-    /// As [`super::HubOptions::chunk_bytes`].
+    /// These three sizes are described in [`super::HubOptions`].
     pub chunk_bytes: usize,
+    pub queue_bytes: usize,
+    pub message_bytes: usize,
     pub shards: Box<[Mutex<Shard>]>,
     pub next_shard: AtomicUsize,
     pub queue: Mutex<Queue>,
@@ -72,8 +73,15 @@ pub(super) struct Queue {
 
 pub(super) enum Job {
     Publish(Vec<RevisionEvents>, usize),
-    Jump(i64),
-    Compacted(i64),
+    /// A revision whose events are only in the history, and a range that contains their keys.
+    Unlisted(i64, KeyRange),
+    /// All revisions up to `revision` are only in the history. Watchers below `floor` are canceled.
+    Jump {
+        revision: i64,
+        floor: i64,
+    },
+    /// A compaction mark, and a hold that delays its sweep until the job has run.
+    Compacted(i64, ReadHold),
 }
 
 #[derive(Default)]
@@ -175,25 +183,31 @@ impl Shared {
             // Under the queue's lock, so that nothing later overtakes it.
             return self.run(job);
         }
-        let overflows = matches!(job, Job::Publish(..)) && queue.bytes > 0 && queue.bytes + bytes > QUEUE_BYTES;
+        let overflows = matches!(job, Job::Publish(..)) && queue.bytes > 0 && queue.bytes + bytes > self.queue_bytes;
         if overflows {
+            paths::hit(Path::WatchQueueOverflow);
             tracing::warn!(
                 queued_bytes = queue.bytes,
                 revision,
                 "sending watch events is behind; slow watchers catch up from history"
             );
         }
-        if overflows || matches!(job, Job::Jump(_)) {
+        let holds_sweep = matches!(job, Job::Compacted(..));
+        if overflows || matches!(job, Job::Jump { .. }) {
+            let floors = queue.jobs.iter().chain([&job]).map(|job| if let Job::Jump { floor, .. } = job { *floor } else { 0 });
+            let floor = floors.max().unwrap_or(0);
             // History holds what is dropped here; only marks are still of use.
-            queue.jobs.retain(|job| matches!(job, Job::Compacted(_)));
+            queue.jobs.retain(|job| matches!(job, Job::Compacted(..)));
             self.counters.pending.store(0, Ordering::Relaxed);
             queue.bytes = 0;
-            queue.jobs.push_back(Job::Jump(revision));
+            // The jump goes first, so that the watchers that it leaves behind get the marks' holds.
+            queue.jobs.push_front(Job::Jump { revision, floor });
         } else {
             queue.bytes += bytes;
             queue.jobs.push_back(job);
         }
-        let wake = std::mem::take(&mut queue.sleeps) || queue.bytes >= UNWATCHED_BYTES || self.counters.watchers() > 0;
+        let wake =
+            std::mem::take(&mut queue.sleeps) || holds_sweep || queue.bytes >= UNWATCHED_BYTES || self.counters.watchers() > 0;
         drop(queue);
         if wake {
             self.queue_filled.notify_one();
@@ -236,8 +250,9 @@ impl Shared {
                 // A batch that was dropped meanwhile is counted off already.
                 let _ = self.counters.pending.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| Some(n.saturating_sub(count)));
             }
-            Job::Jump(revision) => self.each_shard(|core| core.jump(revision)),
-            Job::Compacted(mark) => self.each_shard(|core| core.compacted(mark)),
+            Job::Unlisted(revision, keys) => self.each_shard(|core| core.publish_unlisted(revision, &keys)),
+            Job::Jump { revision, floor } => self.each_shard(|core| core.jump(revision, floor)),
+            Job::Compacted(mark, hold) => self.each_shard(|core| core.compacted(mark, &hold)),
         }
     }
 
@@ -340,8 +355,9 @@ impl Shared {
             Ok(to) => *cursor = to + 2,
             Err(ReadError::FutureRevision) => return CatchUpRound::NotYet,
             Err(ReadError::Compacted) if self.history.compact_revision() > from => {
+                let hold = self.history.hold(i64::MIN);
                 let mark = self.history.compact_revision();
-                self.each_shard(|core| core.compacted(mark));
+                self.each_shard(|core| core.compacted(mark, &hold));
             }
             Err(error) => {
                 tracing::error!(?error, revision = from, "cannot read the history; canceling its watches");
@@ -365,6 +381,7 @@ impl Shared {
 
     /// Walks over a long revision once for all, so that each watcher has to read only the part that concerns it.
     fn pass_long(&self, revision: i64) -> Result<(), ReadError> {
+        let hold = self.history.hold(revision - 1);
         let mut found: Vec<_> = self.shards.iter().map(|shard| (Spans::default(), shard.lock().core.newest())).collect();
         let mut next = Some(Revision::new(revision, 0));
         while let Some(from) = next {
@@ -375,7 +392,7 @@ impl Shared {
             next = page.next;
         }
         for (shard, (spans, newest)) in found.iter().enumerate() {
-            self.with(shard, |core| core.catch_up_long(revision, spans, *newest));
+            self.with(shard, |core| core.catch_up_long(revision, spans, *newest, &hold));
         }
         Ok(())
     }

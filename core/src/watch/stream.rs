@@ -2,7 +2,8 @@
 //! messages to send.
 //!
 //! What a message takes beyond what the hub holds of it, the pairs before its events, is read here and in parts, so that one message
-//! is never much larger than [`MESSAGE_BYTES`] unless one revision is. The pairs before make none much larger than [`LONG_BYTES`].
+//! is never much larger than [`super::HubOptions::message_bytes`] unless one revision is. Previous
+//! pairs make none much larger than [`LONG_MESSAGES`] times that.
 //!
 //! Invariants: messages come out in the order of the outbox; what the receiver holds still counts against the stream's budget
 //! until it comes for more; dropping the receiver frees all that the stream had.
@@ -17,12 +18,11 @@ use tokio_stream::Stream;
 use super::core::StreamKey;
 use super::message::{CreateWatch, Cut, WatchMessage};
 use super::shared::Shared;
+use crate::env::paths::{self, Path};
 use crate::mvcc::ReadError;
 
-/// Bytes from which a message ends with the revision at hand, once the pairs before its events were read.
-const MESSAGE_BYTES: usize = 1024 * 1024;
-/// Bytes with the pairs before from which a revision is given as [`WatchMessage::Long`].
-const LONG_BYTES: usize = 4 * MESSAGE_BYTES;
+/// A revision whose events and previous pairs fill this many messages is a [`WatchMessage::Long`].
+const LONG_MESSAGES: usize = 4;
 
 /// The request side of a stream. Calls are short and never wait; answers come through the receiver, in the order of the calls.
 #[derive(Clone)]
@@ -139,7 +139,7 @@ impl StreamReceiver {
     /// events in any revision.
     ///
     /// # Errors
-    /// When the revision was compacted meanwhile, or cannot be read. The stream is then of no more use.
+    /// When the revision was swept meanwhile, or cannot be read. The stream is then of no more use.
     pub fn whole(&self, message: WatchMessage) -> Result<WatchMessage, ReadError> {
         let WatchMessage::Long { id, mut events, revision, .. } = message else { return Ok(message) };
         Ok(WatchMessage::Events { id, events: events.read(&*self.handle.shared.history, usize::MAX)?, revision, fragment: false })
@@ -159,20 +159,23 @@ impl StreamReceiver {
     /// Does for a message what was kept off the publish path: reads the pairs before, cuts fragments.
     fn finish(&mut self, message: WatchMessage) -> WatchMessage {
         let WatchMessage::Events { id, mut events, mut revision, fragment } = message else { return message };
-        let cut = events.fill_previous(&*self.handle.shared.history, MESSAGE_BYTES, LONG_BYTES);
+        let Shared { history, message_bytes, .. } = &*self.handle.shared;
+        let cut = events.fill_previous(&**history, *message_bytes, LONG_MESSAGES * message_bytes);
         if let Some(Cut::At(count) | Cut::Long(count)) = cut
             && count < events.len()
         {
+            paths::hit(Path::WatchMessageSplit);
             let (first, rest) = events.split(count);
             self.rest = Some(WatchMessage::Events { id, events: rest, revision, fragment });
             revision = first.last_revision();
             events = first;
         }
         if let Some(Cut::Long(_)) = cut {
-            return WatchMessage::Long { id, events: Box::new(events.long()), revision, fragment };
+            return WatchMessage::Long { id, events: Box::new(events.long(&**history)), revision, fragment };
         }
         let pieces = if fragment { events.fragments(self.fragment_bytes) } else { None };
         let Some(pieces) = pieces else { return WatchMessage::Events { id, events, revision, fragment: false } };
+        paths::hit(Path::WatchMessageFragmented);
         let last = pieces.len() - 1;
         let piece = |(at, events)| WatchMessage::Events { id, events, revision, fragment: at < last };
         self.pieces.extend(pieces.into_iter().enumerate().map(piece));

@@ -49,9 +49,21 @@ impl AnswerShare {
     pub fn take_or_leave(&mut self, bytes: usize) -> bool {
         let taken = self.take(bytes);
         if !taken {
-            *self = self.of.share();
+            self.shrink_to(0);
         }
         taken
+    }
+
+    /// Returns the reserved bytes.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Releases all but `bytes` of the reservation.
+    pub fn shrink_to(&mut self, bytes: u64) {
+        let released = self.bytes.saturating_sub(bytes);
+        self.bytes -= released;
+        self.of.free.fetch_add(released, Ordering::Relaxed);
     }
 }
 

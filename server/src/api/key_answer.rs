@@ -34,7 +34,7 @@ pub struct KeyAnswer<R> {
     /// Without the pairs that are `stored`.
     pub message: R,
     pub stored: Stored,
-    /// Held as long as the pairs of `message`.
+    /// Held as long as the pairs of `message` and the buffered pairs of `stored`.
     pub memory: Option<AnswerShare>,
 }
 
@@ -59,12 +59,21 @@ impl<R: Lists> KeyAnswer<R> {
         Some(self.message.encoded_len()).filter(|length| *length <= PIECE && self.is_whole())
     }
 
-    /// Measures what a write has left in the store for its answer. Whatever goes wrong here, the write is done.
+    /// Reads the pairs that an applied write left in the store, and keeps them if the response memory
+    /// has room. The other pairs are measured and read again while they are sent.
     pub async fn measured(mut self, ctx: &ApiContext) -> Result<Self, Status> {
         if !self.is_whole() {
-            let mut stored = self.stored;
-            let measure = move |_: &_| stored.iter_mut().flatten().try_for_each(|pairs| pairs.measure()).map(|()| stored);
-            self.stored = ctx.read(false, measure).await.map_err(|error| {
+            let (mut stored, mut memory) = (self.stored, ctx.answers.share());
+            let measure = move |_: &_| {
+                for pairs in stored.iter_mut().flatten() {
+                    let reserved = memory.bytes();
+                    if !pairs.buffer_or_measure(&mut |bytes| memory.take(bytes))? {
+                        memory.shrink_to(reserved);
+                    }
+                }
+                Ok((stored, Some(memory)))
+            };
+            (self.stored, self.memory) = ctx.read(false, measure).await.map_err(|error| {
                 Status::unknown(format!("the request was applied, but its answer cannot be read: {}", error.message()))
             })?;
         }

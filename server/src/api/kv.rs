@@ -283,7 +283,8 @@ fn op_response(outcome: TxnOpOutcome, stored: &mut Stored) -> pb::response_op::R
     }
 }
 
-/// Answers a compaction; with `physical`, after the superseded rows are gone.
+/// Handles a compaction. With `physical`, waits until the superseded rows are gone, unless slow
+/// readers postpone their removal.
 pub async fn compact(ctx: &ApiContext, caller: Caller, request: pb::CompactionRequest) -> Result<pb::CompactionResponse, Status> {
     let compact = entry::Compact { revision: request.revision };
     match ctx.propose(&caller, entry::command::Op::Compact(compact)).await? {

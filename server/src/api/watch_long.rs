@@ -1,8 +1,9 @@
 //! A revision that is too long for memory on its way to a watcher. gRPC tells a message's length first, so unless the watcher takes fragments
 //! the revision is read twice: to be measured, and while it is sent.
 //!
-//! When a compaction takes some of it meanwhile, the stream ends as `Unavailable`. The client resumes its watches, and gets what is left or is told
-//! of the compaction.
+//! The revision holds back the compaction sweep meanwhile. If a slow client exceeds the limits of
+//! that hold, the stream ends as `Unavailable`. The client then resumes its watches, and gets the
+//! remaining events or a compaction error.
 
 use bytes::Bytes;
 use quorate_proto::etcdserverpb as pb;
@@ -59,7 +60,7 @@ impl LongAnswer {
         out.send(beginning).await;
         while !events.is_over() {
             (part, events) = read(events, PART_BYTES).await?;
-            // A pair before that was compacted meanwhile is left out.
+            // The length differs if the hold expired and a sweep removed a previous pair.
             left = left.checked_sub(part.len()).filter(|left| (*left == 0) == events.is_over()).ok_or_else(|| lost(CHANGED))?;
             out.send_many(0, Frames::continuation(part)).await;
         }

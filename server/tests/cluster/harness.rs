@@ -56,6 +56,10 @@ impl EventSink for Recorder {
         }
     }
 
+    fn publish_unlisted(&self, revision: i64, _: quorate::types::KeyRange) {
+        self.publish(vec![RevisionEvents { revision, events: Vec::new() }]);
+    }
+
     fn compacted(&self, _: i64) {
         // Tests hold this lock to block the apply thread.
         drop(self.0.lock().unwrap());

@@ -1,12 +1,13 @@
 //! The machine's part in taking the place of another cluster: its state is laid aside, sealed and taken up step by step; while it is followed,
 //! no lease ends by itself; when it is gone, this one takes over with what there is.
 //!
-//! Until it is sealed nothing shows of it, and a later import forgets it. Sealed it is all there, on every member: whoever leads can go on with
+//! Until it is sealed nothing shows of it, and a later import or a write discards it. Sealed it is all there, on every member: whoever leads can go on with
 //! it, and until the last step nobody may change anything. Rows beside the key space come with that step.
 
 use super::{Applied, ApplyFailure, LeaseChange, StateMachine, digest};
 use crate::engine::EngineError;
 use crate::engine::schema::sys;
+use crate::env::paths::{self, Path};
 use crate::mvcc::HistoryRow;
 use crate::state::outcome::{ApplyError, ApplyResult};
 use crate::types::Revision;
@@ -46,11 +47,34 @@ impl StateMachine {
     }
 
     fn import_of(&self, id: u64) -> Result<ImportState, ApplyFailure> {
-        let state = self.import_state()?.filter(|state| state.id == id);
-        Ok(state.ok_or(ApplyError::Import(OVERTAKEN))?)
+        match self.import_state()? {
+            Some(state) if state.id == id => Ok(state),
+            None if self.store.revision() > 1 => Err(ApplyError::Import(NOT_EMPTY).into()),
+            _ => Err(ApplyError::Import(OVERTAKEN).into()),
+        }
+    }
+
+    /// Removes an unsealed import from a store that has been written to, where it can never be sealed.
+    ///
+    /// Leases and users also prevent the seal, but they can disappear again. Older releases would
+    /// then seal the staged rows, so every member must keep those rows until the first write.
+    pub(super) fn discard_hopeless_import(&self) -> Result<(), EngineError> {
+        if self.store.revision() > 1
+            && let Some(state) = self.import_state()?.filter(|state| !state.sealed)
+        {
+            paths::hit(Path::ImportDiscarded);
+            self.remove_staged_rows(&state);
+            self.store.put_sys(sys::single(sys::IMPORT), None);
+        }
+        Ok(())
+    }
+
+    fn remove_staged_rows(&self, state: &ImportState) {
+        (0..state.count).for_each(|number| self.store.put_sys(sys::import_rows(number), None));
     }
 
     pub(super) fn import(&mut self, command: import::Op, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
+        self.discard_hopeless_import()?;
         match command {
             import::Op::Begin(begin) => {
                 let before = self.import_state()?.unwrap_or_default();
@@ -61,7 +85,10 @@ impl StateMachine {
                     return Err(ApplyError::Import("an earlier import must be completed first").into());
                 }
                 self.is_empty()?;
-                (0..before.count).for_each(|number| self.store.put_sys(sys::import_rows(number), None));
+                if before.count > 0 {
+                    paths::hit(Path::ImportRestarted);
+                    self.remove_staged_rows(&before);
+                }
                 self.put_import(&ImportState { id: begin.id, ..ImportState::default() });
             }
             import::Op::Rows(rows) => {
@@ -74,6 +101,7 @@ impl StateMachine {
                     return Err(ApplyError::Import(OVERTAKEN).into());
                 }
                 state.count += 1;
+                paths::hit(Path::ImportStaged);
                 self.store.put_sys(sys::import_rows(rows.number), Some(rows.encode_to_vec().into()));
                 self.put_import(&state);
             }
@@ -137,6 +165,7 @@ impl StateMachine {
         self.load_import()?;
         self.publish_alarms()?;
         self.renew_leases(applied);
+        paths::hit(Path::ImportInstalled);
         applied.imported = Some(state.revision);
         applied.compacted = Some(state.compacted).filter(|mark| *mark > 0);
         Ok(())
@@ -145,7 +174,10 @@ impl StateMachine {
     /// Keeps every lease for a while, whether or not its owner renews it; for no time at all they live on by themselves, from now.
     pub(super) fn hold_leases(&mut self, seconds: i64, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
         let until = (seconds > 0).then(|| self.position.time_ms.saturating_add(seconds.saturating_mul(1000)));
-        if until.is_none() && self.shared.lease_hold_ms() > 0 {
+        if until.is_some() {
+            paths::hit(Path::LeaseHoldSet);
+        } else if self.shared.lease_hold_ms() > 0 {
+            paths::hit(Path::LeaseHoldReleased);
             self.renew_leases(applied);
         }
         self.store.put_sys(sys::single(sys::LEASE_HOLD), until.map(|until| Bytes::copy_from_slice(&until.to_be_bytes())));
@@ -174,6 +206,7 @@ impl StateMachine {
         self.load_import()?;
         self.renew_leases(applied);
         applied.leases.push(LeaseChange::Hold { until_ms: 0 });
+        paths::hit(Path::Takeover);
         applied.imported = Some(revision);
         applied.compacted = Some(revision);
         Ok(ApplyResult::Done)
@@ -298,6 +331,54 @@ mod tests {
             let refused = apply(&mut machine, all.len() as u64 + 2, Op::Import(begin));
             assert_eq!(refused, Err(ApplyError::Import(NOT_EMPTY)), "seed {seed}");
         }
+    }
+
+    fn staged_rows(store: &Store) -> usize {
+        [sys::single(sys::IMPORT), sys::import_rows(0), sys::import_rows(1)]
+            .iter()
+            .flat_map(|key| store.sys_get(key).unwrap())
+            .count()
+    }
+
+    /// Returns a state machine at index 3 with an unfinished import, and the command that seals it.
+    fn machine_with_staged_import() -> (StateMachine, Op) {
+        let mut machine = StateMachine::open(Arc::new(Store::open(Arc::<MemEngine>::default(), POLICY).unwrap())).unwrap();
+        let wrap = |op| Op::Import(entry::Import { op: Some(op) });
+        apply(&mut machine, 1, wrap(import::Op::Begin(ImportBegin { id: 1 }))).unwrap();
+        for number in 0..2 {
+            apply(&mut machine, 2 + u64::from(number), wrap(import::Op::Rows(ImportRows { id: 1, number, ..Default::default() })))
+                .unwrap();
+        }
+        assert_eq!(staged_rows(machine.store()), 3);
+        (machine, wrap(import::Op::Seal(ImportSeal { id: 1, count: 2, revision: 1, compacted: -1 })))
+    }
+
+    #[test]
+    fn first_write_discards_an_unsealed_import() {
+        let (mut machine, seal) = machine_with_staged_import();
+        apply(&mut machine, 4, Op::Put(entry::Put { key: "mine".into(), ..Default::default() })).unwrap();
+        assert_eq!(staged_rows(machine.store()), 0);
+        assert_eq!(apply(&mut machine, 5, seal), Err(ApplyError::Import(NOT_EMPTY)));
+    }
+
+    /// Older releases kept the staged rows after a write.
+    #[test]
+    fn import_left_by_an_older_release_is_discarded_on_open() {
+        let (machine, _) = machine_with_staged_import();
+        let mut write = machine.store().write();
+        write.put(b"mine", b"", 0).unwrap();
+        write.finish();
+        assert_eq!(staged_rows(StateMachine::open(machine.store().clone()).unwrap().store()), 0);
+    }
+
+    /// Older releases accept this sequence, so their logs must replay to the same state.
+    #[test]
+    fn import_rejected_for_a_lease_can_be_sealed_after_the_lease_ends() {
+        let (mut machine, seal) = machine_with_staged_import();
+        apply(&mut machine, 4, Op::LeaseGrant(entry::LeaseGrant { id: 7, ttl: 5 })).unwrap();
+        assert_eq!(apply(&mut machine, 5, seal.clone()), Err(ApplyError::Import(NOT_EMPTY)));
+        apply(&mut machine, 6, Op::LeaseRevoke(entry::LeaseRevoke { ids: vec![7] })).unwrap();
+        assert_eq!(apply(&mut machine, 7, seal), Ok(ApplyResult::Done));
     }
 
     /// A takeover leaves the pairs as they are and moves every revision beyond what anybody has seen; it happens once, also when it is asked for

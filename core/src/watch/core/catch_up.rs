@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use super::{Batch, WatchShard};
-use crate::mvcc::Event;
+use crate::mvcc::{Event, ReadHold};
 use crate::types::Revision;
 use crate::watch::LongRevision;
 use crate::watch::index::{GroupId, WatcherId};
@@ -68,7 +68,7 @@ impl WatchShard {
 
     /// Takes watchers past a long revision, whose `spans` were begun when the watcher `newest` was the newest one. Those who came later wait for
     /// the next round.
-    pub fn catch_up_long(&mut self, revision: i64, spans: &Spans, newest: u64) {
+    pub fn catch_up_long(&mut self, revision: i64, spans: &Spans, newest: u64, hold: &ReadHold) {
         let cohort: Vec<_> = self.resumable.range((revision, 0)..(revision + 1, 0)).map(|(_, id)| *id).collect();
         for id in cohort {
             let watcher = self.watchers[id as usize].as_ref().expect("resumable holds watchers that exist");
@@ -78,7 +78,8 @@ impl WatchShard {
             self.resumable.remove(&(revision, id));
             let told = spans.0.get(&watcher.group).map(|span| {
                 let group = self.index.group(watcher.group);
-                let events = Box::new(LongRevision::stored(group.range.clone(), group.options, span.first, span.last));
+                let events =
+                    Box::new(LongRevision::stored(group.range.clone(), group.options, span.first, span.last, hold.clone()));
                 (WatchMessage::Long { id: watcher.id, events, revision, fragment: watcher.fragment }, span.events)
             });
             let fits = told.is_none_or(|(message, events)| self.offer_message(id, message, events));
@@ -102,7 +103,7 @@ impl WatchShard {
         let events = &self.matches.events[group as usize];
         let start = events.partition_point(|event| event.event().revision.main < from);
         let prev_kv = self.index.group(group).options.prev_kv;
-        let blocks = shared.entry((group, start)).or_insert_with(|| super::blocks(&events[start..], prev_kv));
+        let blocks = shared.entry((group, start)).or_insert_with(|| super::blocks(&events[start..], prev_kv, self.block_bytes));
         let stopped = self.offer(id, blocks, to);
         self.resume_later(id, stopped, to);
     }
@@ -112,6 +113,10 @@ impl WatchShard {
         let watcher = self.watchers[id as usize].as_mut().expect("resumable holds watchers that exist");
         let stream = &mut self.streams[watcher.stream as usize];
         watcher.from = stopped.unwrap_or(to + 1);
+        watcher.hold.take_if(|(mark, _)| watcher.from >= *mark);
+        if let Some((_, hold)) = &watcher.hold {
+            hold.record_progress();
+        }
         if stopped.is_some() {
             stream.parked = true;
         } else if to < self.published {

@@ -23,11 +23,9 @@ use super::counters::Counters;
 use super::index::{GroupId, Index, Options, WatcherId};
 use super::message::{CreateWatch, EventBlock, SharedEvent, WatchMessage};
 use crate::env::mutation::{self, Mutation};
-use crate::mvcc::RevisionEvents;
+use crate::env::paths::{self, Path};
+use crate::mvcc::{ReadHold, RevisionEvents};
 use crate::types::KeyRange;
-
-/// A block is closed at the next revision border once it has this many bytes: a client gets large batches in several messages.
-const BLOCK_BYTES: usize = 512 * 1024;
 
 /// etcd's texts for creates that are refused.
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
@@ -75,6 +73,11 @@ pub(super) struct Batch {
 
 pub(super) struct WatchShard {
     published: i64,
+    /// The compaction mark at the last snapshot, import or takeover. The history below it may belong
+    /// to another cluster, so no watcher reads it.
+    floor: i64,
+    /// A block ends at the next revision boundary once it has this many bytes.
+    block_bytes: usize,
     index: Index,
     streams: Vec<Stream>,
     free_streams: Vec<u32>,
@@ -121,6 +124,8 @@ struct Watcher {
     /// Events below are not for this watcher: it had them or never wanted them.
     from: i64,
     lagging: bool,
+    /// A compaction mark above `from`, and the hold that delays its sweep. Only while lagging.
+    hold: Option<(i64, ReadHold)>,
     fragment: bool,
     /// Below this revision there is no progress to tell.
     quiet_until: i64,
@@ -150,9 +155,11 @@ impl Batch {
 
 impl WatchShard {
     /// `published` is the revision from which on batches will come; `progress_interval` is in milliseconds.
-    pub fn new(published: i64, progress_interval: u64, seed: u64, counters: Arc<Counters>) -> Self {
+    pub fn new(published: i64, progress_interval: u64, seed: u64, block_bytes: usize, counters: Arc<Counters>) -> Self {
         Self {
             published,
+            floor: 0,
+            block_bytes,
             index: Index::default(),
             streams: Vec::new(),
             free_streams: Vec::new(),
@@ -230,7 +237,7 @@ impl WatchShard {
         }
         let id = chosen.unwrap_or_else(|| stream.auto_id());
         self.answer(key, WatchMessage::Created { id, revision: head });
-        let start = wish.start_revision;
+        let (start, compacted) = (wish.start_revision, compacted.max(self.floor));
         if start > 0 && start < compacted {
             return self.answer(key, WatchMessage::compacted(id, compacted));
         }
@@ -270,11 +277,27 @@ impl WatchShard {
         self.settle();
     }
 
+    /// Passes a revision whose events are only in the history. Watchers that overlap `keys` read it
+    /// from there, and all others stay live.
+    pub fn publish_unlisted(&mut self, revision: i64, keys: &KeyRange) {
+        self.published = self.published.max(revision);
+        for id in 0..self.watchers.len() as WatcherId {
+            let Some(watcher) = self.watchers[id as usize].as_ref().filter(|w| !w.lagging && w.from <= revision) else { continue };
+            if self.index.group(watcher.group).range.overlaps(keys) {
+                self.start_lagging(id, revision);
+            } else {
+                paths::hit(Path::WatcherSkippedLargeWrite);
+            }
+        }
+        self.answer_progress();
+    }
+
     /// The store went on to `revision` without its batches coming here (a snapshot was installed, or batches were dropped):
-    /// every watcher resumes from its own next revision.
-    pub fn jump(&mut self, revision: i64) {
+    /// every watcher resumes from its own next revision. Cancels the watchers below `floor`.
+    pub fn jump(&mut self, revision: i64, floor: i64) {
         let known = self.published;
         self.published = revision;
+        self.floor = self.floor.max(floor);
         for id in 0..self.watchers.len() as WatcherId {
             let Some(watcher) = self.watchers[id as usize].as_mut() else { continue };
             if !watcher.lagging {
@@ -287,17 +310,30 @@ impl WatchShard {
                 _ => {}
             }
         }
+        // Only now, because a cancellation may answer a progress request for the other watchers.
+        for id in self.lagging_below(floor) {
+            self.end_watch(id, |id| WatchMessage::compacted(id, floor));
+        }
         self.answer_progress();
     }
 
-    /// Ends the watches that still need a revision below the mark.
-    pub fn compacted(&mut self, mark: i64) {
-        let behind = |w: &Watcher| w.lagging && w.from < mark;
-        let lost: Vec<_> =
-            (0..self.watchers.len() as WatcherId).filter(|id| self.watchers[*id as usize].as_ref().is_some_and(behind)).collect();
-        for id in lost {
-            self.end_watch(id, |id| WatchMessage::compacted(id, mark));
+    /// Gives `hold` to each watcher that still needs a revision below `mark`. Cancels the watchers
+    /// that the hold cannot protect because an earlier sweep has passed them.
+    pub fn compacted(&mut self, mark: i64, hold: &ReadHold) {
+        for id in self.lagging_below(mark) {
+            let watcher = self.watchers[id as usize].as_mut().expect("lagging_below returns watchers that exist");
+            if watcher.from < hold.revision() || mutation::is(Mutation::CompactionCancelsWatch) {
+                self.end_watch(id, |id| WatchMessage::compacted(id, mark));
+            } else if watcher.hold.as_ref().is_none_or(|(held_until, _)| *held_until < mark) {
+                paths::hit(Path::WatcherHeldHistory);
+                watcher.hold = Some((mark, hold.clone()));
+            }
         }
+    }
+
+    fn lagging_below(&self, revision: i64) -> Vec<WatcherId> {
+        let is_behind = |w: &Watcher| w.lagging && w.from < revision;
+        (0..self.watchers.len() as WatcherId).filter(|id| self.watchers[*id as usize].as_ref().is_some_and(is_behind)).collect()
     }
 
     /// Moves what waits on the stream to `into`. What was taken the time before is written by then and makes room.
@@ -345,6 +381,7 @@ impl WatchShard {
             place,
             from,
             lagging: false,
+            hold: None,
             fragment: wish.fragment,
             quiet_until,
             active: false,
@@ -402,7 +439,7 @@ impl WatchShard {
 
     fn stop_lagging(&mut self, id: WatcherId) {
         let watcher = self.watchers[id as usize].as_mut().expect("only watchers that exist can lag");
-        watcher.lagging = false;
+        (watcher.lagging, watcher.hold) = (false, None);
         self.resumable.remove(&(watcher.from, id));
         self.streams[watcher.stream as usize].lagging -= 1;
         Counters::sub(&self.counters.lagging, 1);
@@ -428,7 +465,7 @@ impl WatchShard {
     fn deliver(&mut self, group: GroupId, events: Vec<Arc<SharedEvent>>) {
         let prev_kv = self.index.group(group).options.prev_kv;
         let first = events.first().map_or(0, |event| event.event().revision.main);
-        let blocks = blocks(&events, prev_kv);
+        let blocks = blocks(&events, prev_kv, self.block_bytes);
         for at in 0..self.index.group(group).watchers.len() {
             let id = self.index.group(group).watchers[at];
             let watcher = self.watchers[id as usize].as_ref().expect("groups hold watchers that exist");
@@ -439,7 +476,7 @@ impl WatchShard {
                 self.offer(id, &blocks, self.published)
             } else {
                 let wanted = events.partition_point(|event| event.event().revision.main < watcher.from);
-                self.offer(id, &self::blocks(&events[wanted..], prev_kv), self.published)
+                self.offer(id, &self::blocks(&events[wanted..], prev_kv, self.block_bytes), self.published)
             };
             if let Some(from) = stopped {
                 self.start_lagging(id, from);
@@ -530,11 +567,11 @@ fn push(stream: &mut Stream, slot: u32, message: WatchMessage, effects: &mut Sha
 }
 
 /// Cuts events into blocks of whole revisions.
-fn blocks(events: &[Arc<SharedEvent>], prev_kv: bool) -> Blocks {
+fn blocks(events: &[Arc<SharedEvent>], prev_kv: bool, block_bytes: usize) -> Blocks {
     let (mut done, mut start, mut size) = (Vec::new(), 0, 0);
     for (at, event) in events.iter().enumerate() {
         let border = at > start && events[at - 1].event().revision.main != event.event().revision.main;
-        if border && size >= BLOCK_BYTES {
+        if border && size >= block_bytes {
             done.push(EventBlock::new(events[start..at].to_vec(), prev_kv));
             (start, size) = (at, 0);
         }

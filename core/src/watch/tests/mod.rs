@@ -1,5 +1,6 @@
 //! Tests of the whole module over a store in memory, without threads unless the test is about them.
 
+mod compaction;
 mod cost;
 mod long_revisions;
 mod model;
@@ -13,10 +14,10 @@ use parking_lot::Mutex;
 use quorate_proto::RawKv;
 
 use super::{CreateWatch, Filters, History, HubOptions, Limits, StreamHandle, StreamReceiver, WatchHub, WatchMessage};
-use crate::mvcc::{Event, EventPage, ReadError, RevisionEvents};
+use crate::mvcc::{Event, EventPage, HoldLimits, ReadError, ReadHold, ReadHolds, RevisionEvents};
 use crate::types::{KeyRange, Revision};
 
-/// A store that only remembers its events.
+/// A store that only remembers its events. A compaction sweeps it at once.
 #[derive(Default)]
 pub(super) struct Log {
     state: Mutex<State>,
@@ -95,7 +96,11 @@ impl History for Log {
         Ok(page)
     }
 
-    fn previous(&self, key: &[u8], before: i64) -> Result<Option<RawKv>, ReadError> {
+    fn hold(&self, revision: i64) -> ReadHold {
+        ReadHolds::new(self.compact_revision(), HoldLimits::DEFAULT).hold(revision)
+    }
+
+    fn previous(&self, key: &[u8], before: i64, _: Option<&ReadHold>) -> Result<Option<RawKv>, ReadError> {
         let mut state = self.state.lock();
         state.previous_reads += 1;
         let earlier = state.revisions.iter().rev().filter(|r| r.revision < before).flat_map(|r| &r.events);
@@ -117,7 +122,13 @@ fn hub(log: &Arc<Log>) -> WatchHub {
 }
 
 fn hub_with_chunks(log: &Arc<Log>, chunk_bytes: usize) -> WatchHub {
-    let options = HubOptions { shards: 2, progress_interval: std::time::Duration::from_secs(10), seed: 3, chunk_bytes };
+    let options = HubOptions {
+        shards: 2,
+        progress_interval: std::time::Duration::from_secs(10),
+        seed: 3,
+        chunk_bytes,
+        ..HubOptions::default()
+    };
     WatchHub::without_threads(log.clone(), options)
 }
 

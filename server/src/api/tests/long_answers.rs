@@ -44,7 +44,10 @@ async fn call(world: &World, method: &str, request: &impl Message) -> quorate_ht
 
 /// Asks past the router; the answer's bytes are those that an encoder of whole messages makes.
 async fn directly<R: Message + Default>(world: &World, method: &str, request: &impl Message) -> R {
-    let answer = call(world, method, request).await;
+    decoded(call(world, method, request).await).await
+}
+
+async fn decoded<R: Message + Default>(answer: quorate_http2::UnaryAnswer) -> R {
     let mut bytes = answer.first.to_vec();
     if let Some(mut rest) = answer.rest {
         while let Some(piece) = rest.next().await {
@@ -132,30 +135,84 @@ async fn lists_of_writes() {
     world.stop().await;
 }
 
-/// A deletion whose pairs are compacted before they are sent ends in an error, and is applied all the same.
-#[tokio::test]
-async fn an_answer_compacted_on_its_way() {
-    let world = World::alone().await;
-    let compact = async || {
-        let revision = world.node.handle().store().revision();
-        kv(&world).compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
+async fn compact_physically(world: &World) {
+    let revision = world.node.handle().store().revision();
+    kv(world).compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
+}
+
+fn is_swept(world: &World) -> bool {
+    let store = world.node.handle().store();
+    store.swept_revision() == store.compact_revision()
+}
+
+async fn wait_for_sweep(world: &World) {
+    let swept = async {
+        while !is_swept(world) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     };
-    fill(&world, 600, 4, 20_000).await;
-    // Pairs of a memtable would stay with the answer.
-    compact().await;
-    let answer = call(&world, "DeleteRange", &delete_all()).await;
-    compact().await;
-    let mut pieces: Vec<_> = answer.rest.unwrap().collect().await;
-    assert!(pieces.pop().unwrap().is_err());
-    assert!(pieces.into_iter().map(|piece| piece.unwrap().len()).sum::<usize>() < 600 * 20_000);
-    assert_eq!(kv(&world).range(all()).await.unwrap().into_inner().count, 0);
-    world.stop().await;
+    tokio::time::timeout(Duration::from_secs(30), swept).await.expect("the sweep runs once no reader needs its rows");
+}
+
+/// Covers a write and a list, each with and without room in the response memory.
+#[tokio::test]
+async fn response_in_transit_survives_a_physical_compaction() {
+    let take = txn([Ask::RequestDeleteRange(delete_all()), Ask::RequestPut(put("taken", "yes"))]);
+    for (request, memory) in [take, txn([Ask::RequestRange(all())])].iter().flat_map(|txn| [(txn, 0), (txn, 64 << 20)]) {
+        let world = World::start(1, |limits, _| limits.message_memory = memory).await;
+        let pairs = fill(&world, 600, 4, 20_000).await;
+        // Moves the pairs out of the memtable, whose values the response would keep alive.
+        compact_physically(&world).await;
+        let response = call(&world, "Txn", request).await;
+        kv(&world).delete_range(pb::DeleteRangeRequest { prev_kv: false, ..delete_all() }).await.unwrap();
+        kv(&world).put(put("other", "1")).await.unwrap();
+        compact_physically(&world).await;
+        assert_eq!(is_swept(&world), memory > 0, "only a response outside memory delays the sweep");
+        assert!(lists(decoded(response).await) == [pairs]);
+        wait_for_sweep(&world).await;
+        world.stop().await;
+    }
+}
+
+/// Covers the three large writes: a range deletion, a transaction and a lease revocation.
+#[tokio::test]
+async fn compaction_after_a_large_deletion_cancels_no_watch() {
+    const KEYS: usize = 20_000;
+    for kind in ["range", "txn", "lease"] {
+        let world = World::alone().await;
+        let mut leases = pb::lease_client::LeaseClient::new(world.channel.clone());
+        let lease = leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await.unwrap().into_inner().id;
+        for first in (0..KEYS).step_by(125) {
+            let one = |n| Ask::RequestPut(pb::PutRequest { lease, ..put(&format!("k{n:05}"), "v") });
+            kv(&world).txn(txn((first..first + 125).map(one))).await.unwrap();
+        }
+        let mut inside = watch(&world, 0, false, false).await;
+        let mut outside = watch_with(&world, pb::WatchCreateRequest { key: "app".into(), ..Default::default() }).await;
+        let deletion = pb::DeleteRangeRequest { prev_kv: false, ..delete_all() };
+        // The request timeout is short in these tests. The write is applied even if it expires.
+        let _ = match kind {
+            "range" => kv(&world).delete_range(deletion).await.map(drop),
+            "txn" => kv(&world).txn(txn([Ask::RequestDeleteRange(deletion)])).await.map(drop),
+            _ => leases.lease_revoke(pb::LeaseRevokeRequest { id: lease }).await.map(drop),
+        };
+        while kv(&world).put(put("other", "1")).await.is_err() {}
+        let revision = world.node.handle().store().revision();
+        kv(&world).compact(pb::CompactionRequest { revision, physical: false }).await.unwrap();
+        kv(&world).put(put("app", "1")).await.unwrap();
+        assert_eq!(inside.next().await.unwrap().unwrap().events.len(), KEYS, "{kind}");
+        assert_eq!(outside.next().await.unwrap().unwrap().events.len(), 1, "{kind}");
+        wait_for_sweep(&world).await;
+        world.stop().await;
+    }
 }
 
 /// A watch of all keys from `start_revision` on, once it is created.
 async fn watch(world: &World, start_revision: i64, fragment: bool, prev_kv: bool) -> tonic::Streaming<pb::WatchResponse> {
     let (key, range_end) = ("k".into(), "l".into());
-    let create = pb::WatchCreateRequest { key, range_end, start_revision, fragment, prev_kv, ..Default::default() };
+    watch_with(world, pb::WatchCreateRequest { key, range_end, start_revision, fragment, prev_kv, ..Default::default() }).await
+}
+
+async fn watch_with(world: &World, create: pb::WatchCreateRequest) -> tonic::Streaming<pb::WatchResponse> {
     let create = pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) };
     let mut client = WatchClient::new(world.channel.clone()).max_decoding_message_size(usize::MAX);
     let mut stream = client.watch(tokio_stream::once(create).chain(tokio_stream::pending())).await.unwrap().into_inner();
@@ -203,11 +260,10 @@ async fn events_of_a_long_revision() {
     }
 }
 
-/// A watcher gets nothing of a message whose pairs before are compacted while it is sent, and all its events when it watches again.
 #[tokio::test]
-async fn a_long_revision_compacted_on_its_way() {
+async fn long_revision_in_transit_survives_a_physical_compaction() {
     let world = World::alone().await;
-    fill(&world, 600, 4, 20_000).await;
+    let pairs = fill(&world, 600, 4, 20_000).await;
     let deletion = pb::DeleteRangeRequest { prev_kv: false, ..delete_all() };
     let revision = kv(&world).delete_range(deletion).await.unwrap().into_inner().header.unwrap().revision;
     // The client does not read, so the message stops where its window is full.
@@ -215,10 +271,11 @@ async fn a_long_revision_compacted_on_its_way() {
     while world.row(Method::Watch).sent < 2 {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    kv(&world).compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
-    let error = stream.next().await.unwrap().unwrap_err();
-    assert!(matches!(error.code(), Code::Unavailable | Code::Internal), "{error}");
-    assert_eq!(world.row(Method::Watch).handled[Code::Unavailable as usize], 1);
+    compact_physically(&world).await;
+    assert!(!is_swept(&world));
+    let events = stream.next().await.unwrap().unwrap().events;
+    assert!(events.into_iter().map(|event| event.prev_kv.unwrap()).eq(pairs));
+    wait_for_sweep(&world).await;
     let events = watch(&world, revision, false, true).await.next().await.unwrap().unwrap().events;
     assert!(events.len() == 600 && events.iter().all(|event| event.prev_kv.is_none()));
     world.stop().await;

@@ -1,17 +1,22 @@
 //! Runs the state machine on RocksDB with real threads and compares every result with a model.
 //!
-//! One thread applies transactions, one checkpoints and sweeps, and several read at current and
-//! old revisions. The memtables are small, so checkpoints run constantly. The simulator cannot
-//! find these races because it executes a read or a checkpoint as one step.
+//! One thread applies transactions, one checkpoints and sweeps, and several read, watch and hash at
+//! current and old revisions. The memtables are small, so checkpoints run constantly. The simulator
+//! cannot find these races because it executes a read or a checkpoint as one step.
 
+mod hashes;
+mod model;
+mod watches;
+
+use self::model::Model;
 use super::{ApplyHost, ApplyResult, StateMachine, TxnOpOutcome, TxnOutcome};
 use crate::engine::{
     Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned, RocksEngine, RocksOptions, SortedRows,
 };
-use crate::mvcc::{FlushPolicy, RangeResult, ReadError, Store};
+use crate::mvcc::{FlushPolicy, RangeResult, ReadError, Store, Thresholds};
+use crate::watch::{HubOptions, WatchHub};
 use bytes::Bytes;
 use crossbeam_channel::{Receiver, Sender};
-use parking_lot::RwLock;
 use quorate_proto::entry::{self, CompareResult, CompareTarget, command, op};
 use quorate_proto::mvccpb::KeyValue;
 use rand::rngs::StdRng;
@@ -87,26 +92,6 @@ impl Engine for SlowReads {
     }
 }
 
-/// The versions of one key in revision order. `None` is a deletion.
-type Versions = Vec<(i64, Option<KeyValue>)>;
-
-/// The expected history of every key.
-struct Model(RwLock<Vec<Versions>>);
-
-impl Model {
-    fn get(&self, index: usize, revision: i64) -> Option<KeyValue> {
-        self.0.read()[index].iter().rev().find(|(written, _)| *written <= revision).and_then(|(_, kv)| kv.clone())
-    }
-
-    fn list(&self, keys: Range<usize>, revision: i64) -> Vec<KeyValue> {
-        keys.filter_map(|index| self.get(index, revision)).collect()
-    }
-
-    fn record(&self, index: usize, revision: i64, kv: Option<KeyValue>) {
-        self.0.write()[index].push((revision, kv));
-    }
-}
-
 /// A request to checkpoint one frozen memtable.
 #[derive(PartialEq)]
 enum Checkpoint {
@@ -134,6 +119,7 @@ struct Writer<'a> {
     machine: StateMachine,
     host: Host,
     model: &'a Model,
+    hub: &'a WatchHub,
 }
 
 impl Writer<'_> {
@@ -157,6 +143,9 @@ impl Writer<'_> {
         let batch = entry::Batch { proposals: vec![proposal], ..Default::default() };
         let index = self.machine.position().index + 1;
         let mut applied = self.machine.apply_batch(index, 1, batch, &self.host).unwrap();
+        self.hub.publish(applied.events);
+        applied.unlisted.into_iter().for_each(|(revision, keys)| self.hub.publish_unlisted(revision, keys));
+        applied.compacted.into_iter().for_each(|mark| self.hub.compacted(mark));
         if self.machine.settle(false) {
             self.host.0.send(Checkpoint::Complete).unwrap();
         }
@@ -224,6 +213,7 @@ fn run_checkpointer(store: &Store, requests: Receiver<Checkpoint>, bursts: Sende
         let durable_mark = store.durable_mark().unwrap();
         if request == Checkpoint::Complete
             && let Some(mut sweep) = store.next_sweep().filter(|sweep| sweep.target() <= durable_mark)
+            && store.readers_allow_sweep(sweep.target(), Duration::ZERO)
         {
             while !store.sweep(&mut sweep, 500).unwrap() {}
         }
@@ -267,6 +257,22 @@ impl Reader<'_> {
         assert_eq!(result.count, expected.len() as i64, "count from key {first} at revision {revision}");
         assert_eq!(decoded(&result), expected[..expected.len().min(50)], "list from key {first} at revision {revision}");
     }
+
+    /// Checks a list that is read from the store in pieces, while compactions pass its revision.
+    fn check_stored_list(&mut self) {
+        let query = entry::Range { key: key(0), range_end: key(KEYS), keys_only: self.rng.random(), ..Default::default() };
+        let result = self.store.range_sparing(&query, &mut |_| false).unwrap();
+        let mut expected = self.model.list(0..KEYS, result.revision);
+        expected.iter_mut().filter(|_| query.keys_only).for_each(|kv| kv.value.clear());
+        let mut pairs = decoded(&result);
+        if let Some(mut stored) = result.stored {
+            while let piece @ [_, ..] = &stored.read(2000).unwrap()[..] {
+                pairs.extend(piece.iter().map(|kv| kv.decode().unwrap()));
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        }
+        assert!(pairs == expected, "stored list at revision {}", result.revision);
+    }
 }
 
 fn decoded(result: &RangeResult) -> Vec<KeyValue> {
@@ -283,11 +289,15 @@ impl Drop for StopOnDrop<'_> {
 }
 
 #[test]
-fn reads_and_transactions_match_the_model_during_checkpoints() {
+fn reads_watches_and_hashes_match_the_model_during_checkpoints() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Arc::new(SlowReads(RocksEngine::open(dir.path(), RocksOptions::default()).unwrap()));
-    let store = Arc::new(Store::open(engine, FlushPolicy { freeze_bytes: 128 << 10, has_keeper: true }).unwrap());
-    let model = Model(RwLock::new(vec![Vec::new(); KEYS]));
+    let policy = FlushPolicy { freeze_bytes: 128 << 10, has_keeper: true };
+    let thresholds = Thresholds { max_buffered_events: 300, interval_keys: 200, min_cached_count: 100, ..Thresholds::DEFAULT };
+    let store = Arc::new(Store::open_with(engine, policy, thresholds).unwrap());
+    let hub_options = HubOptions { chunk_bytes: 16 << 10, queue_bytes: 32 << 10, ..HubOptions::default() };
+    let hub = WatchHub::start(store.clone(), hub_options).unwrap();
+    let model = Model::new();
     let reader = |seed| Reader { store: &store, model: &model, rng: StdRng::seed_from_u64(seed) };
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -310,8 +320,19 @@ fn reads_and_transactions_match_the_model_during_checkpoints() {
                 std::thread::sleep(Duration::from_millis(2));
             }
         });
+        scope.spawn(|| {
+            let mut reader = reader(101);
+            while !stop.load(Ordering::Acquire) {
+                reader.check_stored_list();
+                std::thread::sleep(Duration::from_millis(200));
+            }
+        });
+        scope.spawn(|| hashes::check_until(&stop, &mut reader(102)));
+        let from_start = watches::Watcher::create(&hub, HOT_KEYS..2 * HOT_KEYS, 0);
+        scope.spawn(|| from_start.check_until_up_to_date(&stop, &store, &model));
+        scope.spawn(|| watches::check_resumed_until(&stop, &hub, &mut reader(103)));
         let machine = StateMachine::open(store.clone()).unwrap();
-        Writer { machine, host: Host(checkpoints), model: &model }.run(&mut StdRng::seed_from_u64(200));
+        Writer { machine, host: Host(checkpoints), model: &model, hub: &hub }.run(&mut StdRng::seed_from_u64(200));
     });
     assert!(store.stats.checkpoints.load(Ordering::Relaxed) > 100 && store.swept_revision() > 0);
     for index in 0..KEYS {

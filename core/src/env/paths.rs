@@ -1,0 +1,88 @@
+//! Counts how often each optional code path runs, so that the simulator can prove that it reached
+//! all of them.
+//!
+//! The counters are thread-local because a simulated cluster runs on one thread. The server never
+//! reads them. Give every new threshold, cache or fast path a [`Path`].
+
+use std::cell::Cell;
+
+macro_rules! paths {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        /// A code path that only some sizes, timings or commands select.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        pub enum Path {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Path {
+            pub const ALL: &[Path] = &[$(Path::$name),*];
+        }
+    };
+}
+
+paths! {
+    /// The raft loop applied an entry on its own thread.
+    AppliedOnRaftThread,
+    DeletionInParts,
+    LargeTransaction,
+    LargeLeaseRevocation,
+    /// A large write froze rows before it published its revision.
+    RowsFrozenDuringWrite,
+    /// A large write dropped its buffered events.
+    EventsDropped,
+    /// A deletion left part of its `prev_kv` response in the store.
+    PreviousPairsStored,
+    ListStored,
+    KeysOnlyListStored,
+    /// The stored part of a write response fitted into the response memory.
+    WriteResponseBuffered,
+    /// A response was read after a compaction had passed its revision.
+    ResponseReadAfterCompaction,
+    SweepWaitedForReader,
+    ReadHoldExpired,
+    ReadCacheHit,
+    ReadCacheMiss,
+    CountCacheHit,
+    /// The count of a later page came from the count of the page before it.
+    CountOfNextPage,
+    /// A cached count was moved to another revision through the history.
+    CountFromHistory,
+    CountFromIntervals,
+    IntervalSplit,
+    IntervalMerged,
+    WatchQueueOverflow,
+    /// A watcher outside the keys of a large write stayed live.
+    WatcherSkippedLargeWrite,
+    /// A lagging watcher delayed a sweep instead of being canceled.
+    WatcherHeldHistory,
+    /// A long revision was read from the history while it was sent.
+    LongRevisionStored,
+    /// A revision was long because of its `prev_kv` values.
+    LongRevisionByPreviousPairs,
+    WatchMessageSplit,
+    WatchMessageFragmented,
+    SnapshotInstalled,
+    ImportStaged,
+    ImportRestarted,
+    ImportDiscarded,
+    ImportInstalled,
+    LeaseHoldSet,
+    LeaseHoldReleased,
+    Takeover,
+    LeaseRecordWritten,
+    LeaseRecordCleared,
+}
+
+thread_local! {
+    static HITS: [Cell<u64>; Path::ALL.len()] = const { [const { Cell::new(0) }; Path::ALL.len()] };
+}
+
+/// Counts one execution of `path` on this thread.
+pub fn hit(path: Path) {
+    HITS.with(|hits| hits[path as usize].set(hits[path as usize].get() + 1));
+}
+
+/// Returns how often this thread has executed `path`.
+pub fn hits(path: Path) -> u64 {
+    HITS.with(|hits| hits[path as usize].get())
+}

@@ -1,0 +1,212 @@
+//! Delays the compaction sweep for responses and watch events that are still in transit.
+//!
+//! A compaction rejects new reads below its revision at once, but a reader that started earlier may
+//! still need those rows. Such a reader takes a [`ReadHold`], and a sweep does not start while a
+//! hold below its target exists. [`HoldLimits`] bound the delay, so a stalled client cannot keep
+//! the store from freeing space.
+//!
+//! Invariant: no sweep removes a row that is visible at `floor` or later. `floor` rises before a
+//! sweep removes its first row, under the lock that also grants holds.
+
+use crate::env::paths::{self, Path};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a physical compaction waits for readers before it responds without the sweep.
+const MAX_COMPACT_RESPONSE_DELAY: Duration = Duration::from_secs(2);
+
+/// Bounds on how long one sweep waits for all of its readers together.
+#[derive(Clone, Copy, Debug)]
+pub struct HoldLimits {
+    /// The time without progress by any of the readers.
+    pub max_idle: Duration,
+    pub max_wait: Duration,
+    /// The growth of the quota usage during the wait.
+    pub max_written_bytes: u64,
+}
+
+impl HoldLimits {
+    /// The total limits are those of a backup agent's hold.
+    pub const DEFAULT: Self =
+        Self { max_idle: Duration::from_secs(60), max_wait: super::gc_hold::PATIENCE, max_written_bytes: super::gc_hold::BYTES };
+}
+
+/// The holds on one set of durable rows.
+pub struct ReadHolds {
+    limits: HoldLimits,
+    state: Mutex<State>,
+}
+
+struct State {
+    floor: i64,
+    /// The revision and serial number of each hold. Holds below `floor` have expired.
+    holds: BTreeSet<(i64, u64)>,
+    next_serial: u64,
+    /// The lowest revision of an unexpired hold that made progress since the sweep last checked.
+    lowest_progress: i64,
+    wait: Option<Wait>,
+}
+
+/// A sweep that waits for readers.
+struct Wait {
+    started_at: Duration,
+    progressed_at: Duration,
+    checked_at: Duration,
+    usage_at_start: u64,
+}
+
+/// Keeps the history from [`ReadHold::revision`] on readable until the last clone is dropped or the
+/// limits are exceeded. A reader must therefore still check the sweep position after each read.
+#[derive(Clone)]
+pub struct ReadHold(Arc<Registration>);
+
+struct Registration {
+    holds: Arc<ReadHolds>,
+    revision: i64,
+    serial: u64,
+}
+
+impl ReadHolds {
+    /// Creates the holds for rows that may have been swept up to revision `floor`.
+    pub fn new(floor: i64, limits: HoldLimits) -> Arc<Self> {
+        let state = State { floor, holds: BTreeSet::new(), next_serial: 0, lowest_progress: i64::MAX, wait: None };
+        Arc::new(Self { limits, state: Mutex::new(state) })
+    }
+
+    /// Holds the history from `revision` on, or from the sweep position if that is later.
+    pub fn hold(self: &Arc<Self>, revision: i64) -> ReadHold {
+        let mut state = self.state.lock();
+        let (revision, serial) = (revision.max(state.floor), state.next_serial);
+        state.next_serial += 1;
+        state.holds.insert((revision, serial));
+        ReadHold(Arc::new(Registration { holds: self.clone(), revision, serial }))
+    }
+
+    /// Records that the history below `floor` may be gone.
+    pub(super) fn raise_floor(&self, floor: i64) {
+        let mut state = self.state.lock();
+        state.floor = state.floor.max(floor);
+    }
+
+    /// Returns whether a sweep to `target` may run, and if so expires all holds below `target`.
+    /// `usage` is the current quota usage. The caller retries until this returns true.
+    pub(super) fn try_begin_sweep(&self, target: i64, usage: u64, now: Duration) -> bool {
+        let mut state = self.state.lock();
+        if state.floor >= target {
+            return true;
+        }
+        let has_progressed = std::mem::replace(&mut state.lowest_progress, i64::MAX) < target;
+        if state.holds.range((state.floor, 0)..(target, 0)).next().is_some() {
+            let wait = state.wait.get_or_insert_with(|| {
+                paths::hit(Path::SweepWaitedForReader);
+                Wait { started_at: now, progressed_at: now, checked_at: now, usage_at_start: usage }
+            });
+            wait.checked_at = now;
+            if has_progressed {
+                wait.progressed_at = now;
+            }
+            if now.saturating_sub(wait.progressed_at) < self.limits.max_idle
+                && now.saturating_sub(wait.started_at) < self.limits.max_wait
+                && usage.saturating_sub(wait.usage_at_start) < self.limits.max_written_bytes
+            {
+                return false;
+            }
+            paths::hit(Path::ReadHoldExpired);
+            tracing::warn!(
+                compact_revision = target,
+                "the compaction no longer waits for slow clients; their unfinished responses and lagging watches may fail"
+            );
+        }
+        (state.floor, state.wait) = (target, None);
+        true
+    }
+
+    /// Returns whether readers have delayed a sweep for longer than a Compact request should wait.
+    pub(super) fn is_sweep_postponed(&self) -> bool {
+        let state = self.state.lock();
+        state.wait.as_ref().is_some_and(|wait| wait.checked_at.saturating_sub(wait.started_at) >= MAX_COMPACT_RESPONSE_DELAY)
+    }
+}
+
+impl ReadHold {
+    /// Returns the oldest revision that this hold keeps readable.
+    pub fn revision(&self) -> i64 {
+        self.0.revision
+    }
+
+    /// Records that the reader made progress, which restarts [`HoldLimits::max_idle`].
+    pub fn record_progress(&self) {
+        let mut state = self.0.holds.state.lock();
+        if self.0.revision >= state.floor {
+            state.lowest_progress = state.lowest_progress.min(self.0.revision);
+        }
+    }
+}
+
+impl fmt::Debug for ReadHold {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ReadHold").field(&self.0.revision).finish()
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.holds.state.lock().holds.remove(&(self.revision, self.serial));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMITS: HoldLimits = HoldLimits { max_idle: seconds(60), max_wait: seconds(600), max_written_bytes: 1000 };
+
+    const fn seconds(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn sweep_waits_until_the_last_clone_of_an_older_hold_is_dropped() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        let hold = holds.hold(10);
+        let clone = hold.clone();
+        assert!(holds.try_begin_sweep(10, 0, seconds(0)));
+        drop(hold);
+        assert!(!holds.try_begin_sweep(11, 0, seconds(0)));
+        drop(clone);
+        assert!(holds.try_begin_sweep(11, 0, seconds(0)));
+        assert_eq!(holds.hold(5).revision(), 11);
+    }
+
+    #[test]
+    fn stalled_reader_delays_one_sweep_by_the_idle_limit() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        let (_stalled, newer) = (holds.hold(10), holds.hold(30));
+        assert!(!holds.try_begin_sweep(20, 0, seconds(100)) && !holds.is_sweep_postponed());
+        assert!(!holds.try_begin_sweep(20, 0, seconds(159)) && holds.is_sweep_postponed());
+        newer.record_progress();
+        assert!(holds.try_begin_sweep(20, 0, seconds(160)) && !holds.is_sweep_postponed());
+        assert!(holds.try_begin_sweep(30, 0, seconds(160)));
+    }
+
+    #[test]
+    fn slow_reader_delays_a_sweep_by_the_total_limit() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        let hold = holds.hold(10);
+        let started = (0..).step_by(50).find(|now| {
+            hold.record_progress();
+            holds.try_begin_sweep(20, 0, seconds(*now))
+        });
+        assert_eq!(started, Some(600));
+    }
+
+    #[test]
+    fn store_growth_ends_the_wait() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        let _hold = holds.hold(10);
+        assert_eq!([500, 1499, 1500].map(|usage| holds.try_begin_sweep(20, usage, seconds(0))), [false, false, true]);
+    }
+}

@@ -1,0 +1,36 @@
+//! Sizes at which the store and the state machine switch to another code path.
+//!
+//! No threshold changes the result of a command, so members may use different ones. The server uses
+//! the defaults. The simulator draws small values for each process so that it reaches every path.
+
+use super::HoldLimits;
+
+/// The thresholds of one store.
+#[derive(Clone, Copy, Debug)]
+pub struct Thresholds {
+    /// Events that one revision buffers for watchers. Watchers read a larger one from the history.
+    pub max_buffered_events: usize,
+    /// A lease with more keys is revoked in bounded memory.
+    pub max_small_lease_keys: usize,
+    /// Bytes of key-values that apply loads for one operation's response. The rest is read later.
+    pub max_applied_response_bytes: usize,
+    /// Key-values in the first read of a stored list, when their size is still unknown.
+    pub first_read_pairs: usize,
+    /// The target number of keys in a counted interval. An interval is split at twice as many.
+    pub interval_keys: i64,
+    /// A smaller count is not worth caching.
+    pub min_cached_count: i64,
+    pub holds: HoldLimits,
+}
+
+impl Thresholds {
+    pub const DEFAULT: Self = Self {
+        max_buffered_events: 16_384,
+        max_small_lease_keys: 1000,
+        max_applied_response_bytes: 1 << 20,
+        first_read_pairs: 16,
+        interval_keys: 2048,
+        min_cached_count: 1000,
+        holds: HoldLimits::DEFAULT,
+    };
+}
