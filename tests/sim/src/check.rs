@@ -52,7 +52,8 @@ fn range_at(history: &History, q: &Range, state: i64) -> Shown {
     let pairs = history.pairs(state, |k| range.contains(k));
     let count = pairs.len() as i64;
     let limit = if q.limit > 0 { q.limit as usize } else { usize::MAX };
-    Shown::Range { kvs: pairs.iter().take(limit).map(|p| (*p).clone()).collect(), count, more: pairs.len() > limit }
+    let shown = |p: &&KeyValue| if q.keys_only { KeyValue { value: Bytes::new(), lease: 0, ..(*p).clone() } } else { (*p).clone() };
+    Shown::Range { kvs: pairs.iter().take(limit).map(shown).collect(), count, more: pairs.len() > limit }
 }
 
 fn holds(history: &History, compare: &Compare, state: i64) -> bool {
@@ -221,7 +222,7 @@ fn writers(seen: &Seen, wrote: &mut BTreeMap<usize, i64>, found: &mut Vec<String
         found.push(format!("operation {at} was told revision {revision}, which nobody published"));
     }
     let mut open = Vec::new();
-    for revision in 2..=history.head() {
+    for revision in history.imported.max(1) + 1..=history.head() {
         let changes = changes_of(history, revision);
         let by = changes.iter().find_map(|(_, to)| writer_of(&to.as_ref()?.0));
         if let Some(at) = claims.get(&revision) {

@@ -28,6 +28,8 @@ pub struct Client {
     /// A revision at which something was deleted.
     deleted_at: i64,
     lease: i64,
+    /// The request for the page after the last response.
+    next_page: Option<Range>,
 }
 
 impl Client {
@@ -41,19 +43,24 @@ impl Client {
         self.floor
     }
 
+    /// Returns the member that has the current request.
+    pub fn asked_member(&self) -> usize {
+        self.at
+    }
+
     pub fn waits_at(&self, operation: usize, at: usize) -> bool {
         self.current == Some(operation) && self.at == at
     }
 }
 
 /// Keys are few, so that clients meet.
-const KEYS: u64 = 9;
+pub const KEYS: u64 = 9;
 /// Mean pause of a client between two requests.
 const PAUSE: Time = 430 * MS;
 /// The same while the network is split: an old leader and a new one are there together for some hundred milliseconds only.
 const HASTE: Time = 40 * MS;
 
-fn key(n: u64) -> Bytes {
+pub fn key(n: u64) -> Bytes {
     let prefix = if n.is_multiple_of(2) { 'a' } else { 'b' };
     format!("{prefix}{n}").into()
 }
@@ -98,6 +105,9 @@ impl Simulation {
         if self.split && client.is_multiple_of(2) {
             return Op::Range(Range { key: Bytes::from_static(b"a"), range_end: Bytes::from_static(b"\0"), ..Default::default() });
         }
+        if let Some(range) = self.clients[client].next_page.take() {
+            return Op::Range(range);
+        }
         let chance = &mut self.chance;
         match chance.below(100) {
             0..4 => {
@@ -119,6 +129,8 @@ impl Simulation {
                 range.serializable = self.chance.chance(20);
                 if !range.range_end.is_empty() && range.limit == 0 && self.chance.chance(35) {
                     self.walks(operation);
+                } else {
+                    range.keys_only = self.chance.chance(20);
                 }
                 Op::Range(range)
             }
@@ -185,6 +197,10 @@ impl Simulation {
         // No key is written twice: the API layer refuses that.
         let (second, third) = (key((first + 1) % KEYS), key((first + 2) % KEYS));
         let mut success = vec![put(compared.clone())];
+        if chance.chance(25) {
+            let list = Range { key: "a".into(), range_end: "c".into(), keys_only: chance.chance(30), ..Default::default() };
+            success.insert(0, wrap(op::Op::Range(list)));
+        }
         if chance.chance(50) {
             success.push(put(second.clone()));
         }
@@ -203,7 +219,7 @@ impl Simulation {
                 _ if third < second => second,
                 _ => Bytes::from_static(b"c"),
             };
-            failure.push(wrap(op::Op::DeleteRange(DeleteRange { key: third, range_end, ..Default::default() })));
+            failure.push(wrap(op::Op::DeleteRange(DeleteRange { key: third, range_end, prev_kv: chance.chance(50) })));
         }
         Txn { compare: vec![compare], success, failure }
     }
@@ -266,7 +282,8 @@ impl Simulation {
         let Op::Range(range) = &self.operations[operation].op else { return };
         let Some(running) = &self.members[at].running else { return };
         let (wanted, shown) = (range.revision, running.shown);
-        let result = running.node.handle().store().range(range);
+        let has_memory = self.chance.chance(50);
+        let result = running.node.handle().store().range_sparing(range, &mut |_| has_memory);
         match &result {
             Ok(result) => self.shows_again(at, operation, result.revision),
             Err(ReadError::FutureRevision) if wanted <= shown => {
@@ -279,9 +296,13 @@ impl Simulation {
         self.answer(operation, Response::Read(result));
     }
 
-    /// A member whose data differ answers nobody.
+    /// Returns whether the member rejects requests because it is fenced or installs an import.
     fn is_set_aside(&self, at: usize) -> bool {
-        self.members[at].running.as_ref().is_some_and(|r| r.node.handle().is_fenced())
+        self.members[at].running.as_ref().is_some_and(|r| r.node.handle().is_fenced()) || self.is_importing(at)
+    }
+
+    pub fn is_importing(&self, at: usize) -> bool {
+        self.members[at].running.as_ref().is_some_and(|r| r.node.handle().shared().is_importing())
     }
 
     /// An answer reaches its client.
@@ -289,8 +310,10 @@ impl Simulation {
         let Some(told) = self.answers.remove(&operation) else { return };
         let client = self.operations[operation].client;
         if self.clients[client].current != Some(operation) {
+            self.transits.remove(&operation);
             return;
         }
+        let Some(told) = self.continue_transit(operation, told) else { return };
         let refused = matches!(told, Response::Refused(_));
         let revision = match &told {
             Response::Answer(answer) => answer.revision,
@@ -299,6 +322,13 @@ impl Simulation {
         };
         let c = &mut self.clients[client];
         c.seen = c.seen.max(revision);
+        if let (Op::Range(range), Response::Read(Ok(page))) = (&self.operations[operation].op, &told)
+            && let Some(last) = page.kvs.last().filter(|_| page.more && self.chance.chance(50))
+        {
+            let key = [&crate::check::pair(last).key[..], &[0]].concat().into();
+            c.next_page =
+                Some(Range { key, revision: if range.revision > 0 { range.revision } else { revision }, ..range.clone() });
+        }
         if let Response::Answer(answer) = &told {
             self.learn(client, operation, answer.result.is_ok(), revision);
         }

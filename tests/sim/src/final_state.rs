@@ -4,6 +4,7 @@ use crate::check::{Seen, clients, pair};
 use crate::model::History;
 use crate::simulation::Simulation;
 use bytes::Bytes;
+use quorate::engine::schema::sys;
 use quorate::mvcc::{ReadError, Store};
 use quorate_proto::entry::Range;
 use quorate_proto::mvccpb::KeyValue;
@@ -47,6 +48,9 @@ fn members(sim: &Simulation, found: &mut Vec<String>) {
         }
         let leases = running.node.handle().shared().leases();
         let state = (store.hash_kv(head).map(|h| h.hash), store.compact_revision(), running.node.digest(), store.quota_usage());
+        if [sys::single(sys::IMPORT), sys::import_rows(0)].iter().any(|key| !matches!(store.sys_get(key), Ok(None))) {
+            found.push(format!("member {at} ends with staged rows of an import"));
+        }
         if !leases.is_empty() {
             found.push(format!("member {at} ends with leases that nobody kept alive: {leases:?}"));
         }
@@ -89,6 +93,9 @@ impl Simulation {
         let stands: Vec<_> = self.members.iter().map(|m| m.running.as_ref().map(|r| r.node.handle().status())).collect();
         if !self.operator.rests() {
             return Some("the operator is not done".into());
+        }
+        if !self.migration.is_done() {
+            return Some("the migration is not done".into());
         }
         let listed = self.listed();
         if listed.is_empty() {

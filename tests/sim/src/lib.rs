@@ -6,7 +6,8 @@
 //! [`transfer`] snapshots on their way; [`faults`] what goes wrong and [`damage`] what no checksum sees; [`operator`] who takes members in
 //! and out, [`joining`] how they come and go and [`raft_invariants`] whose word counts; [`clients`], [`leases`] and [`watchers`] who uses
 //! the cluster; [`model`] what the members agreed on; [`check`] and [`watch_check`] whether what the clients and the watchers saw follows
-//! from it, which the tests on real processes ask too; [`final_state`] how it all ended.
+//! from it, which the tests on real processes ask too; [`final_state`] how it all ended. [`thresholds`] selects the code
+//! paths, and [`migration`], [`lease_holder`] and [`stored_responses`] exercise one feature each.
 //!
 //! What is left out: gRPC and TLS, RocksDB (its in-memory twin crashes as it does: to a prefix of the batches written), the watch
 //! room's and the log's own threads (their steps are taken here), and full disks under the rows.
@@ -17,9 +18,11 @@ pub mod damage;
 pub mod faults;
 pub mod final_state;
 pub mod joining;
+pub mod lease_holder;
 pub mod leases;
 pub mod liveness;
 pub mod member;
+pub mod migration;
 pub mod model;
 pub mod multiplexed_watches;
 pub mod net;
@@ -31,12 +34,15 @@ pub mod rng;
 pub mod scheduler;
 pub mod session_guarantees;
 pub mod simulation;
+pub mod stored_responses;
+pub mod thresholds;
 pub mod transfer;
 pub mod transport;
 pub mod watch_check;
 pub mod watchers;
 
-use simulation::{SECOND, Simulation};
+use quorate::env::paths::{self, Path};
+use simulation::{Event, SECOND, Simulation};
 
 /// Virtual microseconds since the world began.
 pub type Time = u64;
@@ -75,6 +81,8 @@ pub struct Report {
     pub changes: usize,
     /// Machines that joined.
     pub joined: u32,
+    /// How often each of [`Path::ALL`] was executed.
+    pub path_hits: Vec<u64>,
     /// Virtual time.
     pub time: Time,
 }
@@ -85,13 +93,16 @@ const SETTLES: Time = 30 * SECOND;
 /// Runs a seed.
 pub fn run(settings: Settings) -> Report {
     quorate::env::abort::unwind_here();
+    let hits_before: Vec<_> = Path::ALL.iter().map(|path| paths::hits(*path)).collect();
     let mut sim = Simulation::new(settings);
     for at in 0..settings.members {
         sim.start(at);
     }
-    sim.add_clients(8);
-    sim.add_watchers(6);
-    sim.add_sharers(2);
+    if sim.chance.chance(15) {
+        sim.begin_migration();
+    } else {
+        sim.start_clients();
+    }
     sim.begin_faults();
     sim.begin_operator();
     let end = settings.seconds * SECOND;
@@ -108,7 +119,7 @@ pub fn run(settings: Settings) -> Report {
             rest(&mut sim);
         }
     }
-    sim.report()
+    sim.report(Path::ALL.iter().zip(hits_before).map(|(path, before)| paths::hits(*path) - before).collect())
 }
 
 /// Asks the members at rest, and looks at how it all ended once they rest again.
@@ -129,7 +140,17 @@ fn rest(sim: &mut Simulation) {
 }
 
 impl Simulation {
-    fn report(&self) -> Report {
+    /// Starts the ordinary clients and watchers.
+    pub fn start_clients(&mut self) {
+        self.add_clients(8);
+        self.add_watchers(6);
+        self.add_sharers(2);
+        if self.chance.chance(50) {
+            self.after(SECOND, Event::HoldLeases);
+        }
+    }
+
+    fn report(&self, path_hits: Vec<u64>) -> Report {
         use ops::Response;
         let answered = self.operations.iter().filter(|o| matches!(o.told, Response::Answer(_) | Response::Read(_))).count();
         Report {
@@ -144,11 +165,12 @@ impl Simulation {
             watched: self.watchers.iter().map(|w| w.follow.delivered).sum::<u64>()
                 + self.sharers.iter().map(|s| s.delivered()).sum::<u64>(),
             bookmarks: self.watchers.iter().map(|w| w.bookmarks).sum(),
-            renewals: self.leases.renewed,
+            renewals: self.leases.renewed + self.holder.renewals,
             snapshots: self.snapshots,
             rebuilt: self.rebuilt,
             changes: self.ledger.changes(),
             joined: self.joined,
+            path_hits,
             time: self.now,
         }
     }

@@ -1,6 +1,7 @@
 //! Runs seeds, on as many threads as asked for: a seed is one thread's, so that nothing but the seed decides what happens in it.
 
 use clap::Parser;
+use quorate::env::paths::Path;
 use sim::{Report, Settings, run};
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
@@ -15,7 +16,7 @@ struct Arguments {
     /// One seed, or the first and the last of several.
     #[arg(long, default_value = "1..100", value_parser = seeds)]
     seeds: RangeInclusive<u64>,
-    /// Members of the cluster; by default a seed chooses 3 or 5.
+    /// Members of the cluster; by default a seed chooses 1, 3 or 5.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=7))]
     members: Option<u64>,
     /// Virtual seconds of a seed.
@@ -30,6 +31,9 @@ struct Arguments {
     /// Runs every seed twice and compares the traces.
     #[arg(long)]
     twice: bool,
+    /// Fails if some code path was never executed.
+    #[arg(long)]
+    require_all_paths: bool,
     /// Plants a mistake, by name, and runs seeds until one finds it; `all` for each in turn. Needs the feature `mutations`.
     #[arg(long, alias = "plant", value_name = "NAME")]
     mutation: Option<String>,
@@ -43,9 +47,13 @@ fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
     }
 }
 
-/// Two seeds of three have 3 members, the others 5.
+/// Returns the cluster size of a seed: 5 for a third of the seeds, 1 for a tenth, and otherwise 3.
 fn members_of(seed: u64) -> usize {
-    if seed.is_multiple_of(3) { 5 } else { 3 }
+    match seed % 30 {
+        7 | 17 | 28 => 1,
+        rest if rest.is_multiple_of(3) => 5,
+        _ => 3,
+    }
 }
 
 impl Arguments {
@@ -117,6 +125,8 @@ struct Totals {
     /// Seeds that are smaller than a seed has to be.
     small: usize,
     virtual_seconds: u64,
+    /// By index in [`Path::ALL`].
+    path_hits: Vec<u64>,
 }
 
 impl Totals {
@@ -134,6 +144,8 @@ impl Totals {
         self.rebuilt += r.rebuilt;
         self.changes += r.changes;
         self.joined += r.joined;
+        self.path_hits.resize(r.path_hits.len(), 0);
+        self.path_hits.iter_mut().zip(&r.path_hits).for_each(|(total, hits)| *total += hits);
         self.virtual_seconds += r.time / sim::simulation::SECOND;
         let small = r.operations < 500 || r.faults < 5 || r.leader_changes < 1;
         self.small += usize::from(small && r.violations.is_empty());
@@ -164,6 +176,12 @@ fn main() -> ExitCode {
         t.bookmarks,
         t.renewals
     );
+    let hits = || Path::ALL.iter().zip(&t.path_hits);
+    println!("path hits: {}", hits().map(|(path, hits)| format!("{path:?}={hits}")).collect::<Vec<_>>().join(" "));
+    let missed: Vec<_> = hits().filter(|(_, hits)| arguments.require_all_paths && **hits == 0).map(|(path, _)| path).collect();
+    if !missed.is_empty() {
+        println!("error: no seed reached these paths: {missed:?}");
+    }
     if t.small > 0 {
         println!("{} seeds had fewer than 500 operations, 5 faults or 1 leader change", t.small);
     }
@@ -173,7 +191,7 @@ fn main() -> ExitCode {
     }
     let took = began.elapsed().as_secs_f64();
     println!("{} passed, {} failed: {} virtual seconds in {took:.1} s", t.seeds - bad.len(), bad.len(), t.virtual_seconds);
-    if bad.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if bad.is_empty() && missed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 #[cfg(not(feature = "mutations"))]

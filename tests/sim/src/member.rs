@@ -6,13 +6,13 @@ use crate::simulation::{ELECTION, Event, HEARTBEAT};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate::env::clock::{Clock, ManualClock};
-use quorate::mvcc::{RevisionEvents, Store};
+use quorate::mvcc::{RevisionEvents, Store, Thresholds};
 use quorate::node::sim::{Incarnation, MemDisk, SteppedNode, SteppedSettings, Waiting};
 use quorate::node::{BootstrapPlan, EventSink, PeerSink, StartError};
 use quorate::peer::unlisted::UnlistedPeers;
-use quorate::types::MemberId;
+use quorate::types::{KeyRange, MemberId, Revision};
 use quorate::wal::Identity;
-use quorate::watch::{HubOptions, WatchHub};
+use quorate::watch::WatchHub;
 use quorate_proto::state::Member as MemberRow;
 use raft::eraftpb::Message;
 use std::sync::Arc;
@@ -53,9 +53,12 @@ pub struct Published {
     pub revisions: Vec<RevisionEvents>,
     /// The watch room has work.
     pub stirred: bool,
+    /// Snapshots, imports and takeovers so far. Each may cancel watchers.
+    pub resets: u32,
 }
 
 struct Sink {
+    store: Arc<Store>,
     hub: Arc<WatchHub>,
     published: Arc<Mutex<Published>>,
 }
@@ -68,13 +71,23 @@ impl EventSink for Sink {
         self.hub.publish(events);
     }
 
+    fn publish_unlisted(&self, revision: i64, keys: KeyRange) {
+        let events = self.store.events(Revision::new(revision, 0), revision, usize::MAX).expect("no sweep has started").events;
+        let mut published = self.published.lock();
+        published.revisions.push(RevisionEvents { revision, events });
+        published.stirred = true;
+        self.hub.publish_unlisted(revision, keys);
+    }
+
     fn compacted(&self, revision: i64) {
         self.published.lock().stirred = true;
         self.hub.compacted(revision);
     }
 
     fn reset(&self, revision: i64) {
-        self.published.lock().stirred = true;
+        let mut published = self.published.lock();
+        published.stirred = true;
+        published.resets += 1;
         self.hub.reset(revision);
     }
 }
@@ -181,6 +194,7 @@ pub fn settings() -> SteppedSettings {
         sweep_rows: 8,
         check_history: Some(Duration::from_millis(2500)),
         lease_checkpoints: false,
+        thresholds: Thresholds::DEFAULT,
     }
 }
 
@@ -272,20 +286,18 @@ impl Member {
         let outgoing = Arc::<Outgoing>::default();
         let published = Arc::<Mutex<Published>>::default();
         let mut hub = None;
-        let seed = self.seed ^ u64::from(self.life);
-        // With small chunks a revision of a few events is a long one.
-        let chunk_bytes = if seed.is_multiple_of(3) { 12 } else { HubOptions::default().chunk_bytes };
-        let options = HubOptions { shards: 2, progress_interval: Duration::from_millis(900), seed, chunk_bytes };
+        let mut rng = crate::rng::Rng::new(self.seed ^ u64::from(self.life));
+        let (options, thresholds) = (crate::thresholds::for_hub(&mut rng), crate::thresholds::for_store(&mut rng));
         let sink = |store: &Arc<Store>| {
             let made = Arc::new(WatchHub::without_threads(store.clone(), options));
             hub = Some(made.clone());
-            Box::new(Sink { hub: made, published: published.clone() }) as Box<dyn EventSink>
+            Box::new(Sink { store: store.clone(), hub: made, published: published.clone() }) as Box<dyn EventSink>
         };
         // Varies by member and restart, so leaders with and without the gate follow each other.
         let lease_checkpoints = !self.seed.wrapping_add(u64::from(self.life)).is_multiple_of(3);
         let node = SteppedNode::start(
             &self.disk,
-            &SteppedSettings { lease_checkpoints, ..settings() },
+            &SteppedSettings { lease_checkpoints, thresholds, ..settings() },
             Identity { cluster: CLUSTER, member: self.id },
             Incarnation { number: self.life, seed: self.seed.wrapping_add(u64::from(self.life) << 20) | 1 },
             Clock::manual(self.clock.clone()),

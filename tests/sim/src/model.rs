@@ -19,6 +19,8 @@ pub struct ReferenceModel {
 #[derive(Default)]
 pub struct History {
     revisions: Vec<ReferenceModel>,
+    /// Revisions up to this one came from a migration, not from clients.
+    pub imported: i64,
     /// By key, ascending by revision: the pair, `None` where it was deleted.
     keys: BTreeMap<Bytes, Vec<(i64, Option<KeyValue>)>>,
 }

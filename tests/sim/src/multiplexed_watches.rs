@@ -121,7 +121,7 @@ impl Simulation {
         let at = self.endpoint();
         let member = &self.members[at];
         let (Some(running), None) = (&member.running, member.paused_until) else { return };
-        if self.is_learner(at) {
+        if self.is_learner(at) || self.is_importing(at) {
             return;
         }
         let limits = Limits { stream_bytes: 1200, fragment_bytes: FRAGMENT, ..Limits::default() };
@@ -177,7 +177,7 @@ impl Simulation {
     fn read_shared(&mut self, sharer: usize, stream: &mut Stream) -> Result<bool, String> {
         for _ in 0..self.chance.between(1, 30) {
             let Some(message) = stream.receiver.try_recv() else { break };
-            let Some(message) = self.whole(&stream.receiver, message)? else { return Ok(false) };
+            let Some(message) = self.whole(&stream.receiver, message, true)? else { return Ok(false) };
             self.take_shared(sharer, stream, message)?;
         }
         Ok(true)

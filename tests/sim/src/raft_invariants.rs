@@ -103,7 +103,8 @@ impl RaftInvariants {
             if !self.changes.insert((entry.term, entry.index)) {
                 continue;
             }
-            let under_way = (entry.term, leader.applied_index + 1)..(entry.term, entry.index);
+            // A leader that is the only voter applies an entry before it sends it to a learner.
+            let under_way = (entry.term, entry.index.min(leader.applied_index + 1))..(entry.term, entry.index);
             if let Some((_, before)) = self.changes.range(under_way).next() {
                 return Err(format!(
                     "a change of members at entry {} was proposed while that of {before} was under way",

@@ -68,7 +68,7 @@ impl Simulation {
         // Whoever was connected notices.
         let waiting: Vec<usize> = (0..self.operations.len()).rev().take(200).collect();
         for operation in waiting {
-            if self.clients[self.operations[operation].client].waits_at(operation, at) {
+            if self.clients.get(self.operations[operation].client).is_some_and(|client| client.waits_at(operation, at)) {
                 let delay = self.chance.between(MS, 20 * MS);
                 self.after(delay, Event::Timeout { operation });
             }
@@ -283,7 +283,8 @@ impl Simulation {
     }
 
     /// Sends an answer on its way.
-    pub fn answer(&mut self, operation: usize, told: Response) {
+    pub fn answer(&mut self, operation: usize, mut told: Response) {
+        self.begin_transit(operation, &mut told);
         self.answers.insert(operation, told);
         let delay = self.chance.between(50, 600);
         self.after(delay, Event::Response { operation });

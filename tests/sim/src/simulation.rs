@@ -4,9 +4,11 @@
 //! generator, in the order of events; every event goes into the trace's hash.
 
 use crate::clients::Client;
+use crate::lease_holder::LeaseHolder;
 use crate::leases::Leases;
 use crate::liveness::Probe;
 use crate::member::{Member, Part};
+use crate::migration::Migration;
 use crate::model::History;
 use crate::multiplexed_watches::MultiplexedWatcher;
 use crate::net::{Kind, Net};
@@ -15,6 +17,7 @@ use crate::ops::Operation;
 use crate::paged_reads::Walk;
 use crate::raft_invariants::RaftInvariants;
 use crate::rng::Rng;
+use crate::stored_responses::Transit;
 use crate::transfer::Transfer;
 use crate::watchers::Watcher;
 use crate::{Settings, Time};
@@ -135,6 +138,8 @@ pub enum Event {
     Page {
         operation: usize,
     },
+    Migrate,
+    HoldLeases,
     Fault,
     /// A machine with an empty disk asks the others who belongs to the cluster.
     Gate {
@@ -218,6 +223,10 @@ pub struct Simulation {
     pub operations: Vec<Operation>,
     /// Answers on their way to their clients.
     pub answers: BTreeMap<usize, crate::ops::Response>,
+    /// The state of the `answers` whose pairs are still being read from a store.
+    pub transits: BTreeMap<usize, Transit>,
+    pub migration: Migration,
+    pub holder: LeaseHolder,
     pub clients: Vec<Client>,
     /// Ranges that are read page by page, by operation.
     pub walks: BTreeMap<usize, Walk>,
@@ -274,6 +283,9 @@ impl Simulation {
             history: History::default(),
             operations: Vec::new(),
             answers: BTreeMap::new(),
+            transits: BTreeMap::new(),
+            migration: Migration::default(),
+            holder: LeaseHolder::default(),
             clients: Vec::new(),
             walks: BTreeMap::new(),
             watchers: Vec::new(),
@@ -397,6 +409,8 @@ impl Simulation {
             }
             Event::Watch { watcher } => self.watch(watcher),
             Event::Share { sharer } => self.share(sharer),
+            Event::Migrate => self.migrate(),
+            Event::HoldLeases => self.hold_leases(),
             Event::Fault => self.fault(),
             Event::Gate { at } => self.gate(at),
             Event::Depart { at, life } => self.depart(at, life),

@@ -5,6 +5,7 @@
 use crate::simulation::{Event, MS, SECOND, Simulation};
 use crate::watch_check::{Following, ToldEvent};
 use bytes::Bytes;
+use quorate::env::paths::{self, Path};
 use quorate::mvcc::ReadError;
 use quorate::types::KeyRange;
 use quorate::watch::{CreateWatch, EventBlock, Filters, Limits, StreamHandle, StreamReceiver, WatchMessage};
@@ -16,6 +17,13 @@ struct Stream {
     at: usize,
     life: u32,
     id: Option<i64>,
+    /// The watch asked for a revision that was already compacted.
+    starts_compacted: bool,
+    /// The counts of [`Path::ReadHoldExpired`] and of the member's resets when the stream was opened.
+    expired_holds: u64,
+    resets: u32,
+    /// A long revision that was measured and is sent on the next turn, with its measured content.
+    measured: Option<(WatchMessage, String)>,
 }
 
 /// A client that watches.
@@ -31,6 +39,12 @@ impl Watcher {
     pub fn next(&self) -> i64 {
         self.follow.next
     }
+}
+
+/// Returns the key-values and previous pairs of a message as text, for comparison.
+fn content(message: &WatchMessage) -> String {
+    let WatchMessage::Events { events, .. } = message else { return String::new() };
+    format!("{:?}", events.iter().map(|event| (event.kv, event.prev)).collect::<Vec<_>>())
 }
 
 fn prefix(p: &'static str, end: &'static str) -> KeyRange {
@@ -94,7 +108,7 @@ impl Simulation {
         let at = self.endpoint();
         let member = &self.members[at];
         let (Some(running), None) = (&member.running, member.paused_until) else { return };
-        if self.is_learner(at) {
+        if self.is_learner(at) || self.is_importing(at) {
             return;
         }
         let w = &self.watchers[watcher];
@@ -113,8 +127,11 @@ impl Simulation {
         running.published.lock().stirred = true;
         let life = member.life;
         let next = w.follow.next;
+        let starts_compacted = next > 0 && next < running.node.handle().store().compact_revision();
+        let (expired_holds, resets) = (paths::hits(Path::ReadHoldExpired), running.published.lock().resets);
         self.watchers[watcher].resumed += 1;
-        self.watchers[watcher].stream = Some(Stream { handle, receiver, at, life, id: None });
+        self.watchers[watcher].stream =
+            Some(Stream { handle, receiver, at, life, id: None, starts_compacted, expired_holds, resets, measured: None });
         self.note(&format!("watcher {watcher} watches from {next} at member {at}"));
         self.settle(at);
     }
@@ -123,8 +140,20 @@ impl Simulation {
         let mut over = false;
         let most = self.chance.between(1, 40);
         for _ in 0..most {
-            let Some(message) = s.receiver.try_recv() else { break };
-            match self.message(watcher, &mut s, message) {
+            let (message, measured) = match s.measured.take() {
+                Some((message, measured)) => (message, Some(measured)),
+                None => match s.receiver.try_recv() {
+                    Some(message @ WatchMessage::Long { .. }) => {
+                        let measured =
+                            s.receiver.whole(message.clone()).map_or_else(|error| error.to_string(), |whole| content(&whole));
+                        s.measured = Some((message, measured));
+                        break;
+                    }
+                    Some(message) => (message, None),
+                    None => break,
+                },
+            };
+            match self.message(watcher, &mut s, message, measured) {
                 Ok(true) => {}
                 Ok(false) => {
                     over = true;
@@ -150,9 +179,24 @@ impl Simulation {
         self.settle(at);
     }
 
-    /// Checks one message; false when the watch is over and begins anew.
-    fn message(&mut self, watcher: usize, s: &mut Stream, message: WatchMessage) -> Result<bool, String> {
-        let Some(message) = self.whole(&s.receiver, message)? else { return Ok(false) };
+    /// Returns whether the member may have removed history that the stream's watcher still needed.
+    fn may_have_lost_history(&self, s: &Stream) -> bool {
+        let was_reset = self.members[s.at].running.as_ref().is_some_and(|running| running.published.lock().resets > s.resets);
+        was_reset || self.is_installing(s.at) || paths::hits(Path::ReadHoldExpired) > s.expired_holds
+    }
+
+    fn is_installing(&self, at: usize) -> bool {
+        self.members[at].running.as_ref().is_some_and(|running| running.node.is_installing())
+    }
+
+    /// Checks one message; false when the watch is over and begins anew. `measured` is the content
+    /// that a long revision had on its first reading.
+    fn message(&mut self, watcher: usize, s: &mut Stream, message: WatchMessage, measured: Option<String>) -> Result<bool, String> {
+        let may_have_lost_history = self.may_have_lost_history(s);
+        let Some(message) = self.whole(&s.receiver, message, may_have_lost_history)? else { return Ok(false) };
+        if measured.is_some_and(|measured| measured != content(&message)) && !may_have_lost_history {
+            return Err("a long revision changed after it was measured".into());
+        }
         match message {
             WatchMessage::Long { .. } => unreachable!("it was read whole"),
             WatchMessage::Created { id, revision } => {
@@ -169,6 +213,9 @@ impl Simulation {
                 let next = self.watchers[watcher].follow.next;
                 if compact_revision <= next || compact_revision > self.compact_asked {
                     return Err(format!("canceled for a compaction at {compact_revision}, it was to resume at {next}"));
+                }
+                if !s.starts_compacted && !may_have_lost_history {
+                    return Err(format!("canceled by the compaction at {compact_revision}, which should have waited for it"));
                 }
                 self.note(&format!("watcher {watcher} was compacted to {compact_revision}"));
                 self.watchers[watcher].follow.next = compact_revision;
@@ -191,9 +238,14 @@ impl Simulation {
         Ok(true)
     }
 
-    /// A message with a long revision read; `None` when that was compacted while it waited, which ends the stream.
-    pub fn whole(&self, receiver: &StreamReceiver, message: WatchMessage) -> Result<Option<WatchMessage>, String> {
-        let may_be_gone = matches!(message, WatchMessage::Long { revision, .. } if revision < self.compact_asked);
+    /// A message with a long revision read; `None` when that was swept while it waited, which ends the stream.
+    pub fn whole(
+        &self,
+        receiver: &StreamReceiver,
+        message: WatchMessage,
+        may_be_swept: bool,
+    ) -> Result<Option<WatchMessage>, String> {
+        let may_be_gone = may_be_swept && matches!(message, WatchMessage::Long { revision, .. } if revision < self.compact_asked);
         match receiver.whole(message) {
             Ok(message) => Ok(Some(message)),
             Err(ReadError::Compacted) if may_be_gone => Ok(None),
