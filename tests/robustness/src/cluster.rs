@@ -1,5 +1,6 @@
 //! The cluster as a whole: whether it has come to rest, and whether its members are alike.
 
+use crate::key_groups::collapse_pairs;
 use crate::member::{Members, endpoint, leader, status};
 use crate::sandbox::{Ground, MEMBERS};
 use crate::traffic::Shared;
@@ -7,11 +8,13 @@ use quorate_client::Client;
 use quorate_proto::etcdserverpb as pb;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 /// Longest that members may take to be up, led and caught up once a fault is over.
 const SETTLES: Duration = Duration::from_secs(90);
+const HASH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What faults work on.
 pub struct Cluster {
@@ -80,13 +83,23 @@ impl Cluster {
 
     /// Compares the members' hashes of their keys and history at one revision.
     pub async fn compare(&self) -> Result<(), String> {
-        'again: for _ in 0..50 {
+        let result = self.compare_hashes().await;
+        self.shared.can_compact.store(true, Ordering::Relaxed);
+        result
+    }
+
+    async fn compare_hashes(&self) -> Result<(), String> {
+        'again: for attempt in 0..50 {
+            // On a slow machine, hashing many keys takes longer than the interval between compactions.
+            self.shared.can_compact.store(attempt == 0, Ordering::Relaxed);
             let revision = self.shared.book.with(|p| p.history.head());
             let mut first: Option<(u32, i64)> = None;
-            for at in 0..MEMBERS {
-                let Some(client) = self.all().only(&endpoint(at)) else { continue };
-                let answer = client.timeout(Some(Duration::from_secs(10))).hash_kv(pb::HashKvRequest { revision }).await;
-                let hash = match answer {
+            let request_hash = |client: Client| {
+                tokio::spawn(async move { client.timeout(Some(HASH_TIMEOUT)).hash_kv(pb::HashKvRequest { revision }).await })
+            };
+            let requests: Vec<_> = (0..MEMBERS).filter_map(|at| self.all().only(&endpoint(at))).map(request_hash).collect();
+            for (at, request) in requests.into_iter().enumerate() {
+                let hash = match request.await.map_err(|e| format!("HashKV of member {}: {e}", at + 1))? {
                     Ok(a) => (a.hash, a.compact_revision),
                     // Compacted meanwhile, or not there yet.
                     Err(_) => {
@@ -121,7 +134,8 @@ impl Cluster {
         let answer =
             client.timeout(Some(Duration::from_secs(20))).range(request).await.map_err(|e| format!("member {}: {e}", at + 1))?;
         let revision = answer.header.as_ref().map_or(0, |h| h.revision);
-        let pairs: Vec<_> = answer.kvs.iter().map(|p| p.decode().unwrap_or_default()).collect();
+        let pairs = collapse_pairs(&answer.kvs).map_err(|e| format!("member {}: {e}", at + 1))?;
+        let pairs: Vec<_> = pairs.iter().map(|p| p.decode().unwrap_or_default()).collect();
         // The observers may be a moment behind.
         for _ in 0..200 {
             if self.shared.book.with(|p| p.history.head() >= revision) {

@@ -6,6 +6,9 @@
 //! Invariants: an operation is written down before it is sent, so that its number can be in the value it writes; an answer is
 //! stamped after it came. Compaction is asked for only at revisions that an observer has seen, so the history has no holes.
 
+use crate::key_groups::collapse_events;
+use crate::large_deletions::check_revocations;
+use crate::renewals::check_renewals_after_expiry;
 use parking_lot::Mutex;
 use quorate::mvcc::{Event, RevisionEvents};
 use quorate::types::Revision;
@@ -22,6 +25,7 @@ use std::time::Instant;
 
 /// Violations kept; the first ones say what went wrong, the rest follow from them.
 const MOST: usize = 50;
+const MAX_VIOLATION_BYTES: usize = 4000;
 
 /// The longest time without an acknowledged write.
 #[derive(Clone, Copy, Default)]
@@ -37,6 +41,7 @@ pub struct Pages {
     pub leases: BTreeMap<i64, Lease>,
     /// The newest revision whose compaction was asked for.
     pub compact_asked: i64,
+    pub renewals_sent: usize,
     violations: Vec<String>,
     gap: Gap,
 }
@@ -52,7 +57,7 @@ fn writes(op: &Op) -> bool {
     matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_))
 }
 
-/// The events of a watch's message as the checks take them.
+/// Converts the events of a watch response for the checks, with one event for each key group.
 pub fn told(events: &[mvccpb::Event]) -> Result<Vec<ToldEvent>, String> {
     let one = |e: &mvccpb::Event| {
         let kv = e.kv.clone().ok_or("an event without a pair")?;
@@ -60,7 +65,7 @@ pub fn told(events: &[mvccpb::Event]) -> Result<Vec<ToldEvent>, String> {
         let delete = e.r#type() == mvccpb::event::EventType::Delete;
         Ok(ToldEvent { key: pair.key, kv, delete, revision: pair.mod_revision, prev: e.prev_kv.clone() })
     };
-    events.iter().map(one).collect()
+    collapse_events(&events.iter().map(one).collect::<Result<Vec<_>, String>>()?)
 }
 
 impl Book {
@@ -160,7 +165,9 @@ impl Book {
         Ok(())
     }
 
-    pub fn violation(&self, text: String) {
+    /// Records a violation. Shortens a long text, which may list a whole large revision.
+    pub fn violation(&self, mut text: String) {
+        text.truncate(text.floor_char_boundary(MAX_VIOLATION_BYTES));
         let at = self.now() / 1000;
         self.with(|p| {
             if p.violations.len() < MOST {
@@ -176,7 +183,10 @@ impl Book {
 
     /// Checks what clients saw against the history.
     pub fn check(&self) {
-        let found = self.with(|p| clients(&Seen { history: &p.history, operations: &p.operations, leases: &p.leases }));
+        let found = self.with(|p| {
+            let seen = Seen { history: &p.history, operations: &p.operations, leases: &p.leases };
+            [clients(&seen), check_revocations(p), check_renewals_after_expiry(p)].concat()
+        });
         for text in found {
             self.violation(text);
         }

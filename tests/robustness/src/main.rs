@@ -6,24 +6,40 @@
 //! [`report`] the table. The check itself is the simulation's ([`sim::check`], [`sim::watch_check`]): revisions give the order of all that
 //! happened.
 //!
+//! [`large_deletions`] and [`group_reads`] add thousands of keys, which the model sees as [`key_groups`].
+//! [`keep_alive`] renews hundreds of leases, and [`renewals`] checks them. [`coverage`] counts this traffic.
+//!
 //! The history is what three watches of everything saw, one at each member, which must agree. A seed gives the same faults in the
 //! same order; what they meet differs from run to run, as processes do.
 
 mod cluster;
+mod coverage;
 mod faults;
+mod group_client;
+mod group_reads;
 mod history;
 mod inject;
+mod keep_alive;
+mod key_groups;
+mod large_deletions;
 mod member;
+mod renewals;
 mod report;
 mod requests;
 mod sandbox;
 mod traffic;
 mod watch_clients;
 
+#[cfg(test)]
+mod tests;
+
 use clap::Parser;
 use cluster::{Builds, Cluster};
+use coverage::Coverage;
 use faults::{Fault, UPGRADE, schedule};
 use history::Book;
+use keep_alive::LeaseKeeper;
+use large_deletions::Deleter;
 use member::Members;
 use report::Table;
 use sandbox::{Ground, MEMBERS};
@@ -55,6 +71,9 @@ struct Arguments {
     /// What faults there are, and in which order.
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Memory limit of each member in MiB. Default: 64 for an odd seed; 256 for an even seed or with --older.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(64..=1 << 20))]
+    memory_limit_mib: Option<u64>,
     /// Clients of etcd's shape.
     #[arg(long, default_value_t = 7)]
     plain: usize,
@@ -73,6 +92,19 @@ struct Arguments {
     /// A document that keeps the table of a run without failures.
     #[arg(long)]
     keep: Option<PathBuf>,
+}
+
+impl Arguments {
+    /// Returns the members' memory limit. Both defaults are small, so that members checkpoint and
+    /// trim the log every few megabytes.
+    fn memory_limit_mib(&self) -> u64 {
+        self.memory_limit_mib.unwrap_or(if self.seed % 2 == 1 && self.older.is_none() { 64 } else { 256 })
+    }
+
+    /// Returns the random number generator of the task with this number.
+    fn rng(&self, task: usize) -> Rng {
+        Rng::new(self.seed.wrapping_mul(1000).wrapping_add(task as u64 + 1))
+    }
 }
 
 /// Clients at work without faults, at the beginning and between two faults.
@@ -117,17 +149,29 @@ struct Users {
     clients: Vec<JoinHandle<()>>,
     observers: Vec<JoinHandle<()>>,
     followers: Vec<JoinHandle<Watched>>,
+    renewer: JoinHandle<()>,
+}
+
+impl Users {
+    /// Starts the client that makes large deletions and the two clients that read its keys.
+    fn start_group_clients(&mut self, arguments: &Arguments, shared: &Arc<Shared>) {
+        self.clients.push(tokio::spawn(Deleter::new(shared.clone(), arguments.rng(600)).run()));
+        self.clients.extend([601, 602].map(|task| tokio::spawn(group_reads::read_groups(shared.clone(), arguments.rng(task)))));
+    }
 }
 
 fn users(arguments: &Arguments, shared: &Arc<Shared>) -> Users {
-    let chance = |n: usize| Rng::new(arguments.seed.wrapping_mul(1000).wrapping_add(n as u64 + 1));
+    let chance = |n: usize| arguments.rng(n);
     let plain = (0..arguments.plain).map(|n| tokio::spawn(Plain::new(n, chance(n)).run(shared.clone())));
     let kube = (0..arguments.kube).map(|n| {
         let number = arguments.plain + n;
         tokio::spawn(Kube::new(number, chance(number)).run(shared.clone()))
     });
+    // Older builds renew the leases of a stream one at a time, so they can starve a renewal.
+    let keeper = LeaseKeeper::new(shared.clone(), arguments.older.is_none());
     Users {
-        clients: plain.chain(kube).collect(),
+        clients: plain.chain(kube).chain([tokio::spawn(keeper.clone().grant_leases())]).collect(),
+        renewer: tokio::spawn(keeper.renew_leases(chance(700))),
         observers: (0..MEMBERS).map(|at| tokio::spawn(observe(shared.clone(), at))).collect(),
         followers: WAYS
             .iter()
@@ -140,7 +184,7 @@ fn users(arguments: &Arguments, shared: &Arc<Shared>) -> Users {
 async fn run(arguments: &Arguments) -> Result<bool, String> {
     let ground = Ground::lay(&arguments.out.join("disks"))?;
     let first = arguments.older.as_ref().unwrap_or(&arguments.server);
-    let mut members = Members::new(first, &arguments.out);
+    let mut members = Members::new(first, &arguments.out, arguments.memory_limit_mib());
     for at in 0..MEMBERS {
         let _ = std::fs::remove_file(members.log(at));
         members.start(&ground, at, false)?;
@@ -151,6 +195,8 @@ async fn run(arguments: &Arguments) -> Result<bool, String> {
         stale: arguments.stale,
         stop: AtomicBool::new(false),
         over: AtomicBool::new(false),
+        can_compact: AtomicBool::new(true),
+        is_deleting: AtomicBool::new(false),
     });
     let builds = Builds { newer: arguments.server.clone(), older: arguments.older.clone() };
     let mut cluster = Cluster { ground, members, shared: shared.clone(), builds };
@@ -162,7 +208,10 @@ async fn run(arguments: &Arguments) -> Result<bool, String> {
 async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, String> {
     let shared = cluster.shared.clone();
     cluster.settle().await?;
-    let users = users(arguments, &shared);
+    let mut users = users(arguments, &shared);
+    if arguments.older.is_none() {
+        users.start_group_clients(arguments, &shared);
+    }
     sleep(CALM).await;
     let mut table = Table::default();
     let mut chance = Rng::new(arguments.seed);
@@ -175,6 +224,10 @@ async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, Str
         windows.push((fault, from, shared.book.now()));
         count += 1;
         passed += u32::from(good);
+        // Older builds can return stale keys and wrong hashes during a large deletion.
+        if fault == Fault::AllUpgraded {
+            users.start_group_clients(arguments, &shared);
+        }
     }
     let lasts = Duration::try_from_secs_f64(arguments.minutes * 60.0).map_err(|e| format!("--minutes: {e}"))?;
     while arguments.older.is_none() && began.elapsed() < lasts {
@@ -192,6 +245,10 @@ async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, Str
         sleep(CALM).await;
     }
     finish(cluster, users, &windows, &mut table).await?;
+    let coverage = shared.book.with(|p| Coverage::count(p));
+    for name in coverage.missing() {
+        shared.book.violation(format!("too little happened: the run checked no {name}"));
+    }
     let panics = cluster.members.panics();
     panics.iter().for_each(|line| shared.book.violation(line.clone()));
     let violations = shared.book.violations();
@@ -203,15 +260,17 @@ async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, Str
         (p.operations.len(), answered, p.history.head())
     });
     let figures = format!(
-        "seed {}, {} s: {operations} operations ({answered} answered), {revisions} revisions, {} violations",
+        "seed {}, {} s: {operations} operations ({answered} answered), {revisions} revisions, {} violations\n\n\
+         - memory limit: {} MiB\n{coverage}",
         arguments.seed,
         began.elapsed().as_secs(),
-        violations.len()
+        violations.len(),
+        arguments.memory_limit_mib()
     );
     println!("{figures}\n{}", table.markdown());
     let good = violations.is_empty() && passed == count;
     if let Some(document) = arguments.keep.as_ref().filter(|_| good) {
-        table.keep(document, &figures)?;
+        table.keep(document, figures.trim_end())?;
     }
     // What no fault can be blamed for counts as one failure more.
     let failed = (count - passed).max(u32::from(!good));
@@ -254,7 +313,7 @@ async fn finish(cluster: &mut Cluster, users: Users, windows: &[(Fault, u64, u64
         client.await.map_err(|e| format!("a client: {e}"))?;
     }
     cluster.settle().await?;
-    // Leases live for six seconds at most, and as long again after a change of leader.
+    // Leases that are not renewed live for six seconds at most, and as long again after a leader change.
     sleep(Duration::from_secs(13)).await;
     for at in 0..MEMBERS {
         if let Err(e) = cluster.holds(at).await {
@@ -275,6 +334,7 @@ async fn finish(cluster: &mut Cluster, users: Users, windows: &[(Fault, u64, u64
         seen.opened += one.opened;
         seen.compacted += one.compacted;
     }
+    users.renewer.await.map_err(|e| format!("the keep-alive client: {e}"))?;
     users.observers.iter().for_each(JoinHandle::abort);
     shared.book.check();
     for (fault, from, to) in windows {

@@ -10,8 +10,6 @@ use std::time::{Duration, Instant};
 
 /// Entries kept for followers. Few, so that a member that was away for a while needs a snapshot.
 const KEPT: &str = "100";
-/// A member's memory. Little, so that rows reach the disk, and the log is trimmed, every few megabytes.
-const MEMORY: &str = "268435456";
 /// Longest that a member may take to stop.
 const STOPS: Duration = Duration::from_secs(30);
 
@@ -19,6 +17,7 @@ pub struct Members {
     /// Each member's program.
     programs: Vec<PathBuf>,
     logs: PathBuf,
+    memory_limit_mib: u64,
     children: Vec<Option<Child>>,
 }
 
@@ -50,9 +49,9 @@ pub fn client(limit: Duration) -> Result<Client, String> {
 }
 
 impl Members {
-    pub fn new(program: &Path, logs: &Path) -> Self {
+    pub fn new(program: &Path, logs: &Path, memory_limit_mib: u64) -> Self {
         let programs = vec![program.to_path_buf(); MEMBERS];
-        Self { programs, logs: logs.to_path_buf(), children: (0..MEMBERS).map(|_| None).collect() }
+        Self { programs, logs: logs.to_path_buf(), memory_limit_mib, children: (0..MEMBERS).map(|_| None).collect() }
     }
 
     /// What a member runs from its next start on.
@@ -86,7 +85,7 @@ impl Members {
             .args(["--listen-peer-urls", &peer(at), "--initial-advertise-peer-urls", &peer(at)])
             .args(["--initial-cluster", &all.join(","), "--initial-cluster-token", "robustness"])
             .args(["--initial-cluster-state", if existing { "existing" } else { "new" }])
-            .args(["--memory-limit", MEMORY, "--snapshot-catchup-entries", KEPT])
+            .args(["--memory-limit", &(self.memory_limit_mib << 20).to_string(), "--snapshot-catchup-entries", KEPT])
             .args(["--watch-progress-notify-interval", "1s", "--max-request-bytes", "1572864"])
             .stdin(Stdio::null())
             .stdout(log)

@@ -133,10 +133,12 @@ impl Ground {
         let path = self.disk(at).join("ballast");
         let ballast = path.display().to_string();
         let failed = |e: std::io::Error| format!("{ballast}: {e}");
-        let most = self.space(at)?.saturating_sub(left.max(MARGIN));
-        if most > 0 {
-            run("fallocate", &["-l", &most.to_string(), &ballast]).inspect_err(|_| drop(self.free(at)))?;
-        }
+        let allocate = || match self.space(at)?.saturating_sub(left.max(MARGIN)) {
+            0 => Ok(()),
+            most => run("fallocate", &["-l", &most.to_string(), &ballast]).inspect_err(|_| drop(self.free(at))),
+        };
+        // The member may write more than `MARGIN` between the measurement and the allocation.
+        allocate().or_else(|_| allocate()).or_else(|_| allocate())?;
         let mut file = std::fs::OpenOptions::new().append(true).create(true).open(&path).map_err(failed)?;
         while self.space(at)? > left + PIECE as u64 {
             match file.write_all(&[0; PIECE]).and_then(|()| file.sync_data()) {

@@ -32,6 +32,10 @@ pub struct Shared {
     pub stop: AtomicBool,
     /// Operations and watches end.
     pub over: AtomicBool,
+    /// False while compactions would keep the members' hashes from being compared.
+    pub can_compact: AtomicBool,
+    /// True while a large deletion is in progress.
+    pub is_deleting: AtomicBool,
 }
 
 /// Keys are few, so that clients meet.
@@ -55,6 +59,11 @@ pub fn value(name: &str, bytes: u64) -> Bytes {
     text.push(' ');
     (0..bytes).for_each(|i| text.push(char::from(b'a' + (i % 23) as u8)));
     text.into()
+}
+
+/// Returns a unique lease ID for the operation called `name`.
+pub fn lease_id(name: &str) -> i64 {
+    7000 + name[1..].parse::<i64>().unwrap_or(0)
 }
 
 fn wrap(op: op::Op) -> Part {
@@ -100,7 +109,8 @@ impl Plain {
         let clients: Vec<_> = (0..MEMBERS).filter_map(|at| shared.all.only(&endpoint(at))).collect();
         while !shared.stop.load(Ordering::Relaxed) {
             let head = shared.book.with(|p| p.history.head());
-            let (number, op) = shared.book.begin(self.number, |name| self.choose(name, head));
+            let can_compact = shared.can_compact.load(Ordering::Relaxed);
+            let (number, op) = shared.book.begin(self.number, |name| self.choose(name, head, can_compact));
             let limit = Duration::from_millis(self.chance.between(1500, 4000));
             let told = ask_as(&clients[self.member].timeout(Some(limit)), &op, shared.stale).await;
             self.learn(&op, &told);
@@ -125,7 +135,7 @@ impl Plain {
         }
     }
 
-    fn choose(&mut self, name: &str, head: i64) -> Op {
+    fn choose(&mut self, name: &str, head: i64, can_compact: bool) -> Op {
         let seen = self.seen;
         let k = key(self.chance.below(KEYS));
         match self.chance.below(100) {
@@ -147,7 +157,7 @@ impl Plain {
             }
             70..90 => Op::Txn(self.txn(name, head)),
             // A revision that an observer has seen, at times the one of a deletion.
-            90..92 if seen > 40 && self.number.is_multiple_of(3) => {
+            90..92 if can_compact && seen > 40 && self.number.is_multiple_of(3) => {
                 let aim = if self.deleted_at > 0 && self.chance.chance(60) {
                     self.deleted_at
                 } else {
@@ -155,10 +165,7 @@ impl Plain {
                 };
                 Op::Compact(Compact { revision: aim.min(head) })
             }
-            92..98 if self.lease == 0 => {
-                let id = 7000 + name[1..].parse::<i64>().unwrap_or(0);
-                Op::LeaseGrant(LeaseGrant { id, ttl: self.chance.between(2, 6) as i64 })
-            }
+            92..98 if self.lease == 0 => Op::LeaseGrant(LeaseGrant { id: lease_id(name), ttl: self.chance.between(2, 6) as i64 }),
             98..100 if self.lease != 0 => Op::LeaseRevoke(LeaseRevoke { ids: vec![std::mem::take(&mut self.lease)] }),
             _ => Op::Put(Put { key: k, value: value(name, 10), ..Default::default() }),
         }
