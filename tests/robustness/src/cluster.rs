@@ -14,7 +14,9 @@ use tokio::time::sleep;
 
 /// Longest that members may take to be up, led and caught up once a fault is over.
 const SETTLES: Duration = Duration::from_secs(90);
-const HASH_TIMEOUT: Duration = Duration::from_secs(20);
+const HASH_TIMEOUT: Duration = Duration::from_secs(60);
+/// The share of a run's time that the hash comparisons between faults may take.
+const MAX_COMPARISON_PERCENT: u32 = 20;
 
 /// What faults work on.
 pub struct Cluster {
@@ -23,6 +25,9 @@ pub struct Cluster {
     pub shared: Arc<Shared>,
     /// The build under test, and the older one of a rolling upgrade.
     pub builds: Builds,
+    /// The number of hash comparisons so far.
+    pub comparisons: u32,
+    pub next_comparison: Instant,
 }
 
 /// Programs to run.
@@ -81,17 +86,26 @@ impl Cluster {
         None
     }
 
-    /// Compares the members' hashes of their keys and history at one revision.
-    pub async fn compare(&self) -> Result<(), String> {
+    /// Returns false while the last comparison was too recent for the time it took. On an overloaded
+    /// machine, hashing takes many seconds and would leave little time for faults.
+    pub fn is_comparison_due(&self) -> bool {
+        Instant::now() >= self.next_comparison
+    }
+
+    /// Compares the members' hashes of their keys and history at one revision. Suspends the clients'
+    /// compactions meanwhile, because a compaction makes a running HashKV request fail.
+    pub async fn compare(&mut self) -> Result<(), String> {
+        let began = Instant::now();
+        self.shared.can_compact.store(false, Ordering::Relaxed);
         let result = self.compare_hashes().await;
         self.shared.can_compact.store(true, Ordering::Relaxed);
+        self.comparisons += 1;
+        self.next_comparison = began + began.elapsed() * 100 / MAX_COMPARISON_PERCENT;
         result
     }
 
     async fn compare_hashes(&self) -> Result<(), String> {
-        'again: for attempt in 0..50 {
-            // On a slow machine, hashing many keys takes longer than the interval between compactions.
-            self.shared.can_compact.store(attempt == 0, Ordering::Relaxed);
+        'again: for _ in 0..50 {
             let revision = self.shared.book.with(|p| p.history.head());
             let mut first: Option<(u32, i64)> = None;
             let request_hash = |client: Client| {

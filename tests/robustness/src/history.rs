@@ -133,8 +133,7 @@ impl Book {
 
     /// The longest time without an acknowledged write since [`Book::measure`], the time since the last one included, in microseconds.
     pub fn measured(&self) -> Time {
-        let now = self.now();
-        self.with(|p| p.gap.longest.max(now - p.gap.last))
+        self.with(|p| p.gap.longest.max(self.now() - p.gap.last))
     }
 
     /// Takes a message of a watch over everything: whole revisions, in order.

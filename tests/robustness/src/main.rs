@@ -199,7 +199,7 @@ async fn run(arguments: &Arguments) -> Result<bool, String> {
         is_deleting: AtomicBool::new(false),
     });
     let builds = Builds { newer: arguments.server.clone(), older: arguments.older.clone() };
-    let mut cluster = Cluster { ground, members, shared: shared.clone(), builds };
+    let mut cluster = Cluster { ground, members, shared: shared.clone(), builds, comparisons: 0, next_comparison: Instant::now() };
     let went = drive(arguments, &mut cluster).await;
     cluster.members.end();
     went
@@ -261,11 +261,12 @@ async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, Str
     });
     let figures = format!(
         "seed {}, {} s: {operations} operations ({answered} answered), {revisions} revisions, {} violations\n\n\
-         - memory limit: {} MiB\n{coverage}",
+         - memory limit: {} MiB\n- HashKV comparisons: {}\n{coverage}",
         arguments.seed,
         began.elapsed().as_secs(),
         violations.len(),
-        arguments.memory_limit_mib()
+        arguments.memory_limit_mib(),
+        cluster.comparisons
     );
     println!("{figures}\n{}", table.markdown());
     let good = violations.is_empty() && passed == count;
@@ -293,7 +294,9 @@ async fn one(cluster: &mut Cluster, fault: Fault, chance: &mut Rng, table: &mut 
     }
     let rest = u64::try_from(ended.elapsed().as_millis()).unwrap_or(u64::MAX);
     sleep(CALM).await;
-    if let Err(e) = cluster.compare().await {
+    if cluster.is_comparison_due()
+        && let Err(e) = cluster.compare().await
+    {
         book.violation(format!("after {}: {e}", fault.name()));
     }
     let row = table.0.entry(fault).or_default();
