@@ -14,7 +14,7 @@ BIN := $(TARGET)/release
 DIST := $(TARGET)/dist
 CARGO := scripts/libraries.sh cargo
 
-.PHONY: help setup build ship run test test-full verify fix unit sim sim-mutations sim-plants bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e robustness upgrade
+.PHONY: help setup build ship run test test-full lint verify fix unit sim sim-mutations sim-plants bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e robustness upgrade
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
@@ -32,6 +32,9 @@ run: ## one member on PORT (2379) in the foreground, built quickly
 	@scripts/setup.sh curl ca-certificates unzip
 	scripts/libraries.sh --quick cargo build -p quorate -p quoratectl --bins
 	@PORT=$(PORT) DATA=$(DATA) BIN=$(TARGET)/debug scripts/run.sh
+
+lint: setup ## rustfmt, Clippy, ShellCheck, ruff and mypy on files that are not exempt; cargo-deny
+	@scripts/lint.sh
 
 verify: setup ## formatting, lints, no advisories
 	cargo fmt --all --check

@@ -30,7 +30,7 @@ stage() {
   { time "$@" >"$logs/$name.log" 2>&1; } 2>"$logs/$name.time" || outcome=failed
   echo "$outcome $name" >>"$logs/results"
   if [ $outcome = passed ]; then
-    shown=$(grep -aE '^(test result:|[0-9]+ passed|[0-9]+ faults)' "$logs/$name.log" | tail -n 40)
+    shown=$(grep -aE '^(test result:|[0-9]+ passed|[0-9]+ faults|lint: |- (memory limit|[a-z-]+ reads at|bulk deletions|leases on))' "$logs/$name.log" | tail -n 40)
   else
     shown=$(tail -n 150 "$logs/$name.log")
   fi
@@ -69,7 +69,12 @@ if isolates && goes; then nice -n 19 tests/build.sh >"$logs/others.log" 2>&1 & f
 # Programs and tests in one go: cargo then settles on one set of features, and nothing is compiled twice.
 # What earlier clones built of the registry's crates is taken over; without it, or without room for it, the build takes longer.
 scripts/crates.sh take "$target" || true
-if stage build cargo build --workspace --bins --tests; then scripts/crates.sh keep "$target" || true; fi
+built=
+if stage build cargo build --workspace --bins --tests; then built=yes; fi
+# Clippy uses every core and locks the target directory, so it runs before the timing-sensitive stages.
+# It also runs before the crates are cached, so that later clones reuse its results for them.
+stage lint scripts/lint.sh
+[ -z "$built" ] || scripts/crates.sh keep "$target" || true
 server=$(realpath "$target/debug/quorate")
 ctl=$(realpath "$target/debug/quoratectl")
 export QUORATE_BIN=$server

@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# lint-tool.sh cargo-deny|ruff|mypy     installs a pinned version of the tool once and prints its path.
+#
+# The tools are kept in the user's cache directory. QUORATE_CACHE overrides its location.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+tool=${1:-}
+case $tool in
+  cargo-deny) version=0.19.0 ;;
+  ruff) version=0.16.9 ;;
+  mypy) version=1.18.2 ;;
+  *) echo "usage: lint-tool.sh cargo-deny|ruff|mypy" >&2; exit 2 ;;
+esac
+cache=${QUORATE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/quorate}
+prefix=$cache/$tool-$version
+program=$prefix/bin/$tool
+
+# Prefers conda-forge's binary, because building cargo-deny takes several minutes.
+install_cargo_deny() {
+  if command -v micromamba >/dev/null &&
+    micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$tool=$version"; then
+    return
+  fi
+  echo "lint-tool: no prebuilt $tool $version is available; building it from source"
+  rm -rf "$prefix"
+  cargo install --quiet --locked --root "$prefix" --version "$version" "$tool"
+}
+
+install_python_tool() {
+  scripts/setup.sh python3-venv
+  python3 -m venv "$prefix"
+  "$prefix/bin/pip" install --quiet "$tool==$version"
+}
+
+mkdir -p "$cache"
+exec 9>"$prefix.lock"
+flock 9
+if ! "$program" --version >/dev/null 2>&1; then
+  rm -rf "$prefix"
+  if [ "$tool" = cargo-deny ]; then install_cargo_deny; else install_python_tool; fi >&2
+fi
+echo "$program"
