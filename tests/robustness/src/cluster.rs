@@ -150,8 +150,8 @@ impl Cluster {
         let revision = answer.header.as_ref().map_or(0, |h| h.revision);
         let pairs = collapse_pairs(&answer.kvs).map_err(|e| format!("member {}: {e}", at + 1))?;
         let pairs: Vec<_> = pairs.iter().map(|p| p.decode().unwrap_or_default()).collect();
-        // The observers may be a moment behind.
-        for _ in 0..200 {
+        // The observers may still be receiving a large revision.
+        for _ in 0..2400 {
             if self.shared.book.with(|p| p.history.head() >= revision) {
                 break;
             }

@@ -175,6 +175,22 @@ impl Cluster {
         }
     }
 
+    /// Returns true if the running members support the migration hold, which `level_raised` uses to
+    /// raise the feature level. Such a build has no reason to refuse the data afterwards.
+    pub async fn supports_migration_hold(&self) -> Result<bool, String> {
+        let deadline = Instant::now() + RAISED;
+        loop {
+            let leader = self.all().only(&endpoint(self.leading().await)).ok_or("the leader has no endpoint")?;
+            // With `only_again`, the request changes nothing.
+            match leader.migration_hold(HoldRequest { seconds: 0, only_again: true }).await {
+                Ok(_) => return Ok(true),
+                Err(error) if error.code() == Some(Code::Unimplemented) => return Ok(false),
+                Err(error) if Instant::now() > deadline => return Err(format!("cannot query the older build's features: {error}")),
+                Err(_) => sleep(Duration::from_millis(100)).await,
+            }
+        }
+    }
+
     /// A member's older build must not take up what it does not know: it ends, and says that a newer one is needed.
     async fn too_old(&mut self, at: usize) -> Result<(), String> {
         let (older, newer) = (self.older()?, self.builds.newer.clone());

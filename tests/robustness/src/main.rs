@@ -53,7 +53,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use traffic::{Kube, Plain, Shared};
-use watch_clients::{Follower, WAYS, Watched, observe};
+use watch_clients::{Follower, WAYS, Watched, observe, wait_for_followers};
 
 /// Three real members, clients, faults, and a check of all that clients saw.
 #[derive(Parser)]
@@ -109,6 +109,9 @@ impl Arguments {
 
 /// Clients at work without faults, at the beginning and between two faults.
 const CALM: Duration = Duration::from_millis(1500);
+
+/// Time for the group clients to write keys before the last steps of an upgrade run.
+const GROUP_WARM_UP: Duration = Duration::from_secs(10);
 
 /// Answers a second, on average, without which a run is not worth its time.
 const LEAST: u64 = 20;
@@ -197,6 +200,7 @@ async fn run(arguments: &Arguments) -> Result<bool, String> {
         over: AtomicBool::new(false),
         can_compact: AtomicBool::new(true),
         is_deleting: AtomicBool::new(false),
+        follower_positions: Default::default(),
     });
     let builds = Builds { newer: arguments.server.clone(), older: arguments.older.clone() };
     let mut cluster = Cluster { ground, members, shared: shared.clone(), builds, comparisons: 0, next_comparison: Instant::now() };
@@ -208,6 +212,7 @@ async fn run(arguments: &Arguments) -> Result<bool, String> {
 async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, String> {
     let shared = cluster.shared.clone();
     cluster.settle().await?;
+    let skips_refusal = arguments.older.is_some() && cluster.supports_migration_hold().await?;
     let mut users = users(arguments, &shared);
     if arguments.older.is_none() {
         users.start_group_clients(arguments, &shared);
@@ -219,6 +224,10 @@ async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, Str
     let (mut count, mut passed) = (0, 0);
     let mut windows = Vec::new();
     for fault in UPGRADE.into_iter().filter(|_| arguments.older.is_some()) {
+        if fault == Fault::TooOld && skips_refusal {
+            println!("skipped, because the older build supports the cluster's feature level: {}", fault.name());
+            continue;
+        }
         let from = shared.book.now();
         let good = one(cluster, fault, &mut chance, &mut table).await;
         windows.push((fault, from, shared.book.now()));
@@ -227,6 +236,7 @@ async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, Str
         // Older builds can return stale keys and wrong hashes during a large deletion.
         if fault == Fault::AllUpgraded {
             users.start_group_clients(arguments, &shared);
+            sleep(GROUP_WARM_UP).await;
         }
     }
     let lasts = Duration::try_from_secs_f64(arguments.minutes * 60.0).map_err(|e| format!("--minutes: {e}"))?;
@@ -326,8 +336,7 @@ async fn finish(cluster: &mut Cluster, users: Users, windows: &[(Fault, u64, u64
     if let Err(e) = cluster.compare().await {
         shared.book.violation(e);
     }
-    // The followers have a moment to be told the rest: a progress notice comes every second.
-    sleep(Duration::from_secs(4)).await;
+    wait_for_followers(&shared).await;
     shared.over.store(true, Ordering::Relaxed);
     let mut seen = Watched::default();
     for follower in users.followers {

@@ -7,6 +7,7 @@ use crate::history::Book;
 use crate::member::endpoint;
 use crate::requests::ask_as;
 use crate::sandbox::MEMBERS;
+use crate::watch_clients::WAYS;
 use bytes::Bytes;
 use quorate::state::{ApplyResult, TxnOpOutcome};
 use quorate_client::Client;
@@ -19,7 +20,7 @@ use sim::ops::Response;
 use sim::rng::Rng;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 /// What the tasks of a run share.
@@ -36,6 +37,8 @@ pub struct Shared {
     pub can_compact: AtomicBool,
     /// True while a large deletion is in progress.
     pub is_deleting: AtomicBool,
+    /// The next revision that each follower expects.
+    pub follower_positions: [AtomicI64; WAYS.len()],
 }
 
 /// Keys are few, so that clients meet.

@@ -22,16 +22,28 @@ use tokio::time::{sleep, timeout};
 
 /// A stream that says nothing for so long is given up: progress is asked for every second.
 const SILENT: Duration = Duration::from_secs(6);
+/// On an overloaded machine, a large revision takes longer than `SILENT` to arrive. Each timeout
+/// therefore doubles the next one, up to this limit, until events arrive.
+const MAX_SILENCE: Duration = Duration::from_secs(48);
 /// Longest that what one member told may be unknown to all observers: a paused or cut-off member may have been the first.
 const KNOWN: Duration = Duration::from_secs(120);
 
-/// The next message of a stream; an error when it is to be left.
-async fn next(stream: &mut WatchStream) -> Result<pb::WatchResponse, Error> {
+/// Returns the next message of `stream`. Fails if the stream breaks or is silent for `timeout_after`,
+/// which it adjusts for the next call.
+async fn next(stream: &mut WatchStream, timeout_after: &mut Duration) -> Result<pb::WatchResponse, Error> {
     let began = Instant::now();
     loop {
         match timeout(Duration::from_secs(1), stream.next()).await {
-            Ok(message) => return message,
-            Err(_) if began.elapsed() > SILENT => return Err(Error::Timeout),
+            Ok(message) => {
+                if message.as_ref().is_ok_and(|message| !message.events.is_empty()) {
+                    *timeout_after = SILENT;
+                }
+                return message;
+            }
+            Err(_) if began.elapsed() > *timeout_after => {
+                *timeout_after = MAX_SILENCE.min(*timeout_after * 2);
+                return Err(Error::Timeout);
+            }
             Err(_) => {
                 // A stream whose queue is full says nothing either, and is given up in time.
                 let _ = timeout(Duration::from_millis(200), stream.sender().progress()).await;
@@ -48,6 +60,7 @@ fn header(message: &pb::WatchResponse) -> i64 {
 pub async fn observe(shared: Arc<Shared>, at: usize) {
     let Some(client) = shared.all.only(&endpoint(at)) else { return };
     let mut from = 2;
+    let mut timeout_after = SILENT;
     while !shared.over.load(Ordering::Relaxed) {
         let all = Bytes::from_static(FROM_KEY_END);
         let create = pb::WatchCreateRequest {
@@ -61,7 +74,7 @@ pub async fn observe(shared: Arc<Shared>, at: usize) {
             sleep(Duration::from_millis(100)).await;
             continue;
         };
-        while let Ok(message) = next(&mut stream).await {
+        while let Ok(message) = next(&mut stream, &mut timeout_after).await {
             if message.compact_revision > 0 {
                 // What is compacted, another observer has seen.
                 from = from.max(message.compact_revision);
@@ -94,6 +107,19 @@ pub async fn observe(shared: Arc<Shared>, at: usize) {
                 return;
             }
         }
+    }
+}
+
+/// Waits until every follower has passed the newest revision, for at most `KNOWN`. A follower that
+/// is still behind reports a violation when the run ends.
+pub async fn wait_for_followers(shared: &Shared) {
+    let deadline = Instant::now() + KNOWN;
+    while Instant::now() < deadline {
+        let head = shared.book.with(|p| p.history.head());
+        if shared.follower_positions.iter().all(|next| next.load(Ordering::Relaxed) > head) {
+            return;
+        }
+        sleep(Duration::from_millis(100)).await;
     }
 }
 
@@ -136,6 +162,7 @@ pub struct Follower {
     chance: Rng,
     follow: Following,
     seen: Watched,
+    timeout_after: Duration,
 }
 
 impl Follower {
@@ -143,7 +170,7 @@ impl Follower {
         let range = KeyRange::from_request(&Bytes::from_static(way.key.as_bytes()), &Bytes::from_static(way.end.as_bytes()));
         let filters = Filters { no_put: false, no_delete: way.no_delete };
         let follow = Following { range, filters, prev_kv: way.prev_kv, next: if way.list { 0 } else { 2 }, delivered: 0 };
-        Self { number, way, chance, follow, seen: Watched::default() }
+        Self { number, way, chance, follow, seen: Watched::default(), timeout_after: SILENT }
     }
 
     pub async fn run(mut self, shared: Arc<Shared>) -> Watched {
@@ -199,7 +226,12 @@ impl Follower {
             if shared.over.load(Ordering::Relaxed) || (Instant::now() > leave && !shared.stop.load(Ordering::Relaxed)) {
                 return Ok(());
             }
-            let Ok(message) = next(&mut stream).await else { return Ok(()) };
+            shared.follower_positions[self.number].store(self.follow.next, Ordering::Relaxed);
+            // A watch of a future revision is silent by design.
+            if self.follow.next > shared.book.with(|p| p.history.head()) + 1 {
+                self.timeout_after = SILENT;
+            }
+            let Ok(message) = next(&mut stream, &mut self.timeout_after).await else { return Ok(()) };
             if !self.message(shared, &message, start).await.map_err(|e| format!("at member {} from {start}: {e}", at + 1))? {
                 return Ok(());
             }
