@@ -1,5 +1,6 @@
 //! The cluster as a whole: whether it has come to rest, and whether its members are alike.
 
+use crate::key_groups::collapse_pairs;
 use crate::member::{Members, endpoint, leader, status};
 use crate::sandbox::{Ground, MEMBERS};
 use crate::traffic::Shared;
@@ -7,11 +8,15 @@ use quorate_client::Client;
 use quorate_proto::etcdserverpb as pb;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 /// Longest that members may take to be up, led and caught up once a fault is over.
 const SETTLES: Duration = Duration::from_secs(90);
+const HASH_TIMEOUT: Duration = Duration::from_secs(60);
+/// The share of a run's time that the hash comparisons between faults may take.
+const MAX_COMPARISON_PERCENT: u32 = 20;
 
 /// What faults work on.
 pub struct Cluster {
@@ -20,6 +25,9 @@ pub struct Cluster {
     pub shared: Arc<Shared>,
     /// The build under test, and the older one of a rolling upgrade.
     pub builds: Builds,
+    /// The number of hash comparisons so far.
+    pub comparisons: u32,
+    pub next_comparison: Instant,
 }
 
 /// Programs to run.
@@ -78,15 +86,34 @@ impl Cluster {
         None
     }
 
-    /// Compares the members' hashes of their keys and history at one revision.
-    pub async fn compare(&self) -> Result<(), String> {
+    /// Returns false while the last comparison was too recent for the time it took. On an overloaded
+    /// machine, hashing takes many seconds and would leave little time for faults.
+    pub fn is_comparison_due(&self) -> bool {
+        Instant::now() >= self.next_comparison
+    }
+
+    /// Compares the members' hashes of their keys and history at one revision. Suspends the clients'
+    /// compactions meanwhile, because a compaction makes a running HashKV request fail.
+    pub async fn compare(&mut self) -> Result<(), String> {
+        let began = Instant::now();
+        self.shared.can_compact.store(false, Ordering::Relaxed);
+        let result = self.compare_hashes().await;
+        self.shared.can_compact.store(true, Ordering::Relaxed);
+        self.comparisons += 1;
+        self.next_comparison = began + began.elapsed() * 100 / MAX_COMPARISON_PERCENT;
+        result
+    }
+
+    async fn compare_hashes(&self) -> Result<(), String> {
         'again: for _ in 0..50 {
             let revision = self.shared.book.with(|p| p.history.head());
             let mut first: Option<(u32, i64)> = None;
-            for at in 0..MEMBERS {
-                let Some(client) = self.all().only(&endpoint(at)) else { continue };
-                let answer = client.timeout(Some(Duration::from_secs(10))).hash_kv(pb::HashKvRequest { revision }).await;
-                let hash = match answer {
+            let request_hash = |client: Client| {
+                tokio::spawn(async move { client.timeout(Some(HASH_TIMEOUT)).hash_kv(pb::HashKvRequest { revision }).await })
+            };
+            let requests: Vec<_> = (0..MEMBERS).filter_map(|at| self.all().only(&endpoint(at))).map(request_hash).collect();
+            for (at, request) in requests.into_iter().enumerate() {
+                let hash = match request.await.map_err(|e| format!("HashKV of member {}: {e}", at + 1))? {
                     Ok(a) => (a.hash, a.compact_revision),
                     // Compacted meanwhile, or not there yet.
                     Err(_) => {
@@ -121,9 +148,10 @@ impl Cluster {
         let answer =
             client.timeout(Some(Duration::from_secs(20))).range(request).await.map_err(|e| format!("member {}: {e}", at + 1))?;
         let revision = answer.header.as_ref().map_or(0, |h| h.revision);
-        let pairs: Vec<_> = answer.kvs.iter().map(|p| p.decode().unwrap_or_default()).collect();
-        // The observers may be a moment behind.
-        for _ in 0..200 {
+        let pairs = collapse_pairs(&answer.kvs).map_err(|e| format!("member {}: {e}", at + 1))?;
+        let pairs: Vec<_> = pairs.iter().map(|p| p.decode().unwrap_or_default()).collect();
+        // The observers may still be receiving a large revision.
+        for _ in 0..2400 {
             if self.shared.book.with(|p| p.history.head() >= revision) {
                 break;
             }
