@@ -1,0 +1,105 @@
+//! The read cache and the memtables against concurrent checkpoints, `core/src/mvcc`.
+
+use crate::{KEY, check_schedules, open_store, put};
+use interleavings::mvcc::Store;
+use interleavings::types::KeyRange;
+use quorate_proto::entry::Range;
+use shuttle::thread::{scope, spawn};
+
+/// Reads [`KEY`] at `revision` (0 is the current one). Returns the revision in the response header
+/// and the key's `mod_revision`. Only a read with an empty `range_end` uses the cache.
+fn read(store: &Store, range_end: &'static str, revision: i64) -> (i64, Option<i64>) {
+    let result = store.range(&Range { key: KEY.into(), range_end: range_end.into(), revision, ..Range::default() }).unwrap();
+    let mod_revision = result.kvs.first().map(|kv| {
+        let kv = kv.decode().unwrap();
+        assert_eq!(kv.value, kv.mod_revision.to_string());
+        kv.mod_revision
+    });
+    (result.revision, mod_revision)
+}
+
+fn get(store: &Store, revision: i64) -> Option<i64> {
+    read(store, "", revision).1
+}
+
+fn put_and_checkpoint(store: &Store) {
+    put(store);
+    store.freeze();
+    store.checkpoint(false).unwrap();
+}
+
+/// Checkpoints revision 3 while one thread reads revision 2 and another the current revision.
+/// The read of revision 2 misses the memtable, so it tries to cache the version being replaced.
+fn checkpoint_during_reads(store: &Store, expected: Option<i64>) {
+    store.freeze();
+    scope(|threads| {
+        threads.spawn(|| store.checkpoint(false).unwrap());
+        threads.spawn(|| assert_eq!(get(store, 2), Some(2)));
+        threads.spawn(|| assert_eq!(get(store, 0), expected, "stale read during the checkpoint"));
+    });
+    assert_eq!(get(store, 0), expected, "stale read after the checkpoint");
+    assert_eq!(get(store, 2), Some(2));
+}
+
+#[test]
+fn read_at_an_old_revision_never_caches_an_overwritten_version() {
+    check_schedules(1500, || {
+        let store = open_store();
+        put_and_checkpoint(&store);
+        put(&store);
+        checkpoint_during_reads(&store, Some(3));
+    });
+}
+
+#[test]
+fn read_at_an_old_revision_never_caches_a_deleted_version() {
+    check_schedules(1500, || {
+        let store = open_store();
+        put_and_checkpoint(&store);
+        let mut write = store.write();
+        write.delete_range(&KeyRange::all()).unwrap();
+        write.finish();
+        checkpoint_during_reads(&store, None);
+    });
+}
+
+#[test]
+fn cached_version_is_invalidated_before_the_memtable_is_dropped() {
+    check_schedules(1500, || {
+        let store = open_store();
+        put_and_checkpoint(&store);
+        assert_eq!(get(&store, 0), Some(2));
+        put(&store);
+        checkpoint_during_reads(&store, Some(3));
+    });
+}
+
+/// The writer freezes more memtables than may wait for a checkpoint, so it can block in `freeze`.
+#[test]
+fn reads_match_their_header_revision_during_writes_and_checkpoints() {
+    check_schedules(900, || {
+        let store = open_store();
+        put_and_checkpoint(&store);
+        let (frozen, checkpoint_requests) = interleavings::queue::unbounded();
+        let (writer, checkpointer) = (store.clone(), store.clone());
+        let writing = spawn(move || {
+            for _ in 3..=5 {
+                put(&writer);
+                assert!(writer.freeze());
+                frozen.send(()).unwrap();
+            }
+        });
+        let checkpointing = spawn(move || {
+            while checkpoint_requests.recv().is_ok() {
+                checkpointer.checkpoint(false).unwrap();
+            }
+        });
+        for range_end in ["", "z", "", "z", ""] {
+            let (revision, mod_revision) = read(&store, range_end, 0);
+            assert_eq!(mod_revision, Some(revision));
+        }
+        writing.join().unwrap();
+        checkpointing.join().unwrap();
+        assert_eq!([5, 4, 3, 2].map(|revision| get(&store, revision)), [5, 4, 3, 2].map(Some));
+    });
+}
