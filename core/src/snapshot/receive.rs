@@ -19,6 +19,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Takes snapshots in, one at a time. A complete one keeps the place until it is [`Receiver::settled`].
+///
+/// Lock order: `staging`, then the transfer's `state`.
 pub struct Receiver {
     folders: Arc<dyn DataDirs>,
     staging: Mutex<Option<Arc<Staging>>>,
@@ -79,10 +81,14 @@ impl Receiver {
             }
         }
         if let Some(old) = slot.as_ref() {
-            if old.state.lock().base.is_none() && !old.is_over() {
+            // One lock covers the check and the removal. Otherwise `finish` could succeed between
+            // them, and Raft would be offered a snapshot whose directory is gone.
+            let mut state = old.state.lock();
+            if state.base.is_none() && !old.is_over() {
                 return Err(SnapshotError::Refused("a snapshot is being handed over".into()));
             }
-            old.give_up();
+            old.end(&mut state);
+            drop(state);
             *slot = None;
         }
         let (name, base) = self.folders.make(index)?;

@@ -41,3 +41,10 @@ pub mod env {
     pub mod in_progress;
     pub use quorate_core::env::*;
 }
+
+#[path = "../../../core/src/snapshot"]
+pub mod snapshot {
+    mod receive;
+    pub use quorate_core::snapshot::*;
+    pub use receive::{Receiver, Staging};
+}

@@ -4,6 +4,7 @@
 //! fixed, so running a failed test again repeats the failure.
 
 mod queue;
+mod snapshot;
 mod store;
 mod watch;
 
