@@ -41,6 +41,9 @@ impl ReadyQueue {
 }
 
 /// The waker of a place. One place has many streams, one after the other: a late call for an earlier one costs the next a look.
+///
+/// Any thread may wake it. The connection clears `noted` before it polls the stream, so a wake-up
+/// during the poll queues the place again.
 pub(super) struct PlaceWaker {
     place: usize,
     noted: AtomicBool,

@@ -3,6 +3,9 @@
 //! A lost wake-up leaves every thread blocked, which shuttle reports as a deadlock. The seeds are
 //! fixed, so running a failed test again repeats the failure.
 
+extern crate interleavings as parking_lot;
+
+mod http2;
 mod queue;
 mod snapshot;
 mod store;
