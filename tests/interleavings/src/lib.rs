@@ -44,7 +44,7 @@ pub mod env {
 
 #[path = "../../../core/src/snapshot"]
 pub mod snapshot {
-    mod receive;
+    pub mod receive;
     pub use quorate_core::snapshot::*;
     pub use receive::{Receiver, Staging};
 }

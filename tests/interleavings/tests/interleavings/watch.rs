@@ -125,6 +125,20 @@ fn first_watcher_created_during_a_publish_gets_every_later_event() {
     });
 }
 
+/// The hub can deliver a revision after `create` has read the store's revision and before it adds
+/// the watcher.
+#[test]
+fn second_watcher_created_during_a_publish_gets_every_later_event() {
+    check_schedules(900, || {
+        let member = Member::start();
+        let _first = member.watch_from(0);
+        scope(|threads| {
+            threads.spawn(|| member.apply(&[1, 1]));
+            member.watch_from(0).expect_events_through(3);
+        });
+    });
+}
+
 #[test]
 fn watcher_catching_up_during_publishes_gets_each_event_once() {
     check_schedules(900, || {
