@@ -130,9 +130,14 @@ impl LocalDigests {
         self.0.lock().newest = (position.index, position.digest);
     }
 
-    /// A hash that the entry at `index` asked for.
-    pub fn hashed(&self, index: u64, of: HistoryHashRequest, hash: u32) {
+    /// Records the hash that the entry at `index` requested. `rebuilt_at` is the result of
+    /// [`LocalDigests::rebuilt_at`] from before the hashing began. If a snapshot was installed
+    /// since then, the hash describes the replaced data and is dropped.
+    pub fn hashed(&self, index: u64, of: HistoryHashRequest, hash: u32, rebuilt_at: u64) {
         let mut own = self.0.lock();
+        if own.rebuilt != rebuilt_at {
+            return;
+        }
         own.hashes.push_back(HistoryHash { index, revision: of.revision, compacted: of.compacted, hash });
         if own.hashes.len() > HASHES {
             own.hashes.pop_front();
@@ -175,7 +180,7 @@ mod tests {
             let position = AppliedPosition { index: n * LEVELS[0], digest: u128::from(n) << 90, ..Default::default() };
             own.mark(position);
             own.moved(position);
-            own.hashed(n, HistoryHashRequest { revision: n as i64, compacted: -1 }, n as u32);
+            own.hashed(n, HistoryHashRequest { revision: n as i64, compacted: -1 }, n as u32, 0);
         }
         let said = own.say(Some(HistoryHash { index: 0, revision: 7, compacted: 3, hash: 9 }));
         assert_eq!((said.marks.len(), said.hashes.len()), (MARKS + 2, HASHES + 1), "two of the next level");
@@ -185,5 +190,16 @@ mod tests {
         assert!(DigestReport::default().encode().len() > READ_CONTEXT);
         assert_eq!(DigestReport::decode(&Bytes::from_static(b"12345678")), None);
         assert_eq!(DigestReport::decode(&Bytes::from_static(b"not a message at all")), None);
+    }
+
+    #[test]
+    fn hash_begun_before_a_snapshot_was_installed_is_not_reported() {
+        let digests = LocalDigests::default();
+        let request = HistoryHashRequest { revision: 5, compacted: -1 };
+        let before_snapshot = digests.rebuilt_at();
+        digests.rebuilt(AppliedPosition { index: 20, ..Default::default() });
+        digests.hashed(10, request, 1, before_snapshot);
+        digests.hashed(21, request, 2, digests.rebuilt_at());
+        assert_eq!(digests.say(None).hashes, [HistoryHash { index: 21, revision: 5, compacted: -1, hash: 2 }]);
     }
 }

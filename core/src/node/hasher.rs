@@ -70,8 +70,8 @@ impl NodeHandle {
 fn make(inner: &Inner, index: u64, wanted: HistoryHashRequest) {
     let rebuilt = inner.standing.rebuilt_at();
     match inner.store.hash_at(wanted.revision, wanted.compacted) {
-        Ok(Some(hash)) if inner.standing.rebuilt_at() == rebuilt => inner.standing.hashed(index, wanted, hash),
-        Ok(_) => tracing::debug!(index, "the history was compacted or replaced while it was hashed"),
+        Ok(Some(hash)) => inner.standing.hashed(index, wanted, hash, rebuilt),
+        Ok(None) => tracing::debug!(index, "the history was compacted while it was hashed"),
         Err(_) if inner.store.is_closing() => {}
         Err(e) => tracing::error!(error = %e, "cannot hash the history: cannot read its rows"),
     }
