@@ -23,6 +23,9 @@ thread_local! {
     static PORT: Cell<usize> = const { Cell::new(0) };
 }
 
+/// A waiter is registered before its proposal is sent, and removing it from `waiters` is the only
+/// way to complete it. It therefore gets at most one response. A producer notifies `wake` after it
+/// has pushed to `done`, and `Notify` stores that notification until the port's task waits again.
 struct WaitShard<T> {
     waiters: Mutex<Waiters<T>>,
     done: Mutex<Vec<(u64, T)>>,
@@ -224,5 +227,36 @@ mod tests {
             assert!(patient.port.waiters.lock().all.is_empty());
         }
         PORT.set(0);
+    }
+
+    /// One network thread has its own port and the other uses port 0.
+    #[test]
+    fn responses_from_another_thread_reach_their_own_waiters() {
+        let table: WaitTable<u64> = WaitTable::new(1);
+        let (proposals, proposed) = crate::queue::unbounded();
+        std::thread::scope(|threads| {
+            for has_port in [false, true] {
+                let (table, proposals) = (&table, proposals.clone());
+                let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+                let client = async move {
+                    if has_port {
+                        drop(tokio::spawn(table.attach()));
+                    }
+                    for batch_size in [1, 1, 3].repeat(500) {
+                        let batch: Vec<_> = (0..batch_size).map(|_| table.open(LONG)).collect();
+                        batch.iter().for_each(|pending| proposals.send(pending.sequence).unwrap());
+                        for mut pending in batch {
+                            let response = tokio::time::timeout(Duration::from_secs(30), pending.answer()).await;
+                            assert_eq!(response, Ok(Ok(pending.sequence)));
+                        }
+                    }
+                };
+                threads.spawn(move || runtime.block_on(client));
+            }
+            drop(proposals);
+            while let Ok(sequence) = proposed.recv() {
+                table.answer([(sequence, sequence)]);
+            }
+        });
     }
 }
