@@ -26,6 +26,8 @@ pub(super) struct Incoming(Arc<Shared>);
 /// The handler's side.
 pub(super) struct RequestBody(Arc<Shared>);
 
+/// The reader checks for data and stores its waker under `state`, so it misses no chunk.
+/// Lock order: `state`, then the connection's ready queue.
 struct Shared {
     state: Mutex<State>,
     connection: Arc<PlaceWaker>,

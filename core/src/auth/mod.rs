@@ -26,6 +26,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 /// Users and roles as applied, and who is signed in.
+///
+/// Only the state machine publishes a table. It stores `table`, then `on`, then `changes`, so a
+/// reader that sees the flag or a notification also sees the table that caused it.
 pub struct AuthStore {
     on: AtomicBool,
     table: ArcSwap<AuthTable>,

@@ -14,6 +14,10 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use tokio::sync::watch;
 
 /// The machine as others see it.
+///
+/// Only the thread that holds the state machine writes these fields. Each field is published
+/// separately, so two loads can see different entries. A command's changes are published before
+/// `applied`: a reader that loads `applied` first sees at least that entry's keys and leases.
 #[derive(Default)]
 pub struct Shared {
     pub(super) members: ArcSwap<Vec<Member>>,

@@ -13,6 +13,8 @@ use quorate_proto::insight;
 pub const LISTENERS: usize = 16;
 
 /// Those who listen.
+///
+/// Lock order: `tallies`, then one tally. `active` is written only under `tallies`.
 #[derive(Default)]
 pub struct Listeners {
     /// How many there are, or were at the last call.

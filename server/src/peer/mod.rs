@@ -97,6 +97,8 @@ pub struct MemberVersion {
     pub build: String,
 }
 
+/// Only `follow_members` adds to `links`. A new stream registers in `callers` and then checks again
+/// that its sender is not removed, so a concurrent removal either cancels or rejects the stream.
 pub(crate) struct Inner {
     pub cluster_id: u64,
     pub member_id: MemberId,

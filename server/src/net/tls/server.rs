@@ -105,6 +105,7 @@ fn rules(settings: &TlsSettings, inner: Arc<dyn ClientCertVerifier>) -> Result<A
 }
 
 /// A value made of the settings' files, made anew when they change; the last good one stays while they are broken.
+/// `current` is replaced only under `state`, so an older load never overwrites a newer one.
 pub(super) struct CertificateReloader<C> {
     pub(super) settings: TlsSettings,
     build: fn(&TlsSettings) -> Result<C, TlsError>,
