@@ -154,8 +154,8 @@ pub(super) struct Inner {
     pub store: Arc<Store>,
     pub shared: Arc<Shared>,
     /// The loop wants word of what is applied; else it looks by itself at its next turn.
-    /// The loop stores this flag and then loads the applied index. The apply thread stores the index
-    /// and then loads the flag. Both use a `SeqCst` fence, so at least one sees the other's store.
+    /// The loop stores this flag and then loads the applied index. The apply thread stores the
+    /// index and then loads the flag. Both use a `SeqCst` fence, so one sees the other's store.
     pub applied_wanted: AtomicBool,
     pub clock: Mutex<LeaseClock>,
     /// Written by the raft loop. Lock order: `clock`, this, the lease table.

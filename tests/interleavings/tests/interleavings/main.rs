@@ -3,6 +3,7 @@
 //! A lost wake-up leaves every thread blocked, which shuttle reports as a deadlock. The seeds are
 //! fixed, so running a failed test again repeats the failure.
 
+// For the source file that `http2.rs` includes.
 extern crate interleavings as parking_lot;
 
 mod http2;

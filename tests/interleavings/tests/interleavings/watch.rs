@@ -89,7 +89,8 @@ impl Client {
         }
     }
 
-    /// Receives all events up to `last_revision`. A progress request then shows that no duplicate follows.
+    /// Receives all events up to `last_revision`. A progress request then shows that no duplicate
+    /// follows.
     fn expect_events_through(&mut self, last_revision: i64) {
         while self.next_revision <= last_revision {
             self.receive();
