@@ -190,6 +190,8 @@ pub struct Sizes {
 }
 
 /// The revisions over one set of durable rows.
+///
+/// Lock order: `frozen_gate`, then `layers`.
 pub(crate) struct StoreVersion {
     base: Arc<dyn Engine>,
     layers: RwLock<Memtables>,
@@ -313,13 +315,18 @@ impl StoreVersion {
 
     /// Logical bytes of the kept history, for the quota.
     pub fn quota_usage(&self) -> u64 {
-        let deltas: i64 = self.layers.read().deltas().map(Memtable::usage).sum();
+        // The lock also covers `base_usage`. Otherwise a checkpoint could add a memtable to it that
+        // was already counted here.
+        let layers = self.layers.read();
+        let deltas: i64 = layers.deltas().map(Memtable::usage).sum();
         (self.base_usage.load(Ordering::Relaxed) + deltas).max(0) as u64
     }
 
     /// Keys that are alive at the newest revision.
     pub fn live_keys(&self) -> u64 {
-        let deltas: i64 = self.layers.read().deltas().map(Memtable::live).sum();
+        // The lock also covers `base_live`, as in `quota_usage`.
+        let layers = self.layers.read();
+        let deltas: i64 = layers.deltas().map(Memtable::live).sum();
         (self.base_live.load(Ordering::Relaxed) + deltas).max(0) as u64
     }
 

@@ -551,8 +551,10 @@ impl StateMachine {
         term: u64,
         change: Option<MemberChange>,
     ) -> Result<Option<EntryResult>, EngineError> {
-        self.moved(index, term, 0);
-        let Some(change) = change else { return Ok(None) };
+        let Some(change) = change else {
+            self.moved(index, term, 0);
+            return Ok(None);
+        };
         let gone = (change.kind() == MemberChangeKind::Remove).then(|| change.member.as_ref().map_or(0, |m| m.id));
         let (origin, sequence) = (change.origin, change.sequence);
         let result = self.members.check(&change).map(|()| {
@@ -563,6 +565,8 @@ impl StateMachine {
         if let Some(id) = gone.filter(|_| result.is_ok()) {
             self.forget_fence(id)?;
         }
+        // The applied index releases linearizable reads, so it is published after the member list.
+        self.moved(index, term, 0);
         Ok(Some(EntryResult { origin, sequence, answer: ApplyResponse { revision: self.store.revision(), term, result } }))
     }
 

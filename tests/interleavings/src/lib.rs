@@ -28,10 +28,14 @@ pub use quorate_core::*;
 pub use scheduled_engine::ScheduledEngine;
 pub use shuttle_parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+#[path = "../../../core/src/lease/mod.rs"]
+pub mod lease;
 #[path = "../../../core/src/mvcc/mod.rs"]
 pub mod mvcc;
 #[path = "../../../core/src/queue.rs"]
 pub mod queue;
+#[path = "../../../core/src/state/mod.rs"]
+pub mod state;
 #[path = "../../../core/src/watch/mod.rs"]
 pub mod watch;
 

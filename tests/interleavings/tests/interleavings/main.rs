@@ -9,6 +9,7 @@ extern crate interleavings as parking_lot;
 mod http2;
 mod queue;
 mod snapshot;
+mod state;
 mod store;
 mod watch;
 

@@ -103,3 +103,19 @@ fn reads_match_their_header_revision_during_writes_and_checkpoints() {
         assert_eq!([5, 4, 3, 2].map(|revision| get(&store, revision)), [5, 4, 3, 2].map(Some));
     });
 }
+
+/// A usage that is too high raises the NOSPACE alarm in a store that is within its quota.
+#[test]
+fn checkpoint_never_changes_the_quota_usage_or_the_key_count() {
+    check_schedules(900, || {
+        let store = open_store();
+        put(&store);
+        store.freeze();
+        let usage = store.quota_usage();
+        scope(|threads| {
+            threads.spawn(|| store.checkpoint(false).unwrap());
+            threads.spawn(|| assert_eq!(store.live_keys(), 1));
+            assert_eq!(store.quota_usage(), usage);
+        });
+    });
+}
