@@ -30,7 +30,7 @@ stage() {
   { time "$@" >"$logs/$name.log" 2>&1; } 2>"$logs/$name.time" || outcome=failed
   echo "$outcome $name" >>"$logs/results"
   if [ $outcome = passed ]; then
-    shown=$(grep -aE '^(test result:|[0-9]+ passed|[0-9]+ faults|lint: |- (memory limit|[a-z-]+ reads at|bulk deletions|leases on))' "$logs/$name.log" | tail -n 40)
+    shown=$(grep -aE '^(test result:|[0-9]+ passed|[0-9]+ faults|lint: |path hits: |- (memory limit|[a-z-]+ reads at|bulk deletions|leases on))' "$logs/$name.log" | tail -n 40)
   else
     shown=$(tail -n 150 "$logs/$name.log")
   fi
@@ -95,7 +95,7 @@ own_suites() {
   # Whole clusters from seeds, in virtual time: about two minutes on two cores.
   local seeds=1..2000 minutes=3 older
   [ "$tier" = ci ] || seeds=1..20000 minutes=30
-  stage sim "$target/debug/sim" --seeds "$seeds"
+  stage sim "$target/debug/sim" --seeds "$seeds" --require-all-paths
   if ! isolates; then
     skip robustness "needs root with CAP_SYS_ADMIN, for network namespaces"
   elif ! command -v nft >/dev/null || ! command -v mkfs.ext4 >/dev/null; then

@@ -23,6 +23,9 @@ macro_rules! paths {
 paths! {
     /// The raft loop applied an entry on its own thread.
     AppliedOnRaftThread,
+    /// The requesting voter completed the quorum for its own ReadIndex request.
+    ReadIndexWithoutRound,
+    WalSegmentRecycled,
     DeletionInParts,
     LargeTransaction,
     LargeLeaseRevocation,

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use super::segment::FileName;
 use crate::env::files::{DataFile, Files, OpenMode};
+use crate::env::paths;
 
 /// Most spares kept; one to rotate into and one in reserve.
 const SPARES_MOST: usize = 2;
@@ -97,6 +98,7 @@ impl SegmentPool {
         let number = self.number();
         let spare_path = self.dir.join(FileName::Spare(number).to_string());
         self.files.rename(path, &spare_path)?;
+        paths::hit(paths::Path::WalSegmentRecycled);
         self.spares.push_back(SpareSegment { path: spare_path, file, size });
         Ok(())
     }

@@ -34,6 +34,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// Pause before history is asked again for a revision that it does not show yet.
 const RETRY: Duration = Duration::from_millis(1);
 
+/// Lock order: `queue`, then one shard or `catch_up`. The lock of the read holds comes last.
 pub(super) struct Shared {
     pub history: Arc<dyn History>,
     /// These three sizes are described in [`super::HubOptions`].

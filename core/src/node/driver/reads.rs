@@ -1,6 +1,7 @@
 //! Read requests: who confirms that this leader still leads, and when they are answered.
 
 use super::*;
+use crate::env::paths;
 
 impl RaftDriver {
     /// Starts a read round for so many readers, under `context`, which is never used twice.
@@ -45,6 +46,7 @@ impl RaftDriver {
             return;
         }
         self.notice.awaits(request.from, self.committed());
+        paths::hit(paths::Path::ReadIndexWithoutRound);
         let mut answer = Message { from: self.raw.raft.id, to: request.from, ..Default::default() };
         (answer.term, answer.index, answer.entries) = (self.term(), self.committed(), request.entries);
         answer.set_msg_type(MessageType::MsgReadIndexResp);
