@@ -157,12 +157,23 @@ impl Group {
     }
 
     /// Asks a member to end and waits.
-    #[expect(unsafe_code, reason = "one system call on our own child")]
     pub fn stop(&mut self, at: usize) -> ExitStatus {
+        self.signal(at, libc::SIGTERM);
+        self.exit(at)
+    }
+
+    /// Freezes a member's process for `time`.
+    pub fn pause(&self, at: usize, time: Duration) {
+        self.signal(at, libc::SIGSTOP);
+        std::thread::sleep(time);
+        self.signal(at, libc::SIGCONT);
+    }
+
+    #[expect(unsafe_code, reason = "one system call on our own child")]
+    fn signal(&self, at: usize, signal: i32) {
         let child = self.places[at].child.as_ref().expect("it runs");
         // SAFETY: the child was not waited for, so its id is still its own.
-        unsafe { libc::kill(child.id() as i32, libc::SIGTERM) };
-        self.exit(at)
+        unsafe { libc::kill(child.id() as i32, signal) };
     }
 
     /// What a member said since it was started last.

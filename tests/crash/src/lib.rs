@@ -10,6 +10,7 @@
 
 pub mod case;
 pub mod check;
+pub mod client;
 pub mod describe;
 pub mod group;
 pub mod image;

@@ -3,6 +3,7 @@
 //! Proves: every format that was ever written can be read: the log's segments, the tables of rows, identities with and without a
 //! stamp, the stream of a snapshot. A fixture is never changed; a new format adds one. See `fixtures/README.md`.
 
+use crash_tests::client::Client;
 use crash_tests::describe::describe;
 use crash_tests::group::{Group, offline, until};
 use quorate_proto::authpb::{Permission, permission::Type};
@@ -81,6 +82,21 @@ fn a_stopped_member_of_level_1_with_a_stamp() {
 fn members_of_level_3() {
     opens("level-3-killed", |_| Vec::new());
     opens("level-3-stamped", ticket);
+}
+
+#[test]
+fn data_of_both_releases_opens() {
+    for release in ["2790dfe", "d2b5dd8"] {
+        opens(&format!("{release}-killed"), |_| Vec::new());
+        opens(&format!("{release}-stamped"), ticket);
+        restores(&format!("{release}-snapshot"));
+    }
+}
+
+/// In d2b5dd8, later writes could be acknowledged before a large deletion was complete.
+#[test]
+fn log_with_an_overtaken_deletion_replays_to_the_same_state() {
+    opens("d2b5dd8-deleting", |_| Vec::new());
 }
 
 /// See [`restores`].
@@ -193,6 +209,8 @@ fn make() {
         let name = format!("{level}-{kind}");
         let mut group = Group::new(1);
         group.places[0].peer_advertised = Some(PEER.into());
+        // Only the sizes that every release knows.
+        group.places[0].environment = vec![("QUORATE_TEST_SIZES", "delta=65536,segment=65536".into())];
         let flags = match kind {
             "killed" => vec!["--initial-cluster".to_string(), format!("m0={PEER}")],
             _ => ticket(group.scratch.path()),
@@ -218,6 +236,31 @@ fn make() {
         let archive = fixtures().join(format!("{name}.tar.gz"));
         tar(&["-czf", text(&archive), "-C", text(group.dir(0)), "member"]);
     }
+}
+
+/// Kills a build that lets writes overtake a deletion while it does so. The expected responses are
+/// those of the same build after a restart.
+#[test]
+#[ignore = "writes a fixture; see fixtures/README.md"]
+fn make_overtaken_deletion() {
+    let mut group = Group::new(1);
+    group.places[0].peer_advertised = Some(PEER.into());
+    group.places[0].environment = vec![("QUORATE_TEST_SIZES", "delta=49152,segment=32768".into())];
+    group.spawn(0, &["--initial-cluster", &format!("m0={PEER}")], None);
+    group.ready(0);
+    let url = group.places[0].client.clone();
+    let client = Client::new(&url);
+    client.fill("k/", 5000);
+    let deletion = std::thread::spawn(move || Client::new(&url).delete_prefix("k/"));
+    until("the deletion is visible", || (client.count("k/", 0).expect("a count").count == 0).then_some(()));
+    (0..20).for_each(|n| _ = client.put(&format!("other/{n}"), 0).expect("a put"));
+    group.kill(0);
+    deletion.join().expect("the client's thread").expect_err("the deletion is incomplete");
+    tar(&["-czf", text(&fixtures().join("d2b5dd8-deleting.tar.gz")), "-C", text(group.dir(0)), "member"]);
+    group.spawn(0, &[], None);
+    group.ready(0);
+    let responses = runtime().block_on(describe(&group.places[0].client, true));
+    std::fs::write(fixtures().join("d2b5dd8-deleting.txt"), responses).expect("written");
 }
 
 /// Saves a snapshot of our own form, as backups are kept.

@@ -210,8 +210,9 @@ impl Simulation {
         {
             going[0] = leader;
         }
-        // As in etcd, the leader of two voters must not remove itself. If its last message is lost,
-        // the other voter never learns of the commit and cannot win an election alone.
+        // The server's leader hands over before it is removed, and this operator does not. With two
+        // voters that matters: if the leader's last message is lost, the other voter never learns of
+        // the commit and cannot win an election alone.
         if voters.len() == 2 && self.leader() == Some(going[0]) {
             going[0] = if voters[0] == going[0] { voters[1] } else { voters[0] };
         }
