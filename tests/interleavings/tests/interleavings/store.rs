@@ -1,10 +1,14 @@
 //! The read cache and the memtables against concurrent checkpoints, `core/src/mvcc`.
 
 use crate::{KEY, check_schedules, open_store, put};
-use interleavings::mvcc::Store;
+use interleavings::ScheduledEngine;
+use interleavings::lease::{Lease, LeaseTable};
+use interleavings::mvcc::{FlushPolicy, Store};
+use interleavings::state::StateMachine;
 use interleavings::types::KeyRange;
 use quorate_proto::entry::Range;
 use shuttle::thread::{scope, spawn};
+use std::sync::Arc;
 
 /// Reads [`KEY`] at `revision` (0 is the current one). Returns the revision in the response header
 /// and the key's `mod_revision`. Only a read with an empty `range_end` uses the cache.
@@ -117,5 +121,42 @@ fn checkpoint_never_changes_the_quota_usage_or_the_key_count() {
             threads.spawn(|| assert_eq!(store.live_keys(), 1));
             assert_eq!(store.quota_usage(), usage);
         });
+    });
+}
+
+/// A backup agent copies leases this way. A missed change would be missing from every later backup.
+#[test]
+fn copier_sees_a_lease_that_is_written_while_it_reads() {
+    check_schedules(900, || {
+        let store = open_store();
+        let mut copied = 0;
+        let copier = scope(|threads| {
+            threads.spawn(|| LeaseTable::default().put(&store, Lease { id: 7, ttl: 5, ..Lease::default() }));
+            let copier = store.side_copier();
+            (0..2).for_each(|_| copied += store.side_news(&copier).unwrap().1.values().flatten().count());
+            copier
+        });
+        copied += store.side_news(&copier).unwrap().1.values().flatten().count();
+        assert!(copied > 0);
+    });
+}
+
+#[test]
+fn read_during_a_snapshot_installation_sees_the_old_state_or_the_new_one() {
+    check_schedules(600, || {
+        let engine = Arc::new(ScheduledEngine::default());
+        let leader = Arc::new(Store::open(engine.clone(), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: true }).unwrap());
+        (2..=4).for_each(|_| drop(put(&leader)));
+        StateMachine::open(leader.clone()).unwrap().settle(true);
+        leader.checkpoint(false).unwrap();
+        let store = open_store();
+        put_and_checkpoint(&store);
+        scope(|threads| {
+            threads.spawn(|| store.replace(engine).unwrap());
+            for range_end in ["", "z", ""] {
+                assert!([(2, Some(2)), (4, Some(4))].contains(&read(&store, range_end, 0)));
+            }
+        });
+        assert_eq!(get(&store, 0), Some(4));
     });
 }
