@@ -68,9 +68,9 @@ impl StoreVersion {
         }
     }
 
-    /// See [`super::Store::readers_allow_sweep`].
-    pub(super) fn readers_allow_sweep(&self, target: i64, now: Duration) -> bool {
-        let is_allowed = self.read_holds.try_begin_sweep(target, self.quota_usage(), now);
+    /// See [`super::Store::try_begin_sweep`].
+    pub(super) fn try_begin_sweep(&self, target: i64, quota: u64, now: Duration) -> bool {
+        let is_allowed = self.read_holds.try_begin_sweep(target, self.quota_usage(), quota, now);
         if self.read_holds.is_sweep_postponed() {
             self.swept_notify.notify_waiters();
         }

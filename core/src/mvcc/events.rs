@@ -43,7 +43,7 @@ pub struct EventPage {
 pub trait EventSink: Send {
     fn publish(&self, events: Vec<RevisionEvents>);
     /// Publishes a revision whose events are only in the history. All of them lie within `keys`.
-    fn publish_unlisted(&self, revision: i64, keys: KeyRange);
+    fn publish_without_events(&self, revision: i64, keys: KeyRange);
     /// Reports a compaction. Called before its sweep can start.
     fn compacted(&self, revision: i64);
     /// A snapshot put other rows in place: everything up to this revision is there, and was not published one by one.
@@ -52,7 +52,7 @@ pub trait EventSink: Send {
 
 impl EventSink for () {
     fn publish(&self, _: Vec<RevisionEvents>) {}
-    fn publish_unlisted(&self, _: i64, _: KeyRange) {}
+    fn publish_without_events(&self, _: i64, _: KeyRange) {}
     fn compacted(&self, _: i64) {}
     fn reset(&self, _: i64) {}
 }
@@ -75,9 +75,9 @@ fn event_of(HistoryRow { revision, tombstone, kv: stored }: HistoryRow) -> Resul
 impl StoreVersion {
     /// See [`super::Store::events`]. A sweep keeps the events of its own target revision.
     pub fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {
-        self.check_overtaken(0, from.main)?;
+        self.check_not_swept(from.main)?;
         let history = self.history(from, to, max_bytes)?;
-        self.check_overtaken(0, from.main)?;
+        self.check_not_swept(from.main)?;
         let next = history.rows.last().filter(|_| history.more).map(|row| Revision::new(row.revision.main, row.revision.sub + 1));
         Ok(EventPage { events: history.rows.into_iter().map(event_of).collect::<Result<_, _>>()?, next })
     }

@@ -72,6 +72,11 @@ impl StoreVersion {
         if at < gone && !mutation::is(Mutation::CompactedRead) { Err(ReadError::Compacted) } else { Ok(()) }
     }
 
+    /// Returns `Compacted` if a sweep may have removed rows that are visible at revision `at`.
+    pub(super) fn check_not_swept(&self, at: i64) -> Result<(), ReadError> {
+        self.check_overtaken(0, at)
+    }
+
     pub(super) fn check_revision(&self, wanted: i64, current: i64) -> Result<i64, ReadError> {
         if wanted > current {
             return Err(ReadError::FutureRevision);

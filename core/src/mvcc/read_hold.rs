@@ -2,8 +2,8 @@
 //!
 //! A compaction rejects new reads below its revision at once, but a reader that started earlier may
 //! still need those rows. Such a reader takes a [`ReadHold`], and a sweep does not start while a
-//! hold below its target exists. [`HoldLimits`] bound the delay, so a stalled client cannot keep
-//! the store from freeing space.
+//! hold below its target exists. [`HoldLimits`] and the quota bound the delay, so a stalled client
+//! cannot fill the store or keep it full.
 //!
 //! Invariant: no sweep removes a row that is visible at `floor` or later. `floor` rises before a
 //! sweep removes its first row, under the lock that also grants holds.
@@ -18,18 +18,22 @@ use std::time::Duration;
 /// How long a physical compaction waits for readers before it responds without the sweep.
 const MAX_COMPACT_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 
+/// How long a sweep waits when less than 10% of the quota is free. Shorter than
+/// [`MAX_COMPACT_RESPONSE_DELAY`], so that a physical compaction of a full store frees its space.
+const MAX_WAIT_WHEN_FULL: Duration = Duration::from_secs(1);
+
 /// Bounds on how long one sweep waits for all of its readers together.
 #[derive(Clone, Copy, Debug)]
 pub struct HoldLimits {
     /// The time without progress by any of the readers.
     pub max_idle: Duration,
     pub max_wait: Duration,
-    /// The growth of the quota usage during the wait.
+    /// The growth of the quota usage during the wait. It is also limited to half of the free quota.
     pub max_written_bytes: u64,
 }
 
 impl HoldLimits {
-    /// The total limits are those of a backup agent's hold.
+    /// `max_wait` and `max_written_bytes` equal the limits for backup agents in [`super::gc_hold`].
     pub const DEFAULT: Self =
         Self { max_idle: Duration::from_secs(60), max_wait: super::gc_hold::PATIENCE, max_written_bytes: super::gc_hold::BYTES };
 }
@@ -92,8 +96,8 @@ impl ReadHolds {
     }
 
     /// Returns whether a sweep to `target` may run, and if so expires all holds below `target`.
-    /// `usage` is the current quota usage. The caller retries until this returns true.
-    pub(super) fn try_begin_sweep(&self, target: i64, usage: u64, now: Duration) -> bool {
+    /// `usage` and `quota` are in bytes. The caller retries until this returns true.
+    pub(super) fn try_begin_sweep(&self, target: i64, usage: u64, quota: u64, now: Duration) -> bool {
         let mut state = self.state.lock();
         if state.floor >= target {
             return true;
@@ -108,9 +112,12 @@ impl ReadHolds {
             if has_progressed {
                 wait.progressed_at = now;
             }
+            let is_full = quota.saturating_sub(usage) < quota / 10;
+            let max_wait = if is_full { MAX_WAIT_WHEN_FULL.min(self.limits.max_wait) } else { self.limits.max_wait };
+            let max_growth = self.limits.max_written_bytes.min(quota.saturating_sub(wait.usage_at_start) / 2);
             if now.saturating_sub(wait.progressed_at) < self.limits.max_idle
-                && now.saturating_sub(wait.started_at) < self.limits.max_wait
-                && usage.saturating_sub(wait.usage_at_start) < self.limits.max_written_bytes
+                && now.saturating_sub(wait.started_at) < max_wait
+                && usage.saturating_sub(wait.usage_at_start) <= max_growth
             {
                 return false;
             }
@@ -135,6 +142,11 @@ impl ReadHold {
     /// Returns the oldest revision that this hold keeps readable.
     pub fn revision(&self) -> i64 {
         self.0.revision
+    }
+
+    /// Returns a new hold on the same rows, as [`ReadHolds::hold`] does.
+    pub fn sibling_at(&self, revision: i64) -> Self {
+        self.0.holds.hold(revision)
     }
 
     /// Records that the reader made progress, which restarts [`HoldLimits::max_idle`].
@@ -164,6 +176,8 @@ mod tests {
 
     const LIMITS: HoldLimits = HoldLimits { max_idle: seconds(60), max_wait: seconds(600), max_written_bytes: 1000 };
 
+    const NO_QUOTA: u64 = u64::MAX;
+
     const fn seconds(seconds: u64) -> Duration {
         Duration::from_secs(seconds)
     }
@@ -173,11 +187,11 @@ mod tests {
         let holds = ReadHolds::new(-1, LIMITS);
         let hold = holds.hold(10);
         let clone = hold.clone();
-        assert!(holds.try_begin_sweep(10, 0, seconds(0)));
+        assert!(holds.try_begin_sweep(10, 0, NO_QUOTA, seconds(0)));
         drop(hold);
-        assert!(!holds.try_begin_sweep(11, 0, seconds(0)));
+        assert!(!holds.try_begin_sweep(11, 0, NO_QUOTA, seconds(0)));
         drop(clone);
-        assert!(holds.try_begin_sweep(11, 0, seconds(0)));
+        assert!(holds.try_begin_sweep(11, 0, NO_QUOTA, seconds(0)));
         assert_eq!(holds.hold(5).revision(), 11);
     }
 
@@ -185,11 +199,11 @@ mod tests {
     fn stalled_reader_delays_one_sweep_by_the_idle_limit() {
         let holds = ReadHolds::new(-1, LIMITS);
         let (_stalled, newer) = (holds.hold(10), holds.hold(30));
-        assert!(!holds.try_begin_sweep(20, 0, seconds(100)) && !holds.is_sweep_postponed());
-        assert!(!holds.try_begin_sweep(20, 0, seconds(159)) && holds.is_sweep_postponed());
+        assert!(!holds.try_begin_sweep(20, 0, NO_QUOTA, seconds(100)) && !holds.is_sweep_postponed());
+        assert!(!holds.try_begin_sweep(20, 0, NO_QUOTA, seconds(159)) && holds.is_sweep_postponed());
         newer.record_progress();
-        assert!(holds.try_begin_sweep(20, 0, seconds(160)) && !holds.is_sweep_postponed());
-        assert!(holds.try_begin_sweep(30, 0, seconds(160)));
+        assert!(holds.try_begin_sweep(20, 0, NO_QUOTA, seconds(160)) && !holds.is_sweep_postponed());
+        assert!(holds.try_begin_sweep(30, 0, NO_QUOTA, seconds(160)));
     }
 
     #[test]
@@ -198,7 +212,7 @@ mod tests {
         let hold = holds.hold(10);
         let started = (0..).step_by(50).find(|now| {
             hold.record_progress();
-            holds.try_begin_sweep(20, 0, seconds(*now))
+            holds.try_begin_sweep(20, 0, NO_QUOTA, seconds(*now))
         });
         assert_eq!(started, Some(600));
     }
@@ -207,6 +221,20 @@ mod tests {
     fn store_growth_ends_the_wait() {
         let holds = ReadHolds::new(-1, LIMITS);
         let _hold = holds.hold(10);
-        assert_eq!([500, 1499, 1500].map(|usage| holds.try_begin_sweep(20, usage, seconds(0))), [false, false, true]);
+        assert_eq!([500, 1500, 1501].map(|usage| holds.try_begin_sweep(20, usage, NO_QUOTA, seconds(0))), [false, false, true]);
+    }
+
+    #[test]
+    fn wait_ends_when_half_of_the_free_quota_is_used() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        let _hold = holds.hold(10);
+        assert_eq!([600, 800, 801].map(|usage| holds.try_begin_sweep(20, usage, 1000, seconds(0))), [false, false, true]);
+    }
+
+    #[test]
+    fn full_store_waits_less_than_a_physical_compaction() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        let _hold = holds.hold(10);
+        assert_eq!([0, 1].map(|now| holds.try_begin_sweep(20, 1200, 1000, seconds(now))), [false, true]);
     }
 }

@@ -21,7 +21,7 @@ use quorate_proto::RawKv;
 use quorate_proto::entry;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The store of revisions.
@@ -29,6 +29,7 @@ pub struct Store {
     rows: ArcSwap<StoreVersion>,
     policy: FlushPolicy,
     thresholds: Thresholds,
+    quota: AtomicU64,
     holds: GcHolds,
     journal: Arc<MetaChangeLog>,
     pub stats: Arc<Stats>,
@@ -52,6 +53,7 @@ impl Store {
             rows: ArcSwap::from_pointee(rows),
             policy,
             thresholds,
+            quota: AtomicU64::new(u64::MAX),
             holds,
             journal: Arc::default(),
             stats,
@@ -123,8 +125,9 @@ impl Store {
         self.rows.load().swept_revision()
     }
 
-    /// Waits until rows superseded at or before `rev` have been removed, or until slow readers have
-    /// postponed the sweep. The caller may be what those readers wait for.
+    /// Waits until rows superseded at or before `rev` have been removed. Returns early if slow readers
+    /// have postponed the sweep, because a client may read its response only after its own Compact
+    /// request has returned.
     pub async fn compaction_done(&self, rev: i64) {
         loop {
             let rows = self.rows.load_full();
@@ -294,10 +297,15 @@ impl Store {
         self.holds.may_sweep_to(target, self.quota_usage(), now)
     }
 
-    /// Returns whether responses and watchers in transit let a sweep to `target` run. `now` is the
-    /// member's monotonic time.
-    pub(crate) fn readers_allow_sweep(&self, target: i64, now: Duration) -> bool {
-        self.rows.load().readers_allow_sweep(target, now)
+    /// Sets the quota in bytes. Sweeps stop waiting for readers before the usage reaches it.
+    pub fn set_quota(&self, bytes: u64) {
+        self.quota.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Returns false while a sweep to `target` must wait for responses and watchers in transit.
+    /// Otherwise expires their holds and returns true. `now` is the member's monotonic time.
+    pub(crate) fn try_begin_sweep(&self, target: i64, now: Duration) -> bool {
+        self.rows.load().try_begin_sweep(target, self.quota.load(Ordering::Relaxed), now)
     }
 
     /// Takes up a copied row behind what there is; see [`super::replay`].

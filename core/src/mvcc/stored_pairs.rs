@@ -109,7 +109,7 @@ impl StoredPairs {
         };
         // A walk passes over what a sweep has taken; a revision that is gone is an error by itself.
         if read.is_err() || matches!(self.pairs, Listed::KeysOnly(..)) {
-            self.store.check_overtaken(0, self.at)?;
+            self.store.check_not_swept(self.at)?;
         }
         let out = read?;
         let read: usize = out.iter().map(|kv| kv.0.len()).sum();
@@ -318,12 +318,12 @@ mod tests {
         store.compact(store.revision()).unwrap();
         save(&store);
         let mut sweep = store.next_sweep().unwrap();
-        assert!(!store.readers_allow_sweep(sweep.target(), Duration::ZERO));
+        assert!(!store.try_begin_sweep(sweep.target(), Duration::ZERO));
         for mut stored in stored.clone() {
             let pairs = std::iter::from_fn(|| Some(stored.read(1000).unwrap()).filter(|pairs| !pairs.is_empty())).flatten();
             assert!(pairs.map(|pair| pair.decode().unwrap().mod_revision).eq(2..52));
         }
-        assert!(store.readers_allow_sweep(sweep.target(), HoldLimits::DEFAULT.max_wait));
+        assert!(store.try_begin_sweep(sweep.target(), HoldLimits::DEFAULT.max_wait));
         while !store.sweep(&mut sweep, 100).unwrap() {}
         stored.into_iter().for_each(|mut stored| assert_eq!(stored.read(1000), Err(ReadError::Compacted)));
     }

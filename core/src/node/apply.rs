@@ -294,10 +294,10 @@ impl Applier {
             }
         }
         let mut events = applied.events;
-        for (revision, keys) in applied.unlisted {
+        for (revision, keys) in applied.without_events {
             let later = events.split_off(events.partition_point(|earlier| earlier.revision < revision));
             self.sink.publish(std::mem::replace(&mut events, later));
-            self.sink.publish_unlisted(revision, keys);
+            self.sink.publish_without_events(revision, keys);
         }
         if !events.is_empty() {
             self.sink.publish(events);

@@ -143,7 +143,7 @@ impl Checkpointer {
     /// so must the mark, or a crash would leave a member that lacks rows and does not know it.
     pub fn may_sweep(&self) -> bool {
         self.ready_target().is_some_and(|target| {
-            self.store.readers_allow_sweep(target, self.time.now()) && self.store.may_sweep_to(target, Instant::now())
+            self.store.try_begin_sweep(target, self.time.now()) && self.store.may_sweep_to(target, Instant::now())
         })
     }
 

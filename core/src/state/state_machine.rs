@@ -78,7 +78,7 @@ pub struct Applied {
     pub events: Vec<RevisionEvents>,
     /// Revisions with too many events to keep in `events`, each with a range that contains all of
     /// its keys. Ascending.
-    pub unlisted: Vec<(i64, KeyRange)>,
+    pub without_events: Vec<(i64, KeyRange)>,
     pub leases: Vec<LeaseChange>,
     /// The compaction mark moved here.
     pub compacted: Option<i64>,
@@ -149,7 +149,7 @@ impl StateMachine {
         let downgrade = store.sys_get(&sys::single(sys::DOWNGRADE))?.map(|v| String::from_utf8_lossy(&v).into_owned());
         self.shared.downgrade.store(Arc::new(downgrade));
         self.publish_members();
-        self.discard_hopeless_import()?;
+        self.discard_unsealable_import()?;
         self.load_import()?;
         self.publish_alarms()?;
         self.shared.time_ms.store(self.position.time_ms, Ordering::Release);
@@ -249,7 +249,7 @@ impl StateMachine {
             applied.results.push(EntryResult { origin, sequence, answer });
         }
         if was_unwritten {
-            self.discard_hopeless_import()?;
+            self.discard_unsealable_import()?;
         }
         self.moved(index, term, 0);
         Ok(applied)

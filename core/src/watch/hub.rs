@@ -116,7 +116,7 @@ impl WatchHub {
             && events(&revisions) <= FEW_EVENTS
         {
             // Who comes at this moment reads them from history. To let go of many would take a while.
-            return self.shared.enqueue(Job::Jump { revision: last.revision, floor: 0 }, 0, last.revision);
+            return self.shared.enqueue(Job::Jump { revision: last.revision, reset_mark: 0 }, 0, last.revision);
         }
         Counters::add(&self.shared.counters.pending, events(&revisions));
         let bytes = revisions.iter().flat_map(|r| &r.events).map(|e| OVERHEAD + e.kv.0.len()).sum();
@@ -126,20 +126,20 @@ impl WatchHub {
     }
 
     /// Queues a revision whose events are only in the history. Watchers outside `keys` stay live.
-    pub fn publish_unlisted(&self, revision: i64, keys: KeyRange) {
-        self.shared.enqueue(Job::Unlisted(revision, keys), 0, revision);
+    pub fn publish_without_events(&self, revision: i64, keys: KeyRange) {
+        self.shared.enqueue(Job::WithoutEvents(revision, keys), 0, revision);
     }
 
     /// Reports a compaction whose sweep has not started. The sweep waits until every watcher has the
     /// events below `mark`, within the limits of a [`crate::mvcc::ReadHold`].
     pub fn compacted(&self, mark: i64) {
-        self.shared.enqueue(Job::Compacted(mark, self.shared.history.hold(i64::MIN)), 0, mark);
+        self.shared.enqueue(Job::Compacted(mark, self.shared.history.hold(mark - 1)), 0, mark);
     }
 
     /// Reports that a snapshot, an import or a takeover moved the store to `revision`. Each watcher
     /// resumes from its own next revision, and is canceled if that revision is compacted.
     pub fn reset(&self, revision: i64) {
-        self.shared.enqueue(Job::Jump { revision, floor: self.shared.history.compact_revision() }, 0, revision);
+        self.shared.enqueue(Job::Jump { revision, reset_mark: self.shared.history.compact_revision() }, 0, revision);
     }
 
     /// Opens a stream. It ends when the receiver is dropped, when the handle closes it, or with the hub.
@@ -196,8 +196,8 @@ impl EventSink for Arc<WatchHub> {
         WatchHub::publish(self, events);
     }
 
-    fn publish_unlisted(&self, revision: i64, keys: KeyRange) {
-        WatchHub::publish_unlisted(self, revision, keys);
+    fn publish_without_events(&self, revision: i64, keys: KeyRange) {
+        WatchHub::publish_without_events(self, revision, keys);
     }
 
     fn compacted(&self, revision: i64) {

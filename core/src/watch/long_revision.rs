@@ -44,7 +44,8 @@ impl LongRevision {
     /// Events that are long by the pairs before them alone.
     pub(super) fn with_previous(events: &[Arc<SharedEvent>], hold: ReadHold) -> Self {
         paths::hit(Path::LongRevisionByPreviousPairs);
-        // A watcher without a hold could otherwise mark a shared event's previous pair as compacted.
+        // The events are copied. Another watcher could otherwise find a previous pair compacted and
+        // store that result in the shared event, between the measuring and the sending of this one.
         Self { ahead: events.iter().cloned().map(SharedEvent::unshared).collect(), stored: None, prev_kv: true, hold }
     }
 
@@ -73,7 +74,7 @@ impl LongRevision {
             }
             events.push(event);
         }
-        Ok(EventBlock::new(events, self.prev_kv))
+        Ok(EventBlock::new(events, self.prev_kv, None))
     }
 
     fn read_page(&mut self, history: &dyn History) -> Result<(), ReadError> {

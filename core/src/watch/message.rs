@@ -74,6 +74,8 @@ pub struct SharedEvent {
 pub struct EventBlock {
     events: Box<[Arc<SharedEvent>]>,
     prev_kv: bool,
+    /// Keeps the previous pairs of a watcher that lags behind a compaction until they are read.
+    hold: Option<ReadHold>,
     size: usize,
     encoded: OnceLock<Bytes>,
 }
@@ -189,9 +191,9 @@ impl SharedEvent {
 }
 
 impl EventBlock {
-    pub(super) fn new(events: Vec<Arc<SharedEvent>>, prev_kv: bool) -> Arc<Self> {
+    pub(super) fn new(events: Vec<Arc<SharedEvent>>, prev_kv: bool, hold: Option<ReadHold>) -> Arc<Self> {
         let size = events.iter().map(|event| event.size(prev_kv)).sum();
-        Arc::new(Self { events: events.into(), prev_kv, size, encoded: OnceLock::new() })
+        Arc::new(Self { events: events.into(), prev_kv, hold, size, encoded: OnceLock::new() })
     }
 
     pub fn iter(&self) -> impl ExactSizeIterator<Item = EventView<'_>> {
@@ -234,6 +236,7 @@ impl EventBlock {
         if !self.prev_kv {
             return None;
         }
+        self.hold.iter().for_each(ReadHold::record_progress);
         let (mut told, mut begins) = (0, 0);
         let main = |shared: &Arc<SharedEvent>| shared.event.revision.main;
         for (at, shared) in self.events.iter().enumerate() {
@@ -244,7 +247,7 @@ impl EventBlock {
                 let first = self.events.partition_point(|other| main(other) == self.first_revision());
                 return Some(if begins > 0 { Cut::At(begins) } else { Cut::Long(first) });
             }
-            shared.fill_previous(history, None);
+            shared.fill_previous(history, self.hold.as_ref());
             told += shared.told(true);
         }
         None
@@ -258,7 +261,7 @@ impl EventBlock {
     /// The first `count` events, and the others.
     pub(super) fn split(&self, count: usize) -> (Arc<EventBlock>, Arc<EventBlock>) {
         let (first, rest) = self.events.split_at(count);
-        (Self::new(first.to_vec(), self.prev_kv), Self::new(rest.to_vec(), self.prev_kv))
+        (Self::new(first.to_vec(), self.prev_kv, self.hold.clone()), Self::new(rest.to_vec(), self.prev_kv, self.hold.clone()))
     }
 
     /// Cuts the block, whose pairs before were read, into pieces of about `max_bytes`, at least one event each; none when it fits as
@@ -273,13 +276,13 @@ impl EventBlock {
         for event in &self.events {
             let more = event.told(self.prev_kv);
             if !piece.is_empty() && size + more > max_bytes {
-                pieces.push(Self::new(std::mem::take(&mut piece), self.prev_kv));
+                pieces.push(Self::new(std::mem::take(&mut piece), self.prev_kv, None));
                 size = 0;
             }
             piece.push(event.clone());
             size += more;
         }
-        pieces.push(Self::new(piece, self.prev_kv));
+        pieces.push(Self::new(piece, self.prev_kv, None));
         Some(pieces)
     }
 }

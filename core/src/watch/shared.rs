@@ -75,11 +75,11 @@ pub(super) struct Queue {
 pub(super) enum Job {
     Publish(Vec<RevisionEvents>, usize),
     /// A revision whose events are only in the history, and a range that contains their keys.
-    Unlisted(i64, KeyRange),
-    /// All revisions up to `revision` are only in the history. Watchers below `floor` are canceled.
+    WithoutEvents(i64, KeyRange),
+    /// All revisions up to `revision` are only in the history. Watchers below `reset_mark` are canceled.
     Jump {
         revision: i64,
-        floor: i64,
+        reset_mark: i64,
     },
     /// A compaction mark, and a hold that delays its sweep until the job has run.
     Compacted(i64, ReadHold),
@@ -195,14 +195,15 @@ impl Shared {
         }
         let holds_sweep = matches!(job, Job::Compacted(..));
         if overflows || matches!(job, Job::Jump { .. }) {
-            let floors = queue.jobs.iter().chain([&job]).map(|job| if let Job::Jump { floor, .. } = job { *floor } else { 0 });
-            let floor = floors.max().unwrap_or(0);
+            let marks =
+                queue.jobs.iter().chain([&job]).map(|job| if let Job::Jump { reset_mark, .. } = job { *reset_mark } else { 0 });
+            let reset_mark = marks.max().unwrap_or(0);
             // History holds what is dropped here; only marks are still of use.
             queue.jobs.retain(|job| matches!(job, Job::Compacted(..)));
             self.counters.pending.store(0, Ordering::Relaxed);
             queue.bytes = 0;
             // The jump goes first, so that the watchers that it leaves behind get the marks' holds.
-            queue.jobs.push_front(Job::Jump { revision, floor });
+            queue.jobs.push_front(Job::Jump { revision, reset_mark });
         } else {
             queue.bytes += bytes;
             queue.jobs.push_back(job);
@@ -251,8 +252,8 @@ impl Shared {
                 // A batch that was dropped meanwhile is counted off already.
                 let _ = self.counters.pending.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| Some(n.saturating_sub(count)));
             }
-            Job::Unlisted(revision, keys) => self.each_shard(|core| core.publish_unlisted(revision, &keys)),
-            Job::Jump { revision, floor } => self.each_shard(|core| core.jump(revision, floor)),
+            Job::WithoutEvents(revision, keys) => self.each_shard(|core| core.publish_without_events(revision, &keys)),
+            Job::Jump { revision, reset_mark } => self.each_shard(|core| core.jump(revision, reset_mark)),
             Job::Compacted(mark, hold) => self.each_shard(|core| core.compacted(mark, &hold)),
         }
     }
@@ -356,8 +357,8 @@ impl Shared {
             Ok(to) => *cursor = to + 2,
             Err(ReadError::FutureRevision) => return CatchUpRound::NotYet,
             Err(ReadError::Compacted) if self.history.compact_revision() > from => {
-                let hold = self.history.hold(i64::MIN);
                 let mark = self.history.compact_revision();
+                let hold = self.history.hold(mark - 1);
                 self.each_shard(|core| core.compacted(mark, &hold));
             }
             Err(error) => {
@@ -390,6 +391,7 @@ impl Shared {
             for (shard, (spans, _)) in self.shards.iter().zip(&mut found) {
                 shard.lock().core.find_spans(&page.events, spans);
             }
+            hold.record_progress();
             next = page.next;
         }
         for (shard, (spans, newest)) in found.iter().enumerate() {

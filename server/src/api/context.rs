@@ -70,6 +70,7 @@ impl ApiContext {
     pub fn new(context: Context, limits: Limits) -> ApiContext {
         let versions = ClientVersions::new(context.metrics.clone());
         let answers = AnswerMemory::new(limits.message_memory, context.allocates.clone());
+        context.store.set_quota(u64::try_from(limits.quota_bytes).unwrap_or(u64::MAX));
         ApiContext { context, limits, versions, listeners: Listeners::default(), answers }
     }
 

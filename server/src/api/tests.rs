@@ -129,6 +129,7 @@ struct World {
     node: Node,
     hub: Arc<WatchHub>,
     ctx: Arc<ApiContext>,
+    url: String,
     channel: Channel,
     /// The calls on keys as connections hand them over.
     unary: Arc<UnaryCalls>,
@@ -151,7 +152,8 @@ impl World {
             heartbeat: Duration::from_millis(10),
             election: Duration::from_millis(100),
             pre_vote: true,
-            request_timeout: Duration::from_millis(500),
+            // Only members without a quorum are meant to time out.
+            request_timeout: Duration::from_millis(if members == 1 { 30_000 } else { 500 }),
             lease_checkpoints: false,
             catch_up_entries: 5000,
             no_sync: true,
@@ -215,8 +217,9 @@ impl World {
         let (routes, unary) = routes(context, limits);
         let server = tonic::transport::Server::builder().add_routes(routes);
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
-        World { node, hub, ctx, channel, unary, counters, serving, _dir: dir }
+        let url = format!("http://{address}");
+        let channel = Channel::from_shared(url.clone()).unwrap().connect().await.unwrap();
+        World { node, hub, ctx, url, channel, unary, counters, serving, _dir: dir }
     }
 
     async fn alone() -> World {

@@ -56,7 +56,7 @@ impl EventSink for Recorder {
         }
     }
 
-    fn publish_unlisted(&self, revision: i64, _: quorate::types::KeyRange) {
+    fn publish_without_events(&self, revision: i64, _: quorate::types::KeyRange) {
         self.publish(vec![RevisionEvents { revision, events: Vec::new() }]);
     }
 

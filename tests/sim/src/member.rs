@@ -71,12 +71,12 @@ impl EventSink for Sink {
         self.hub.publish(events);
     }
 
-    fn publish_unlisted(&self, revision: i64, keys: KeyRange) {
+    fn publish_without_events(&self, revision: i64, keys: KeyRange) {
         let events = self.store.events(Revision::new(revision, 0), revision, usize::MAX).expect("no sweep has started").events;
         let mut published = self.published.lock();
         published.revisions.push(RevisionEvents { revision, events });
         published.stirred = true;
-        self.hub.publish_unlisted(revision, keys);
+        self.hub.publish_without_events(revision, keys);
     }
 
     fn compacted(&self, revision: i64) {

@@ -58,7 +58,7 @@ impl StateMachine {
     ///
     /// Leases and users also prevent the seal, but they can disappear again. Older releases would
     /// then seal the staged rows, so every member must keep those rows until the first write.
-    pub(super) fn discard_hopeless_import(&self) -> Result<(), EngineError> {
+    pub(super) fn discard_unsealable_import(&self) -> Result<(), EngineError> {
         if self.store.revision() > 1
             && let Some(state) = self.import_state()?.filter(|state| !state.sealed)
         {
@@ -74,7 +74,7 @@ impl StateMachine {
     }
 
     pub(super) fn import(&mut self, command: import::Op, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
-        self.discard_hopeless_import()?;
+        self.discard_unsealable_import()?;
         match command {
             import::Op::Begin(begin) => {
                 let before = self.import_state()?.unwrap_or_default();

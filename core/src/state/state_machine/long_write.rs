@@ -72,7 +72,7 @@ impl<'a> LongWrite<'a> {
             Some((lowest, highest)) => {
                 paths::hit(Path::EventsDropped);
                 let end = RangeEnd::Before([&highest[..], &[0]].concat().into());
-                applied.unlisted.push((events.revision, KeyRange { start: lowest, end }));
+                applied.without_events.push((events.revision, KeyRange { start: lowest, end }));
             }
             None => applied.events.push(events),
         }

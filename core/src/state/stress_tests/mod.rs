@@ -144,7 +144,7 @@ impl Writer<'_> {
         let index = self.machine.position().index + 1;
         let mut applied = self.machine.apply_batch(index, 1, batch, &self.host).unwrap();
         self.hub.publish(applied.events);
-        applied.unlisted.into_iter().for_each(|(revision, keys)| self.hub.publish_unlisted(revision, keys));
+        applied.without_events.into_iter().for_each(|(revision, keys)| self.hub.publish_without_events(revision, keys));
         applied.compacted.into_iter().for_each(|mark| self.hub.compacted(mark));
         if self.machine.settle(false) {
             self.host.0.send(Checkpoint::Complete).unwrap();
@@ -213,7 +213,7 @@ fn run_checkpointer(store: &Store, requests: Receiver<Checkpoint>, bursts: Sende
         let durable_mark = store.durable_mark().unwrap();
         if request == Checkpoint::Complete
             && let Some(mut sweep) = store.next_sweep().filter(|sweep| sweep.target() <= durable_mark)
-            && store.readers_allow_sweep(sweep.target(), Duration::ZERO)
+            && store.try_begin_sweep(sweep.target(), Duration::ZERO)
         {
             while !store.sweep(&mut sweep, 500).unwrap() {}
         }

@@ -99,11 +99,14 @@ impl WatchShard {
 
     /// Gives one watcher its part of the chunk. Watchers of a group that resume at the same event share blocks.
     fn advance(&mut self, id: WatcherId, from: i64, to: i64, shared: &mut HashMap<(GroupId, usize), super::Blocks>) {
-        let group = self.watchers[id as usize].as_ref().expect("resumable holds watchers that exist").group;
+        let watcher = self.watchers[id as usize].as_ref().expect("resumable holds watchers that exist");
+        let group = watcher.group;
         let events = &self.matches.events[group as usize];
         let start = events.partition_point(|event| event.event().revision.main < from);
         let prev_kv = self.index.group(group).options.prev_kv;
-        let blocks = shared.entry((group, start)).or_insert_with(|| super::blocks(&events[start..], prev_kv, self.block_bytes));
+        let hold = watcher.hold.as_ref().filter(|_| prev_kv).map(|hold| &hold.history);
+        let blocks =
+            shared.entry((group, start)).or_insert_with(|| super::blocks(&events[start..], prev_kv, self.block_bytes, hold));
         let stopped = self.offer(id, blocks, to);
         self.resume_later(id, stopped, to);
     }
@@ -113,9 +116,10 @@ impl WatchShard {
         let watcher = self.watchers[id as usize].as_mut().expect("resumable holds watchers that exist");
         let stream = &mut self.streams[watcher.stream as usize];
         watcher.from = stopped.unwrap_or(to + 1);
-        watcher.hold.take_if(|(mark, _)| watcher.from >= *mark);
-        if let Some((_, hold)) = &watcher.hold {
-            hold.record_progress();
+        watcher.hold.take_if(|hold| watcher.from > hold.compaction_mark);
+        if let Some(hold) = &mut watcher.hold {
+            hold.history = hold.history.sibling_at(watcher.from - 1);
+            hold.history.record_progress();
         }
         if stopped.is_some() {
             stream.parked = true;

@@ -75,7 +75,7 @@ pub(super) struct WatchShard {
     published: i64,
     /// The compaction mark at the last snapshot, import or takeover. The history below it may belong
     /// to another cluster, so no watcher reads it.
-    floor: i64,
+    reset_mark: i64,
     /// A block ends at the next revision boundary once it has this many bytes.
     block_bytes: usize,
     index: Index,
@@ -124,13 +124,20 @@ struct Watcher {
     /// Events below are not for this watcher: it had them or never wanted them.
     from: i64,
     lagging: bool,
-    /// A compaction mark above `from`, and the hold that delays its sweep. Only while lagging.
-    hold: Option<(i64, ReadHold)>,
+    /// Set while the watcher lags behind a compaction.
+    hold: Option<WatcherHold>,
     fragment: bool,
     /// Below this revision there is no progress to tell.
     quiet_until: i64,
     /// Got events since its last turn.
     active: bool,
+}
+
+/// Keeps the history that a lagging watcher needs until the watcher has passed a compaction.
+struct WatcherHold {
+    compaction_mark: i64,
+    /// Follows the watcher. It is one below `from`, for the previous pairs of that revision.
+    history: ReadHold,
 }
 
 type Blocks = Vec<Arc<EventBlock>>;
@@ -158,7 +165,7 @@ impl WatchShard {
     pub fn new(published: i64, progress_interval: u64, seed: u64, block_bytes: usize, counters: Arc<Counters>) -> Self {
         Self {
             published,
-            floor: 0,
+            reset_mark: 0,
             block_bytes,
             index: Index::default(),
             streams: Vec::new(),
@@ -237,7 +244,7 @@ impl WatchShard {
         }
         let id = chosen.unwrap_or_else(|| stream.auto_id());
         self.answer(key, WatchMessage::Created { id, revision: head });
-        let (start, compacted) = (wish.start_revision, compacted.max(self.floor));
+        let (start, compacted) = (wish.start_revision, compacted.max(self.reset_mark));
         if start > 0 && start < compacted {
             return self.answer(key, WatchMessage::compacted(id, compacted));
         }
@@ -279,7 +286,7 @@ impl WatchShard {
 
     /// Passes a revision whose events are only in the history. Watchers that overlap `keys` read it
     /// from there, and all others stay live.
-    pub fn publish_unlisted(&mut self, revision: i64, keys: &KeyRange) {
+    pub fn publish_without_events(&mut self, revision: i64, keys: &KeyRange) {
         self.published = self.published.max(revision);
         for id in 0..self.watchers.len() as WatcherId {
             let Some(watcher) = self.watchers[id as usize].as_ref().filter(|w| !w.lagging && w.from <= revision) else { continue };
@@ -293,11 +300,11 @@ impl WatchShard {
     }
 
     /// The store went on to `revision` without its batches coming here (a snapshot was installed, or batches were dropped):
-    /// every watcher resumes from its own next revision. Cancels the watchers below `floor`.
-    pub fn jump(&mut self, revision: i64, floor: i64) {
+    /// every watcher resumes from its own next revision. Cancels the watchers below `reset_mark`.
+    pub fn jump(&mut self, revision: i64, reset_mark: i64) {
         let known = self.published;
         self.published = revision;
-        self.floor = self.floor.max(floor);
+        self.reset_mark = self.reset_mark.max(reset_mark);
         for id in 0..self.watchers.len() as WatcherId {
             let Some(watcher) = self.watchers[id as usize].as_mut() else { continue };
             if !watcher.lagging {
@@ -310,23 +317,25 @@ impl WatchShard {
                 _ => {}
             }
         }
-        // Only now, because a cancellation may answer a progress request for the other watchers.
-        for id in self.lagging_below(floor) {
-            self.end_watch(id, |id| WatchMessage::compacted(id, floor));
+        // A cancellation can trigger a progress response, so all watchers must be marked as lagging first.
+        for id in self.lagging_below(reset_mark) {
+            self.end_watch(id, |id| WatchMessage::compacted(id, reset_mark));
         }
         self.answer_progress();
     }
 
-    /// Gives `hold` to each watcher that still needs a revision below `mark`. Cancels the watchers
-    /// that the hold cannot protect because an earlier sweep has passed them.
+    /// Makes each watcher that still needs a revision below `mark` hold its own part of the history.
+    /// Cancels the watchers that an earlier sweep has passed. `hold` delays the sweep until then.
     pub fn compacted(&mut self, mark: i64, hold: &ReadHold) {
         for id in self.lagging_below(mark) {
             let watcher = self.watchers[id as usize].as_mut().expect("lagging_below returns watchers that exist");
-            if watcher.from < hold.revision() || mutation::is(Mutation::CompactionCancelsWatch) {
+            let history = hold.sibling_at(watcher.from - 1);
+            if watcher.from < history.revision() || mutation::is(Mutation::CompactionCancelsWatch) {
                 self.end_watch(id, |id| WatchMessage::compacted(id, mark));
-            } else if watcher.hold.as_ref().is_none_or(|(held_until, _)| *held_until < mark) {
+            } else {
                 paths::hit(Path::WatcherHeldHistory);
-                watcher.hold = Some((mark, hold.clone()));
+                let compaction_mark = watcher.hold.as_ref().map_or(mark, |held| held.compaction_mark.max(mark));
+                watcher.hold = Some(WatcherHold { compaction_mark, history });
             }
         }
     }
@@ -465,7 +474,7 @@ impl WatchShard {
     fn deliver(&mut self, group: GroupId, events: Vec<Arc<SharedEvent>>) {
         let prev_kv = self.index.group(group).options.prev_kv;
         let first = events.first().map_or(0, |event| event.event().revision.main);
-        let blocks = blocks(&events, prev_kv, self.block_bytes);
+        let blocks = blocks(&events, prev_kv, self.block_bytes, None);
         for at in 0..self.index.group(group).watchers.len() {
             let id = self.index.group(group).watchers[at];
             let watcher = self.watchers[id as usize].as_ref().expect("groups hold watchers that exist");
@@ -476,7 +485,7 @@ impl WatchShard {
                 self.offer(id, &blocks, self.published)
             } else {
                 let wanted = events.partition_point(|event| event.event().revision.main < watcher.from);
-                self.offer(id, &self::blocks(&events[wanted..], prev_kv, self.block_bytes), self.published)
+                self.offer(id, &self::blocks(&events[wanted..], prev_kv, self.block_bytes, None), self.published)
             };
             if let Some(from) = stopped {
                 self.start_lagging(id, from);
@@ -566,19 +575,19 @@ fn push(stream: &mut Stream, slot: u32, message: WatchMessage, effects: &mut Sha
     }
 }
 
-/// Cuts events into blocks of whole revisions.
-fn blocks(events: &[Arc<SharedEvent>], prev_kv: bool, block_bytes: usize) -> Blocks {
+/// Cuts events into blocks of whole revisions. `hold` keeps their previous pairs readable.
+fn blocks(events: &[Arc<SharedEvent>], prev_kv: bool, block_bytes: usize, hold: Option<&ReadHold>) -> Blocks {
     let (mut done, mut start, mut size) = (Vec::new(), 0, 0);
     for (at, event) in events.iter().enumerate() {
         let border = at > start && events[at - 1].event().revision.main != event.event().revision.main;
         if border && size >= block_bytes {
-            done.push(EventBlock::new(events[start..at].to_vec(), prev_kv));
+            done.push(EventBlock::new(events[start..at].to_vec(), prev_kv, hold.cloned()));
             (start, size) = (at, 0);
         }
         size += event.size(prev_kv);
     }
     if start < events.len() {
-        done.push(EventBlock::new(events[start..].to_vec(), prev_kv));
+        done.push(EventBlock::new(events[start..].to_vec(), prev_kv, hold.cloned()));
     }
     done
 }

@@ -36,6 +36,13 @@ impl Fixture {
         self.hub.publish(vec![self.write(key)]);
     }
 
+    fn put_and_deliver(&self, key: &str, times: usize) {
+        for _ in 0..times {
+            self.put(key);
+            self.hub.drive();
+        }
+    }
+
     fn compact(&self) {
         self.store.compact(self.store.revision()).unwrap();
         self.hub.compacted(self.store.revision());
@@ -44,7 +51,7 @@ impl Fixture {
     /// Runs the pending sweep if the readers allow it at `now`.
     fn try_sweep(&self, now: Duration) -> bool {
         let mut sweep = self.store.next_sweep().unwrap();
-        let is_allowed = self.store.readers_allow_sweep(sweep.target(), now);
+        let is_allowed = self.store.try_begin_sweep(sweep.target(), now);
         if is_allowed {
             self.store.freeze();
             self.store.checkpoint(true).unwrap();
@@ -70,11 +77,11 @@ impl Fixture {
 }
 
 #[test]
-fn watcher_outside_an_unlisted_revision_stays_live() {
+fn watcher_outside_a_revision_without_events_stays_live() {
     let fixture = Fixture::new(1 << 20);
     let mut outside = fixture.watch(&wish("app/", 0), 1 << 20);
     let mut inside = fixture.watch(&wish("junk/", 0), 1 << 20);
-    fixture.hub.publish_unlisted(fixture.write("junk/1").revision, wish("junk/", 0).range);
+    fixture.hub.publish_without_events(fixture.write("junk/1").revision, wish("junk/", 0).range);
     fixture.put("app/1");
     fixture.compact();
     assert!(!fixture.try_sweep(Duration::ZERO), "the hub has not seen the compaction yet");
@@ -101,10 +108,7 @@ fn queue_overflow_after_a_compaction_loses_no_event() {
 /// compacted.
 fn stalled_watcher(fixture: &Fixture) -> StreamReceiver {
     let receiver = fixture.watch(&wish("k", 0), 1);
-    for _ in 2..=6 {
-        fixture.put("k");
-        fixture.hub.drive();
-    }
+    fixture.put_and_deliver("k", 5);
     fixture.compact();
     fixture.hub.drive();
     assert!(!fixture.try_sweep(Duration::ZERO));
@@ -144,6 +148,47 @@ fn stalled_watcher_delays_only_one_sweep() {
     fixture.hub.drive();
     assert!(fixture.try_sweep(HoldLimits::DEFAULT.max_idle));
     assert_eq!(fixture.read_all(&mut receiver), (vec![2], Some(7)));
+}
+
+#[test]
+fn trailing_watcher_does_not_delay_a_sweep_that_it_has_passed() {
+    let fixture = Fixture::new(1 << 20);
+    let mut receiver = stalled_watcher(&fixture);
+    assert_eq!(fixture.read_all(&mut receiver), ((2..=6).collect(), None));
+    fixture.put_and_deliver("k", 4);
+    fixture.compact();
+    fixture.hub.drive();
+    assert!(fixture.store.try_begin_sweep(6, Duration::ZERO));
+    assert!(!fixture.store.try_begin_sweep(10, Duration::ZERO));
+}
+
+#[test]
+fn expiry_of_one_watcher_leaves_the_hold_of_a_newer_one() {
+    let fixture = Fixture::new(1 << 20);
+    let _stalled = stalled_watcher(&fixture);
+    let mut newer = fixture.watch(&wish("n", 0), 1);
+    fixture.put_and_deliver("n", 4);
+    fixture.compact();
+    fixture.hub.drive();
+    assert!(fixture.store.try_begin_sweep(6, HoldLimits::DEFAULT.max_idle));
+    assert!(!fixture.try_sweep(HoldLimits::DEFAULT.max_idle));
+    assert_eq!(fixture.read_all(&mut newer), ((7..=10).collect(), None));
+}
+
+#[test]
+fn watcher_behind_a_compaction_gets_its_previous_pairs() {
+    let fixture = Fixture::new(1 << 20);
+    let mut receiver = fixture.watch(&CreateWatch { prev_kv: true, ..wish("k", 0) }, 1);
+    fixture.put_and_deliver("k", 5);
+    fixture.compact();
+    fixture.hub.drive();
+    assert!(receiver.try_recv().is_some() && receiver.try_recv().is_none());
+    fixture.hub.drive();
+    assert!(!fixture.try_sweep(Duration::ZERO), "the queued events still need their previous pairs");
+    let Some(WatchMessage::Events { events, .. }) = receiver.try_recv() else { panic!("no events") };
+    assert!(events.iter().map(|event| event.prev.unwrap().decode().unwrap().mod_revision).eq(2..=5));
+    drop(events);
+    assert!(fixture.try_sweep(Duration::ZERO));
 }
 
 /// The watcher's client saw revisions of the source cluster that the standby never received.

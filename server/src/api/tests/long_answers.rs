@@ -174,6 +174,21 @@ async fn response_in_transit_survives_a_physical_compaction() {
     }
 }
 
+#[tokio::test]
+async fn stalled_watcher_does_not_fill_the_quota() {
+    let world = World::start(1, |limits, _| limits.quota_bytes = 32 << 20).await;
+    let _stalled = watch(&world, 0, false, false).await;
+    // The stalled stream must not use up the flow-control window of the writer's connection.
+    let mut writer = KvClient::connect(world.url.clone()).await.unwrap();
+    for number in 1..=600 {
+        let revision = writer.put(put("k", &"v".repeat(100 << 10))).await.unwrap().into_inner().header.unwrap().revision;
+        if number % 40 == 0 {
+            writer.compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
+        }
+    }
+    world.stop().await;
+}
+
 /// Covers the three large writes: a range deletion, a transaction and a lease revocation.
 #[tokio::test]
 async fn compaction_after_a_large_deletion_cancels_no_watch() {
@@ -189,13 +204,13 @@ async fn compaction_after_a_large_deletion_cancels_no_watch() {
         let mut inside = watch(&world, 0, false, false).await;
         let mut outside = watch_with(&world, pb::WatchCreateRequest { key: "app".into(), ..Default::default() }).await;
         let deletion = pb::DeleteRangeRequest { prev_kv: false, ..delete_all() };
-        // The request timeout is short in these tests. The write is applied even if it expires.
-        let _ = match kind {
+        let deleted = match kind {
             "range" => kv(&world).delete_range(deletion).await.map(drop),
             "txn" => kv(&world).txn(txn([Ask::RequestDeleteRange(deletion)])).await.map(drop),
             _ => leases.lease_revoke(pb::LeaseRevokeRequest { id: lease }).await.map(drop),
         };
-        while kv(&world).put(put("other", "1")).await.is_err() {}
+        deleted.unwrap();
+        kv(&world).put(put("other", "1")).await.unwrap();
         let revision = world.node.handle().store().revision();
         kv(&world).compact(pb::CompactionRequest { revision, physical: false }).await.unwrap();
         kv(&world).put(put("app", "1")).await.unwrap();
