@@ -116,9 +116,10 @@ impl WatchShard {
         let watcher = self.watchers[id as usize].as_mut().expect("resumable holds watchers that exist");
         let stream = &mut self.streams[watcher.stream as usize];
         watcher.from = stopped.unwrap_or(to + 1);
-        watcher.hold.take_if(|hold| watcher.from > hold.compaction_mark);
+        let needed = watcher.oldest_needed_revision();
+        watcher.hold.take_if(|hold| needed >= hold.compaction_mark);
         if let Some(hold) = &mut watcher.hold {
-            hold.history = hold.history.sibling_at(watcher.from - 1);
+            hold.history = hold.history.sibling_at(needed);
             hold.history.record_progress();
         }
         if stopped.is_some() {

@@ -124,6 +124,7 @@ struct Watcher {
     /// Events below are not for this watcher: it had them or never wanted them.
     from: i64,
     lagging: bool,
+    prev_kv: bool,
     /// Set while the watcher lags behind a compaction.
     hold: Option<WatcherHold>,
     fragment: bool,
@@ -136,7 +137,7 @@ struct Watcher {
 /// Keeps the history that a lagging watcher needs until the watcher has passed a compaction.
 struct WatcherHold {
     compaction_mark: i64,
-    /// Follows the watcher. It is one below `from`, for the previous pairs of that revision.
+    /// Follows [`Watcher::oldest_needed_revision`].
     history: ReadHold,
 }
 
@@ -329,7 +330,7 @@ impl WatchShard {
     pub fn compacted(&mut self, mark: i64, hold: &ReadHold) {
         for id in self.lagging_below(mark) {
             let watcher = self.watchers[id as usize].as_mut().expect("lagging_below returns watchers that exist");
-            let history = hold.sibling_at(watcher.from - 1);
+            let history = hold.sibling_at(watcher.oldest_needed_revision());
             if watcher.from < history.revision() || mutation::is(Mutation::CompactionCancelsWatch) {
                 self.end_watch(id, |id| WatchMessage::compacted(id, mark));
             } else {
@@ -390,6 +391,7 @@ impl WatchShard {
             place,
             from,
             lagging: false,
+            prev_kv: wish.prev_kv,
             hold: None,
             fragment: wish.fragment,
             quiet_until,
@@ -521,6 +523,14 @@ impl WatchShard {
             self.effects.wake.push(watcher.stream);
         }
         true
+    }
+}
+
+impl Watcher {
+    /// Returns the oldest revision that a lagging watcher will read. The previous pairs of its next
+    /// events belong to the revision before them.
+    fn oldest_needed_revision(&self) -> i64 {
+        self.from - i64::from(self.prev_kv)
     }
 }
 

@@ -158,8 +158,9 @@ fn trailing_watcher_does_not_delay_a_sweep_that_it_has_passed() {
     fixture.put_and_deliver("k", 4);
     fixture.compact();
     fixture.hub.drive();
-    assert!(fixture.store.try_begin_sweep(6, Duration::ZERO));
-    assert!(!fixture.store.try_begin_sweep(10, Duration::ZERO));
+    // The stream holds revision 7, so the watcher needs the history from revision 8 on.
+    assert!(fixture.store.try_begin_sweep(8, Duration::ZERO));
+    assert!(!fixture.store.try_begin_sweep(9, Duration::ZERO));
 }
 
 #[test]
