@@ -32,7 +32,7 @@ fn members_come_and_go() {
 /// every draw that is added, so they are taken together.
 #[test]
 fn seeds_are_worth_their_time() {
-    let reports: Vec<_> = (31..=42).map(|seed| run(settings(seed, 3))).collect();
+    let reports: Vec<_> = (31..=42).map(|seed| run(Settings { seconds: 30, ..settings(seed, 3) })).collect();
     for report in &reports {
         assert_eq!(report.violations, Vec::<String>::new(), "seed {}", report.settings.seed);
     }
