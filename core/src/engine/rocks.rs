@@ -458,6 +458,9 @@ impl Engine for RocksEngine {
     }
 
     fn flush(&self) -> Result<(), EngineError> {
+        // After a full disk, RocksDB resumes only once no flush is scheduled, and each failed flush stays
+        // scheduled for a second. An empty write returns the pending error without scheduling one.
+        self.write(Batch::default())?;
         let mut opts = FlushOptions::default();
         opts.set_wait(true);
         let families: Vec<_> = ColumnFamilyId::ALL.iter().map(|f| self.cf(*f)).collect();

@@ -167,7 +167,7 @@ impl StoreVersion {
                 let layers = self.layers.read();
                 let start = i64::from_be_bytes(next[..8].try_into().expect("a log key starts with 8 bytes"));
                 let mut bytes = 0;
-                'layers: for delta in layers.frozen.iter().map(|d| d.as_ref()).chain([&layers.active]) {
+                'layers: for delta in layers.deltas() {
                     for row in delta.log_from(start) {
                         if log::parse_key(&next).is_some_and(|(rev, _)| row.rev < rev) {
                             continue;

@@ -41,7 +41,7 @@ impl StoreVersion {
         let (mut first, mut bytes, mut more) = (None, 0, false);
         {
             let layers = self.layers.read();
-            'layers: for delta in layers.frozen.iter().map(|d| d.as_ref()).chain([&layers.active]) {
+            'layers: for delta in layers.deltas() {
                 first = first.or(delta.first());
                 let rows = delta.log_from(from.main);
                 for row in &rows[rows.partition_point(|row| row.rev < from)..] {

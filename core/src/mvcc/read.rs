@@ -159,7 +159,7 @@ impl StoreVersion {
         // Deltas are read before the durable rows: one that is dropped in between has its rows there already.
         {
             let layers = self.layers.read();
-            for delta in layers.frozen.iter().map(|d| d.as_ref()).chain([&layers.active]) {
+            for delta in layers.deltas() {
                 changed.extend(delta.sys().range(lower.clone()..upper.clone()).map(|(k, v)| (k.clone(), v.clone())));
             }
         }

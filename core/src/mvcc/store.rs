@@ -180,7 +180,7 @@ impl Store {
 
     /// Refuses what was read at `at`, which was the newest revision then, if rows may have gone from under it, or others took the place
     /// of those that were read.
-    pub(crate) fn check_whole(&self, at: i64) -> Result<(), ReadError> {
+    pub(crate) fn check_not_swept(&self, at: i64) -> Result<(), ReadError> {
         self.rows.load().check_overtaken(0, at)
     }
 

@@ -135,7 +135,7 @@ fn read_at(store: &Store, txn: &entry::Txn, at: i64, keep: Keep) -> Result<TxnOu
     let path = choose(store, txn, at)?;
     let outcome = read_branch(store, txn, &path, at, keep)?;
     // Comparisons look at single rows, and a snapshot may have been installed between two steps.
-    store.check_whole(at)?;
+    store.check_not_swept(at)?;
     let (compares, steps) = walked(txn, &outcome);
     count(store, &[compares + steps]);
     Ok(outcome)

@@ -7,6 +7,7 @@ use crash_tests::check::Ledger;
 use crash_tests::group::{Group, Writer, written};
 use crash_tests::load::{self, Ask, Client, End, Load, Record, Request};
 use crash_tests::server::{Server, Start};
+use quorate_core::engine::{Batch, ColumnFamilyId, Engine, EngineError, RocksEngine, RocksOptions};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -251,4 +252,28 @@ fn stopping_on_a_full_disk() {
         let server = Server::start(&start);
         runtime.block_on(ledger.check(&server.endpoint, &record)).unwrap_or_else(|e| panic!("{case}: {e}"));
     }
+}
+
+#[test]
+fn database_resumes_while_flushes_are_retried() {
+    let Some(small) = Small::new("24m") else {
+        println!("no mount namespace may be made here; nothing was tested");
+        return;
+    };
+    let options = RocksOptions { write_buffer: 1 << 20, ..RocksOptions::default() };
+    let engine = RocksEngine::open(&small.outside("db"), options).expect("a database");
+    let mut batch = Batch::default();
+    batch.put(ColumnFamilyId::Latest, "key", "value");
+    engine.write(batch).expect("a write to the memtable");
+
+    small.fill();
+    for _ in 0..3 {
+        assert!(matches!(engine.flush(), Err(EngineError::NoSpace(_))));
+    }
+    small.free();
+    wait_for("a successful flush", || engine.flush().is_ok());
+
+    drop(engine);
+    let engine = RocksEngine::open(&small.outside("db"), options).expect("a database");
+    assert_eq!(engine.get(ColumnFamilyId::Latest, b"key").expect("a read").as_deref(), Some(&b"value"[..]));
 }
