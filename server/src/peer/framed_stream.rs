@@ -22,7 +22,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Which of a peer's two streams.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum ChannelKind {
+pub enum ChannelKind {
     Control,
     Append,
 }
@@ -51,7 +51,7 @@ const KEPT: usize = 256 << 10;
 /// Largest greeting, and head of an answer: nobody is known before.
 const MAX_GREETING: usize = 64 << 10;
 
-pub(super) struct FramedStream {
+pub struct FramedStream {
     stream: Box<dyn PeerStream>,
     read: BytesMut,
     written: BytesMut,
