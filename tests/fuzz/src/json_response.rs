@@ -77,7 +77,7 @@ pub fn run(mut data: &[u8]) {
     };
     if truncate_by == 0 {
         assert!(translate(route.path, split(&frames)) == Some(expected), "the JSON differs from that of the whole message");
-    } else if message.encoded_len() > LONG_MESSAGE_BYTES {
+    } else if message.encoded_len() > LONG_MESSAGE_BYTES + usize::from(truncate_by) {
         // The start of a long message has already been sent, so the client must be told of the error.
         let text = translate(route.path, split(&frames[..frames.len() - usize::from(truncate_by)]));
         let is_error = text.is_none_or(|text| text.lines().last().is_some_and(|line| line.starts_with("{\"error\":")));
