@@ -8,6 +8,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::BodyExt;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, SerializeOptions};
+use quorate_http2::Charge;
 use tonic::{Code, Status};
 
 /// Bytes of a message up to which it is translated at once; a piece has a quarter of that.
@@ -24,6 +25,8 @@ pub(super) struct Piece {
 pub(super) struct Answers {
     body: Body,
     buffer: BytesMut,
+    /// Covers the largest size of `buffer`, which keeps its allocation.
+    charge: Charge,
     output: MessageDescriptor,
     /// The long answer under way, and the long messages inside it that have begun.
     open: Vec<Open>,
@@ -39,7 +42,7 @@ struct Open {
 
 impl Answers {
     pub fn new(body: Body, output: MessageDescriptor) -> Self {
-        Self { body, buffer: BytesMut::new(), output, open: Vec::new() }
+        Self { body, buffer: BytesMut::new(), charge: Charge::current(), output, open: Vec::new() }
     }
 
     pub async fn next(&mut self) -> Option<Result<Piece, Status>> {
@@ -50,6 +53,7 @@ impl Answers {
             let trailers = match self.body.frame().await.map(|frame| frame.map(http_body::Frame::into_data)) {
                 Some(Ok(Ok(data))) => {
                     self.buffer.extend_from_slice(&data);
+                    self.charge.set(self.charge.bytes().max(self.buffer.capacity()));
                     continue;
                 }
                 Some(Err(e)) => return Some(Err(Status::internal(e.to_string()))),

@@ -300,7 +300,7 @@ impl Peer for Service {
         let request = request.into_inner();
         self.check_caller(request.cluster, request.from)?;
         let node = self.node()?.clone();
-        let hashed = tokio::task::spawn_blocking(move || node.hash_history(request.revision)).await;
+        let hashed = quorate_http2::admission::run_blocking(move || node.hash_history(request.revision)).await;
         let hashed = hashed.map_err(|e| Status::internal(format!("the hash did not finish: {e}")))?;
         hashed.map(Response::new).map_err(Status::data_loss)
     }

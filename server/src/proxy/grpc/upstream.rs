@@ -234,7 +234,7 @@ const FRAME: usize = 5;
 fn unread(e: &(dyn Error + 'static), limit: usize) -> Status {
     match e.is::<LengthLimitError>() {
         true => Status::resource_exhausted(format!("trying to send message larger than max ({limit})")),
-        false => Status::cancelled(e.to_string()),
+        false => chain(e).find_map(|e| e.downcast_ref::<Status>()).cloned().unwrap_or_else(|| Status::cancelled(e.to_string())),
     }
 }
 
