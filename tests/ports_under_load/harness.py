@@ -121,10 +121,10 @@ class OnClientPort:
     - `server`, the process under test, and `port`;
     - `request_headers` and `request_body`, a small request that the port serves;
     - `page`, a path that the port serves with GET;
-    - `other_path`, a path for `request_headers` that another handler serves, streaming if possible.
+    - `other_path`, a path for `request_headers` that a different kind of handler serves.
     """
 
-    other_path = messages.WATCH
+    other_path = messages.LEASE_GRANT
     page = "/version"
     request_body = messages.envelope(messages.get(b"key"))
 

@@ -3,6 +3,7 @@
 import sockets
 from harness import (
     EXCESS_BYTES,
+    SLOW_LOAD_SECONDS,
     OnClientPort,
     OnGrpcProxy,
     OnMetricsPort,
@@ -18,22 +19,22 @@ class RequestHeadTests:
         self.start_server()
         self.start_bystander(self.server)
 
-    def open_streams(self, count, batch_size, metadata):
+    def open_streams(self, count, batch_size, metadata, **load):
         """Opens `count` streams on one connection. They send no body and accept no response data."""
         connection = Connection(self.port, stream_window=0)
-        blocks = [self.request_headers(metadata), self.request_headers(metadata | {":path": self.other_path})]
+        usual, other = self.request_headers(metadata), self.request_headers(metadata | {":path": self.other_path})
 
         def open_batch():
             for index in range(batch_size):
-                connection.open(blocks[index % 2])
+                connection.open(other if index % 2 else usual)
 
-        self.send_batches(connection, count // batch_size, open_batch)
+        self.send_batches(connection, count // batch_size, open_batch, **load)
 
     def test_very_many_idle_streams_stay_within_the_memory_limit(self):
         self.open_streams(300_000, 2000, {})
 
     def test_large_metadata_on_many_streams_stays_within_the_memory_limit(self):
-        self.open_streams(2 * EXCESS_BYTES // 60_000, 50, {"x-large": "m" * 60_000})
+        self.open_streams(2 * EXCESS_BYTES // 60_000, 100, {"x-large": "m" * 60_000}, seconds=SLOW_LOAD_SECONDS)
 
     def test_incomplete_http1_heads_on_many_connections_stay_within_the_memory_limit(self):
         head = f"GET {self.page} HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Large: ".encode() + b"m" * 60_000
