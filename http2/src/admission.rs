@@ -14,6 +14,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::memory::{ConnectionAccount, RequestAccount};
 
+/// Larger writes must pass through [`run_write`].
+pub const MAX_SMALL_WRITE_BYTES: usize = 16 << 10;
+/// A large write fails if the writes before it take longer.
+pub const MAX_WRITE_WAIT: Duration = Duration::from_secs(30);
 /// Large writes in progress may total this fraction of the account. A write exists in about five
 /// copies on its way through the log.
 const WRITE_SHARE: usize = 12;

@@ -290,7 +290,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
                     None => self.attend_self()?,
                     Some(place) => self.attend(place),
                 }
-                if slice.is_over() {
+                if self.must_pause(slice) {
                     break;
                 }
             }
@@ -312,6 +312,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             }
         }
         Ok(true)
+    }
+
+    /// Returns true if the time slice is over, or if memory must be freed before more work starts.
+    fn must_pause(&self, slice: TimeSlice) -> bool {
+        self.memory.has_excess() || slice.is_over()
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
@@ -347,7 +352,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
                 self.fail(reason);
             }
             input.advance(HEAD + head.length);
-            if !input.is_empty() && slice.is_over() {
+            if !input.is_empty() && self.must_pause(slice) {
                 self.has_frames = true;
                 break;
             }

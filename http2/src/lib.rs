@@ -34,6 +34,7 @@ pub use connection::Connection;
 pub use frame::PREFACE;
 pub use memory::{Charge, ConnectionAccount, MIN_PROGRESS, MemoryAccount, RequestAccount, STALL_TIMEOUT};
 pub use request::is_grpc_content_type;
+pub use stream::stream_visits;
 
 use std::future::Future;
 use std::pin::Pin;

@@ -15,7 +15,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
@@ -50,6 +52,8 @@ pub struct MemoryAccount {
     /// By ID, so the oldest comes first.
     connections: Mutex<BTreeMap<u64, Weak<ConnectionAccount>>>,
     next_id: AtomicU64,
+    /// Counts the calls of [`MemoryAccount::shed`].
+    sheddings: AtomicU64,
     rejections: AtomicU64,
     last_warning: Mutex<Option<Instant>>,
     pub(crate) gates: SharedGates,
@@ -66,6 +70,7 @@ impl MemoryAccount {
             is_process_full: Box::new(is_process_full),
             connections: Mutex::default(),
             next_id: AtomicU64::new(0),
+            sheddings: AtomicU64::new(0),
             rejections: AtomicU64::new(0),
             last_warning: Mutex::default(),
             gates: SharedGates::new(limit),
@@ -122,14 +127,17 @@ impl MemoryAccount {
     fn shed(&self, mut bytes: usize) {
         // The lock is released first, because dropping a connection takes it.
         let mut connections: Vec<_> = self.connections.lock().values().filter_map(Weak::upgrade).collect();
-        connections.sort_by_cached_key(|connection| Reverse(connection.used()));
+        // Bytes that a connection must free already are not demanded again.
+        let retained = |connection: &ConnectionAccount| connection.used().saturating_sub(connection.excess.load(Relaxed));
+        connections.sort_by_cached_key(|connection| Reverse(retained(connection)));
+        self.sheddings.fetch_add(1, Relaxed);
         for connection in connections {
-            let share = connection.used().min(bytes);
+            let share = retained(&connection).min(bytes);
             if share == 0 {
                 break;
             }
             bytes -= share;
-            connection.excess.fetch_max(share, Relaxed);
+            connection.excess.fetch_add(share, Relaxed);
             connection.waker.lock().iter().for_each(Waker::wake_by_ref);
         }
     }
@@ -163,9 +171,13 @@ impl ConnectionAccount {
         request
     }
 
+    pub(crate) fn has_excess(&self) -> bool {
+        self.excess.load(Relaxed) > 0
+    }
+
     /// Returns the bytes that the connection must free now, and clears the demand.
     pub(crate) fn take_excess(&self) -> usize {
-        if self.excess.load(Relaxed) == 0 { 0 } else { self.excess.swap(0, Relaxed) }
+        if self.has_excess() { self.excess.swap(0, Relaxed) } else { 0 }
     }
 
     pub(crate) fn wake_on_excess(&self, waker: &Waker) {
@@ -176,6 +188,21 @@ impl ConnectionAccount {
     pub fn poll_excess(&self, cx: &Context<'_>) -> Poll<()> {
         self.wake_on_excess(cx.waker());
         if self.take_excess() > 0 { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Runs the connection's `task`. After the account has demanded memory from other connections, the
+    /// task yields once, so that they free it before this one takes more.
+    pub async fn run<F: Future>(&self, task: F) -> F::Output {
+        let (mut task, mut seen) = (pin!(task), self.total.sheddings.load(Relaxed));
+        poll_fn(|cx| {
+            let sheddings = self.total.sheddings.load(Relaxed);
+            if std::mem::replace(&mut seen, sheddings) != sheddings && !self.has_excess() {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            task.as_mut().poll(cx)
+        })
+        .await
     }
 
     /// Counts and logs a rejection, and returns its status.

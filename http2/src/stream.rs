@@ -1,5 +1,6 @@
 //! The streams of a connection: where each of them is.
 
+use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
@@ -16,6 +17,16 @@ use super::{Answering, Pieces, UnaryFuture};
 
 /// The memory of a place, which stays allocated after its stream has closed.
 const PLACE_BYTES: usize = size_of::<Stream>() + 128;
+
+thread_local! {
+    static VISITS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns how often this thread's connections have accessed a stream. Tests bound the work for each
+/// frame with it.
+pub fn stream_visits() -> u64 {
+    VISITS.get()
+}
 
 /// What a stream does next.
 #[derive(Default)]
@@ -218,6 +229,7 @@ impl Streams {
 
     /// Takes an open stream out, to work on it beside the connection; [`Streams::put_back`] or [`Streams::close`] follows.
     pub(super) fn take(&mut self, place: usize) -> Option<Box<Stream>> {
+        VISITS.set(VISITS.get() + 1);
         let slot = self.places.get_mut(place)?;
         slot.take_if(|stream| stream.number != 0)
     }
@@ -261,6 +273,7 @@ impl Streams {
 
     /// All that are open.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Stream> {
+        VISITS.set(VISITS.get() + self.places.len() as u64);
         self.places.iter().filter_map(|slot| slot.as_deref()).filter(|stream| stream.number != 0)
     }
 }

@@ -16,26 +16,8 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib.sh"
 
-PACKAGES=(python3 python3-hpack python3-grpcio haproxy nginx-light openssl iproute2 util-linux)
 MAX_RUN_SECONDS=600
 MIN_OPEN_FILES=8192
-
-# Installs the missing packages. The policy file stops Debian from starting nginx and HAProxy.
-install_packages() (
-  local package missing=() policy=/usr/sbin/policy-rc.d
-  for package in "${PACKAGES[@]}"; do
-    [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
-  done
-  [ ${#missing[@]} -gt 0 ] || return 0
-  if [ ! -e "$policy" ]; then
-    trap 'rm -f /usr/sbin/policy-rc.d' EXIT
-    printf '#!/bin/sh\nexit 101\n' >"$policy"
-    chmod +x "$policy"
-  fi
-  apt-get update -qq
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends -o DPkg::Lock::Timeout=300 \
-    "${missing[@]}" >/dev/null
-)
 
 [ $# -ge 1 ] || { echo "usage: run.sh BIN_DIR [UNITTEST_ARGUMENT...]" >&2; exit 2; }
 bin=$(realpath "$1")
@@ -44,7 +26,7 @@ shift
 
 if [ -z "${PORTS_NAMESPACE:-}" ]; then
   [ "$(id -u)" = 0 ] || die "needs root to install packages and to create namespaces"
-  install_packages
+  "$here/../setup.sh" >/dev/null
   need_namespaces
   export PORTS_NAMESPACE=1
   isolated=(unshare --net --pid --fork --kill-child --mount-proc "$here/run.sh" "$bin")

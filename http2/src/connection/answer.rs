@@ -69,7 +69,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
     }
 
     /// Goes on with a stream as far as it gets.
-    pub(super) fn drive(&mut self, mut stream: Box<Stream>) {
+    pub(super) fn drive(&mut self, stream: Box<Stream>) {
+        self.drive_from(stream, false);
+    }
+
+    /// A new body is polled even if the output is full, so that a finished response is charged.
+    fn drive_from(&mut self, mut stream: Box<Stream>, is_new_body: bool) {
         let mut share = SHARE;
         loop {
             if !stream.unsent.is_empty() && !self.send(&mut stream, &mut share) {
@@ -110,7 +115,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
                     Poll::Pending => return self.streams.put_back(stream),
                     Poll::Ready(response) => return self.respond(stream, response),
                 },
-                Work::Body(_) | Work::Pieces(_) if self.output.len() > FULL => {
+                Work::Body(_) | Work::Pieces(_) if self.output.len() > FULL && !is_new_body => {
                     stream.waiting_since.get_or_insert(self.ticks);
                     self.streams.hold(&mut stream);
                     return self.streams.put_back(stream);
@@ -207,7 +212,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             return self.finish(stream);
         }
         (stream.work, stream.has_responded) = (Work::Body(body), true);
-        self.drive(stream);
+        self.drive_from(stream, true);
     }
 
     /// Ends a stream before its handler has finished. A gRPC client gets `status`, and an HTTP client

@@ -25,9 +25,13 @@ const SESSION_TTL: i64 = 60;
 pub fn without_code(status: Status) -> Status {
     match status.code() {
         Code::Cancelled | Code::DeadlineExceeded => status,
-        Code::Unavailable if status.message() == Status::from(ApiError::Stopped).message() => status,
+        _ if is_shutdown(&status) => status,
         _ => Status::unknown(status.message()),
     }
+}
+
+pub fn is_shutdown(status: &Status) -> bool {
+    status.message() == Status::from(ApiError::Stopped).message()
 }
 
 /// The caller's lease, or a new one.

@@ -11,7 +11,7 @@ use std::{
 
 use jiff::Timestamp;
 use prost::Message;
-use quorate_http2::admission;
+use quorate_http2::admission::{self, MAX_SMALL_WRITE_BYTES, MAX_WRITE_WAIT};
 use quorate_proto::{entry, etcdserverpb::ResponseHeader};
 use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
@@ -44,11 +44,6 @@ const LEADERLESS_TIMEOUTS: u32 = 3;
 /// Ranges that may bring or walk over more keys than this are read on the blocking pool, so that they hold up no other connection of
 /// the thread.
 const INLINE_KEYS: u64 = 256;
-
-/// Larger writes pass through [`admission::run_write`].
-const MAX_SMALL_WRITE_BYTES: usize = 16 << 10;
-/// A large write fails if the writes before it take longer.
-const MAX_WRITE_WAIT: Duration = Duration::from_secs(30);
 
 /// The other modules, and the limits: what each service holds.
 pub struct ApiContext {

@@ -20,7 +20,7 @@ use quorate_proto::{
 use sha2::{Digest, Sha256};
 use tokio::sync::{mpsc, watch as signal};
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
-use tonic::{Code, Request, Status, transport::Channel};
+use tonic::{Code, Request, Status, codec::CompressionEncoding, transport::Channel};
 
 use super::*;
 use crate::{

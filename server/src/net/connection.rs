@@ -13,7 +13,6 @@ use bytes::{Buf, BytesMut};
 use http::{Request, Response, StatusCode, Version, header};
 use quorate_http2::{Answering, Answers, Charge, ConnectionAccount, PREFACE, is_grpc_content_type};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tokio_util::sync::CancellationToken;
@@ -21,6 +20,7 @@ use tower::Service;
 
 use super::byte_counter::Metered;
 use super::handshakes::{HANDSHAKE_TIMEOUT, Handshakes};
+use super::limit::Place;
 use super::rewound::Rewound;
 use super::threads::ConnectionGuard;
 use super::tls::{common_name, leads_to};
@@ -73,7 +73,7 @@ pub(super) struct AcceptedConnection {
     /// TLS only if the first byte is that of a TLS handshake.
     pub(super) mixed: bool,
     /// Held as long as the connection.
-    pub(super) place: OwnedSemaphorePermit,
+    pub(super) place: Place,
     /// Where its handshake is done; `None` on a listener without TLS.
     pub(super) handshakes: Option<Arc<Handshakes>>,
     pub(super) closing: CancellationToken,
@@ -103,22 +103,26 @@ pub(super) async fn serve(arrival: AcceptedConnection, _guard: ConnectionGuard) 
 }
 
 async fn begin(arrival: AcceptedConnection, remote: Remote) -> Outcome {
-    let AcceptedConnection { raw, settings, mixed, place: _place, handshakes, closing, .. } = arrival;
+    let AcceptedConnection { raw, settings, mixed, place, handshakes, closing, .. } = arrival;
     let address = if let Remote::Tcp(address) = remote { Some(address) } else { None };
-    let connection = Connection { memory: settings.memory.open(address), settings, remote, closing };
+    let connection = Connection { memory: settings.memory.open(address), settings, remote, place, closing };
     let _overhead = connection.memory.request(CONNECTION_BYTES);
     let tls = connection.settings.tls.clone().zip(handshakes);
     // Each stage is boxed, so that an idle connection holds only the stage that it is in.
-    match raw {
-        RawStream::Tcp(s, _) => Box::pin(connection.meet(tokio::net::TcpStream::from_std(s)?, tls, mixed)).await,
-        RawStream::Unix(s) => Box::pin(connection.meet(tokio::net::UnixStream::from_std(s)?, tls, false)).await,
-    }
+    let serve = async {
+        match raw {
+            RawStream::Tcp(s, _) => Box::pin(connection.meet(tokio::net::TcpStream::from_std(s)?, tls, mixed)).await,
+            RawStream::Unix(s) => Box::pin(connection.meet(tokio::net::UnixStream::from_std(s)?, tls, false)).await,
+        }
+    };
+    connection.memory.run(serve).await
 }
 
 struct Connection {
     settings: Arc<ListenerConfig>,
     remote: Remote,
     memory: Arc<ConnectionAccount>,
+    place: Place,
     closing: CancellationToken,
 }
 
@@ -155,12 +159,13 @@ impl Connection {
         }
     }
 
-    /// Runs a `step` that precedes the first request. Fails with `Interrupted` at shutdown or when the
-    /// account needs the connection's memory.
+    /// Runs a `step` that precedes the first request. Fails with `Interrupted` at shutdown, or when
+    /// other connections need this one's place or memory.
     async fn before_requests<T>(&self, limit: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
         tokio::select! {
             result = timeout(limit, step) => result?,
             () = self.closing.cancelled() => Err(io::ErrorKind::Interrupted.into()),
+            () = self.place.evicted.cancelled() => Err(io::ErrorKind::Interrupted.into()),
             () = poll_fn(|cx| self.memory.poll_excess(cx)) => Err(io::Error::new(io::ErrorKind::Interrupted, self.memory.reject())),
         }
     }
@@ -174,6 +179,7 @@ impl Connection {
         let mut stream = Metered::new(stream, settings.bytes.clone());
         let limit = if info.tls { TLS_PREFACE_TIMEOUT } else { http1::HEAD_TIMEOUT };
         let is_http2 = self.before_requests(limit, speaks_http2(&mut stream, &mut begun)).await?;
+        self.place.establish();
         let info = Arc::new(info);
         let dispatcher = Dispatcher { settings: settings.clone(), info: info.clone() };
         if !is_http2 {

@@ -43,11 +43,11 @@ where
         async move {
             let response = tokio::select! {
                 biased;
-                response = response => response,
                 () = poll_fn(|cx| account.connection().poll_excess(cx)) => {
                     let text = format!("{}\n", account.connection().reject().message());
                     (StatusCode::SERVICE_UNAVAILABLE, [(header::CONNECTION, "close")], text).into_response()
                 }
+                response = response => response,
             };
             Ok::<_, Infallible>(response.map(|body| ChargedBody { body, account }))
         }

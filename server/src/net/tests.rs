@@ -467,7 +467,12 @@ async fn full_for_one_kind_alone() {
     };
     let clients = ConnectionLimit::new(2);
     let (client, metrics) = (open("client", clients.clone()), open("metrics", ConnectionLimit::new(1)));
-    let held = [TcpStream::connect(&client).await.expect("connect"), TcpStream::connect(&client).await.expect("connect")];
+    let mut held = [TcpStream::connect(&client).await.expect("connect"), TcpStream::connect(&client).await.expect("connect")];
+    for stream in &mut held {
+        stream.write_all(b"GET ").await.expect("the beginning of a request");
+    }
+    // A connection that never sends a request does not keep its place.
+    let _silent = TcpStream::connect(&metrics).await.expect("connect");
     let mut third = Box::pin(http1(TcpStream::connect(&client).await.expect("the kernel's queue")));
     let answer = tokio::select! {
         _ = &mut third => panic!("there was a third place"),

@@ -190,9 +190,10 @@ async fn switch(State(service): State<Service>, Path(channel): Path<String>, mut
         return (StatusCode::UPGRADE_REQUIRED, headers).into_response();
     }
     let switching = hyper::upgrade::on(&mut request);
+    let memory = quorate_http2::Charge::current().connection().cloned();
     tokio::spawn(async move {
         match switching.await {
-            Ok(stream) => service.receive(kind, FramedStream::new(Box::new(TokioIo::new(stream)))).await,
+            Ok(stream) => service.receive(kind, FramedStream::new(Box::new(TokioIo::new(stream))), memory).await,
             Err(e) => tracing::debug!(error = %e, "peer connection: the protocol upgrade failed"),
         }
     });

@@ -78,7 +78,8 @@ pub async fn run(flags: &Flags, stop: impl Future<Output = ()>) -> Result<(), Ex
         None => None,
     };
     tracing::info!(address = listener.local(), tls = tls.is_some(), "listening for gRPC proxy client requests");
-    let upstream = Upstream::new(&options.endpoints, options.dialing.clone(), home.clone()).map_err(failed)?;
+    let memory = client_account(options.memory_limit);
+    let upstream = Upstream::new(&options.endpoints, options.dialing.clone(), memory.clone(), home.clone()).map_err(failed)?;
 
     let net = Arc::new(NetThreads::for_clients().map_err(failed)?);
     let listeners = ListenerSet::new(net);
@@ -101,7 +102,6 @@ pub async fn run(flags: &Flags, stop: impl Future<Output = ()>) -> Result<(), Ex
     if let Some(every) = options.follow {
         tokio::spawn(upstream.follow(every));
     }
-    let memory = client_account(options.memory_limit);
     let settings = ListenerConfig {
         tls,
         grpc: Some(grpc),

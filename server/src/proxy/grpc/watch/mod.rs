@@ -36,8 +36,9 @@ use crate::types::KeyRange;
 const NO_WATCH: i64 = -1;
 /// Bytes of events in one message to a client that takes fragments.
 const FRAGMENT: usize = 2 << 20;
-/// The memory of a watch that has a feed and an upstream stream of its own.
-const WATCH_BYTES: usize = 32 << 10;
+/// The memory of a watch, and of a feed with its upstream stream.
+const WATCH_BYTES: usize = 1 << 10;
+const FEED_BYTES: usize = 32 << 10;
 
 /// The service.
 #[derive(Clone)]
@@ -188,7 +189,8 @@ impl Session {
             .map_err(|e| reason(&e))?;
         let notices = request.progress_notify.then(|| subscription.feed.view(next).notices);
         let mut charge = Charge::current();
-        charge.set(WATCH_BYTES + 2 * (topic.key.len() + topic.range_end.len()));
+        let feed = if subscription.feed.subscribers() == 1 { FEED_BYTES } else { 0 };
+        charge.set(WATCH_BYTES + feed + 2 * (topic.key.len() + topic.range_end.len()));
         let fragment = request.fragment;
         self.watches.insert(id, ClientWatch { subscription, next, right, allowed, notices, fragment, asked: 0, _charge: charge });
         Ok(header)
@@ -236,6 +238,8 @@ impl Session {
                 watch.next = last + 1;
                 let fragment = watch.fragment;
                 let settles = self.service.hub.is_elsewhere(&watch.subscription.feed, watch.next) || self.question.contains(&id);
+                let mut unsent = Charge::current();
+                unsent.set(events.iter().map(size).sum());
                 send_events(out, id, pb::ResponseHeader { revision: header.revision.max(last), ..header }, events, fragment).await;
                 if more || end.is_some() || settles {
                     self.wakeups.wake(id);
