@@ -10,13 +10,12 @@ use std::{
 };
 
 use jiff::Timestamp;
-use prost::Message;
-use quorate_http2::admission::{self, MAX_SMALL_WRITE_BYTES, MAX_WRITE_WAIT};
 use quorate_proto::{entry, etcdserverpb::ResponseHeader};
-use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
+use tonic::{Request, Response, Status, metadata::MetadataMap};
 
 use super::{
     Context, Limits,
+    answer_memory::AnswerMemory,
     authz::Caller,
     call_info::CallInfo,
     client_version::{ClientVersions, RpcKind},
@@ -29,7 +28,6 @@ use super::{
 };
 use crate::{
     mvcc::{RangeResult, ReadError, Store},
-    node::{Phase, ProposeError},
     state::{ApplyResponse, ApplyResult},
     telemetry::{
         Read, SlowCall,
@@ -54,6 +52,8 @@ pub struct ApiContext {
     versions: ClientVersions,
     /// Who follows what clients ask.
     pub(super) listeners: Listeners,
+    /// Room for the pairs of lists.
+    pub(super) answers: Arc<AnswerMemory>,
 }
 
 /// Whether a learner, which has no vote and may lag, serves the call.
@@ -69,8 +69,9 @@ impl ApiContext {
     /// One over `context`.
     pub fn new(context: Context, limits: Limits) -> ApiContext {
         let versions = ClientVersions::new(context.metrics.clone());
+        let answers = AnswerMemory::new(limits.message_memory, context.allocates.clone());
         context.store.set_quota(u64::try_from(limits.quota_bytes).unwrap_or(u64::MAX));
-        ApiContext { context, limits, versions, listeners: Listeners::default() }
+        ApiContext { context, limits, versions, listeners: Listeners::default(), answers }
     }
 
     /// Runs a unary method. `learner` looks at the message, since a learner serves some requests of a method and not others.
@@ -307,31 +308,11 @@ impl ApiContext {
         let node = &self.context.node;
         let led = node.has_leader();
         let mut phases = span.as_ref().map(|_| Vec::new());
-        let answer = if command.encoded_len() <= MAX_SMALL_WRITE_BYTES {
-            node.propose_noting(command, user, auth_revision, &mut phases).await
-        } else {
-            Box::pin(self.propose_large(command, user, auth_revision, &mut phases)).await?
-        };
+        let answer = node.propose_noting(command, user, auth_revision, &mut phases).await;
         if let Some((span, phases)) = span.zip(phases) {
             add_phases(&span, &phases);
         }
         answer.map_err(|error| proposal_status(error, led || node.has_leader()))
-    }
-
-    /// Proposes `command` when the earlier large writes leave room for its copies.
-    async fn propose_large(
-        &self,
-        command: entry::Command,
-        user: String,
-        auth_revision: u64,
-        phases: &mut Option<Vec<Phase>>,
-    ) -> Result<Result<ApplyResponse, ProposeError>, ApiError> {
-        let (node, bytes, mut noted) = (self.context.node.clone(), command.encoded_len(), phases.take());
-        let write = async move { (node.propose_noting(command, user, auth_revision, &mut noted).await, noted) };
-        let written = admission::run_write(bytes, MAX_WRITE_WAIT, write).await.map_err(|_| ApiError::Stopped)?;
-        let (answer, noted) = written.ok_or(ApiError::TimedOut)?;
-        *phases = noted;
-        Ok(answer)
     }
 
     /// Reads `query`, first agreeing with the cluster unless it is serializable.
@@ -363,10 +344,10 @@ impl ApiContext {
         result
     }
 
-    /// Counts a rejected message of a client's stream, such as one that is too large. A client that
-    /// disconnects causes `Unknown`, which is not counted.
+    /// Counts a message on a client's stream that could not be taken, such as one too large. A client that went away is no failure: that
+    /// error comes from the connection and names it as its source.
     pub fn refused_message(&self, api: &str, error: Status) -> Status {
-        if error.code() != Code::Unknown {
+        if std::error::Error::source(&error).is_none() {
             self.context.metrics.stream_failures.with(&[api, "receive"]).inc();
         }
         error
@@ -420,7 +401,7 @@ impl ApiContext {
             return work(&self.context.store).map_err(read_status);
         }
         let store = self.context.store.clone();
-        match admission::run_blocking(move || work(&store)).await {
+        match tokio::task::spawn_blocking(move || work(&store)).await {
             Ok(result) => result.map_err(read_status),
             Err(error) => Err(Status::unknown(format!("read did not finish: {error}"))),
         }
