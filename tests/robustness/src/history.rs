@@ -218,7 +218,7 @@ mod tests {
     use quorate::mvcc::RangeResult;
     use quorate::state::{ApplyResponse, ApplyResult};
     use quorate_proto::RawKv;
-    use quorate_proto::entry::{Put, Range};
+    use quorate_proto::entry::{DeleteRange, Put, Range};
     use quorate_proto::mvccpb::KeyValue;
 
     fn put(book: &Book) -> usize {
@@ -288,6 +288,45 @@ mod tests {
         read(&book, 2, &pair(first, 2, 1));
         book.check();
         assert_eq!(book.violations().len(), 1, "{:?}", book.violations());
+    }
+
+    /// Builds a history that puts and deletes `a` twice. No deletion gets a response, and the watch
+    /// reports the revisions only at the end. Returns the violations.
+    fn check_unanswered_deletions(before_second_put: usize, after_second_put: usize) -> Vec<String> {
+        let book = Book::new();
+        let send_deletions = |count| {
+            for _ in 0..count {
+                let (number, _) = book.begin(1, |_| Op::DeleteRange(DeleteRange { key: "a".into(), ..Default::default() }));
+                book.end(number, Response::Nothing);
+            }
+        };
+        let first = put(&book);
+        acknowledge(&book, first, 2);
+        send_deletions(before_second_put);
+        let second = put(&book);
+        acknowledge(&book, second, 4);
+        // A response and a request at the same moment overlap.
+        while book.with(|p| p.operations[second].returned) == book.now() {}
+        send_deletions(after_second_put);
+        for (number, revision) in [(first, 2), (second, 4)] {
+            publish(&book, &KeyValue { create_revision: revision, ..pair(number, revision, 1) });
+            let tombstone = KeyValue { key: "a".into(), mod_revision: revision + 1, ..Default::default() };
+            let event = ToldEvent { key: "a".into(), kv: (&tombstone).into(), delete: true, revision: revision + 1, prev: None };
+            book.observe(&[event]).expect("the next revision");
+        }
+        book.check();
+        book.violations()
+    }
+
+    #[test]
+    fn unanswered_deletions_are_matched_in_real_time_order() {
+        assert_eq!(check_unanswered_deletions(1, 1), Vec::<String>::new());
+    }
+
+    #[test]
+    fn deletion_sent_after_a_later_revision_explains_no_earlier_one() {
+        let violations = check_unanswered_deletions(0, 2);
+        assert_eq!(violations.len(), 1, "{violations:?}");
     }
 
     /// Members that tell one revision differently, or leave one out, are found as they tell it.

@@ -25,6 +25,7 @@ use quorate::types::KeyRange;
 use quorate_proto::entry::command::Op;
 use quorate_proto::entry::{Compare, CompareResult, CompareTarget, Range, Txn, op};
 use quorate_proto::mvccpb::KeyValue;
+use std::cell::LazyCell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -256,6 +257,9 @@ fn deletions(seen: &Seen, revisions: &[i64], wrote: &mut BTreeMap<usize, i64>, f
     let mut candidates: Vec<Vec<usize>> = Vec::new();
     let mut unexplained: Vec<i64> = Vec::new();
     for &revision in revisions {
+        // A watch can report a revision long after responses have shown it or a later one.
+        let shows_it = |o: &&Operation| response_revision(o).is_some_and(|shown| shown >= revision);
+        let first_shown = LazyCell::new(|| seen.operations.iter().filter(shows_it).map(|o| o.returned).min().unwrap_or(NEVER));
         let changes = changes_of(history, revision);
         let at = history.at(revision).map_or(0, |r| r.at);
         let lease = changes.first().and_then(|(key, _)| history.get(key, revision - 1)).map_or(0, |p| p.lease);
@@ -272,6 +276,7 @@ fn deletions(seen: &Seen, revisions: &[i64], wrote: &mut BTreeMap<usize, i64>, f
                 && !wrote.contains_key(n)
                 && o.invoked <= at
                 && effect(history, &o.op, revision - 1).changes == changes
+                && o.invoked <= *first_shown
         };
         candidates.push(seen.operations.iter().enumerate().filter(made).map(|(n, _)| n).collect());
         unexplained.push(revision);
@@ -413,22 +418,23 @@ fn reads(
     }
 }
 
+/// Returns the revision in the response to `operation`, if it has one.
+fn response_revision(operation: &Operation) -> Option<i64> {
+    match &operation.told {
+        // A gRPC error carries no revision.
+        Response::Answer(answer) => (answer.revision != 0).then_some(answer.revision),
+        Response::Read(Ok(result)) => Some(result.revision),
+        _ => None,
+    }
+}
+
 /// 3: the order of revisions respects real time.
 fn real_time(seen: &Seen, wrote: &BTreeMap<usize, i64>, found: &mut Vec<String>) {
     // Everything that happened, by time: a return shows a revision, an asking demands one.
     let mut moments: Vec<(u64, bool, usize, i64)> = Vec::new();
     for (at, o) in seen.operations.iter().enumerate() {
         let serializable = matches!(&o.op, Op::Range(q) if q.serializable);
-        let revision = match &o.told {
-            // A refusal over the wire names no revision.
-            Response::Answer(answer) if answer.revision == 0 => continue,
-            Response::Answer(answer) => answer.revision,
-            Response::Read(Ok(result)) => result.revision,
-            _ => match wrote.get(&at) {
-                Some(revision) => *revision,
-                None => continue,
-            },
-        };
+        let Some(revision) = response_revision(o).or_else(|| wrote.get(&at).copied()) else { continue };
         if !serializable {
             moments.push((o.invoked, true, at, revision));
         }
@@ -448,9 +454,11 @@ fn real_time(seen: &Seen, wrote: &BTreeMap<usize, i64>, found: &mut Vec<String>)
         }
         let least = if wrote.contains_key(&at) { newest + 1 } else { newest };
         if revision < least {
-            let op = &seen.operations[at].op;
+            let Operation { op, invoked, told, .. } = &seen.operations[at];
             found.push(format!(
-                "operation {at} {op:?} has revision {revision}, but was asked after operation {shown_by:?} had shown {newest}"
+                "operation {at} {op:?} has revision {revision}, but was sent at {} ms, after operation {shown_by:?} had shown \
+                 {newest}; its response: {told:?}",
+                invoked / MS
             ));
         }
     }
