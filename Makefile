@@ -14,7 +14,7 @@ BIN := $(TARGET)/release
 DIST := $(TARGET)/dist
 CARGO := scripts/libraries.sh cargo
 
-.PHONY: help setup build ship run test test-full lint verify fix unit sim sim-mutations sim-plants bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e robustness upgrade
+.PHONY: help setup build ship run test test-full lint verify fix unit sim sim-mutations sim-plants fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e robustness upgrade
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
@@ -54,6 +54,9 @@ sim-mutations: setup ## plants each known kind of mistake and looks for a seed t
 
 # Its name of before.
 sim-plants: sim-mutations
+
+fuzz: ## runs libFuzzer on each parser, or on FUZZ_TARGET, for FUZZ_MINUTES (20) each
+	@FUZZ_MINUTES=$(FUZZ_MINUTES) scripts/fuzz.sh $(FUZZ_TARGET)
 
 test: ## the tier that CI runs
 	@scripts/test.sh ci

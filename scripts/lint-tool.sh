@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# lint-tool.sh cargo-deny|ruff|mypy     installs a pinned version of the tool once and prints its path.
+# lint-tool.sh cargo-deny|cargo-fuzz|ruff|mypy     installs a pinned version of the tool once and prints its path.
 #
 # The tools are kept in the user's cache directory. QUORATE_CACHE overrides its location.
 set -euo pipefail
@@ -7,13 +7,18 @@ cd "$(dirname "$0")/.."
 tool=${1:-}
 case $tool in
   cargo-deny) version=0.19.0 ;;
+  cargo-fuzz) version=0.13.2 ;;
   ruff) version=0.16.9 ;;
   mypy) version=1.18.2 ;;
-  *) echo "usage: lint-tool.sh cargo-deny|ruff|mypy" >&2; exit 2 ;;
+  *) echo "usage: lint-tool.sh cargo-deny|cargo-fuzz|ruff|mypy" >&2; exit 2 ;;
 esac
 cache=${QUORATE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/quorate}
 prefix=$cache/$tool-$version
 program=$prefix/bin/$tool
+
+install_crate() {
+  cargo install --quiet --locked --root "$prefix" --version "$version" "$@" "$tool"
+}
 
 # Prefers conda-forge's binary, because building cargo-deny takes several minutes.
 install_cargo_deny() {
@@ -23,7 +28,7 @@ install_cargo_deny() {
   fi
   echo "lint-tool: no prebuilt $tool $version is available; building it from source"
   rm -rf "$prefix"
-  cargo install --quiet --locked --root "$prefix" --version "$version" "$tool"
+  install_crate
 }
 
 install_python_tool() {
@@ -37,6 +42,11 @@ exec 9>"$prefix.lock"
 flock 9
 if ! "$program" --version >/dev/null 2>&1; then
   rm -rf "$prefix"
-  if [ "$tool" = cargo-deny ]; then install_cargo_deny; else install_python_tool; fi >&2
+  case $tool in
+    cargo-deny) install_cargo_deny ;;
+    # cargo-fuzz only starts cargo, so an unoptimised build is fast enough.
+    cargo-fuzz) install_crate --debug ;;
+    *) install_python_tool ;;
+  esac >&2
 fi
 echo "$program"

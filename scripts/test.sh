@@ -96,6 +96,8 @@ own_suites() {
   local seeds=1..2000 minutes=3 older
   [ "$tier" = ci ] || seeds=1..20000 minutes=30
   stage sim "$target/debug/sim" --seeds "$seeds" --require-all-paths
+  if isolates; then stage ports tests/ports_under_load/run.sh "$target/debug"
+  else skip ports "needs root with CAP_SYS_ADMIN, for network namespaces"; fi
   if ! isolates; then
     skip robustness "needs root with CAP_SYS_ADMIN, for network namespaces"
   elif ! command -v nft >/dev/null || ! command -v mkfs.ext4 >/dev/null; then

@@ -7,6 +7,7 @@ packages=(
   curl jq openssl python3 util-linux iproute2 procps        # every script
   containerd runc containernetworking-plugins iptables     # the lab's nodes
   nftables e2fsprogs                                        # robustness: cut and lossy networks, disks of members
+  python3-hpack python3-grpcio haproxy nginx-light          # the ports under load
   busybox-static                                            # the lab's test image
 )
 missing=()

@@ -1,24 +1,23 @@
-//! The body of a request that is answered while it comes in.
+//! The body of a request that is handled while it arrives.
 //!
-//! In: data, as the connection reads them. Out: an [`http_body::Body`] for whoever answers. What is taken out of it is told to the connection, which
-//! lets the client send as much again: a handler that does not read holds back its own client, and memory stays bounded.
+//! The connection appends DATA payloads to one charged buffer, and the handler takes that buffer as a
+//! whole. The stream's window is extended only by what the handler has taken.
 
-use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
 use bytes::Bytes;
-use http::HeaderMap;
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 
-use super::STREAM_WINDOW;
+use super::FIRST_WINDOW;
+use super::memory::{Charge, RequestAccount};
 use super::ready::PlaceWaker;
 
-/// The connection hears of what was read when it is as much as this, or at the end.
-const TOLD: usize = STREAM_WINDOW as usize / 4;
+/// The connection is woken when the handler has read this many bytes.
+const MIN_REPORTED_BYTES: usize = FIRST_WINDOW as usize / 4;
 
 /// The connection's side.
 pub(super) struct Incoming(Arc<Shared>);
@@ -31,48 +30,51 @@ pub(super) struct RequestBody(Arc<Shared>);
 struct Shared {
     state: Mutex<State>,
     connection: Arc<PlaceWaker>,
+    account: Arc<RequestAccount>,
 }
 
-#[derive(Default)]
 struct State {
-    chunks: VecDeque<Bytes>,
+    buffer: Vec<u8>,
+    /// Covers the capacity of `buffer`.
+    charge: Charge,
     end: Option<End>,
     reader: Option<Waker>,
-    /// Bytes read, or dropped, that the connection has not heard of.
+    /// Bytes read since the last [`Incoming::take_read`].
     read: usize,
-    /// Nobody reads any more.
-    unread: bool,
+    /// The handler has dropped the body. Further data is discarded.
+    is_dropped: bool,
     /// What the client announced and nobody has read yet.
     declared: Option<u64>,
 }
 
 enum End {
-    Whole(Option<HeaderMap>),
+    Whole,
     /// The client took the request back, or is gone.
     Cut,
 }
 
 /// Both sides; `declared` is the length that the client announced.
-pub(super) fn body(connection: Arc<PlaceWaker>, declared: Option<u64>) -> (Incoming, RequestBody) {
-    let shared = Arc::new(Shared { state: Mutex::new(State { declared, ..State::default() }), connection });
+pub(super) fn body(connection: Arc<PlaceWaker>, account: Arc<RequestAccount>, declared: Option<u64>) -> (Incoming, RequestBody) {
+    let state =
+        State { buffer: Vec::new(), charge: account.charge(), end: None, reader: None, read: 0, is_dropped: false, declared };
+    let shared = Arc::new(Shared { state: Mutex::new(state), connection, account });
     (Incoming(shared.clone()), RequestBody(shared))
 }
 
 impl Incoming {
-    pub(super) fn push(&self, data: Bytes) {
-        let mut state = self.0.state.lock();
-        if state.unread {
-            state.read += data.len();
-            return;
+    pub(super) fn push(&self, data: &[u8]) {
+        let state = &mut *self.0.state.lock();
+        if !state.is_dropped {
+            state.buffer.extend_from_slice(data);
+            state.charge.set(state.buffer.capacity());
+            state.wake();
         }
-        state.chunks.push_back(data);
-        state.wake();
     }
 
     /// All is there.
-    pub(super) fn end(&self, trailers: Option<HeaderMap>) {
+    pub(super) fn end(&self) {
         let mut state = self.0.state.lock();
-        state.end = Some(End::Whole(trailers));
+        state.end = Some(End::Whole);
         state.wake();
     }
 
@@ -91,6 +93,11 @@ impl Drop for Incoming {
 }
 
 impl State {
+    fn take_buffer(&mut self) -> Vec<u8> {
+        self.charge.set(0);
+        std::mem::take(&mut self.buffer)
+    }
+
     fn wake(&mut self) {
         if let Some(reader) = self.reader.take() {
             reader.wake();
@@ -104,20 +111,21 @@ impl Body for RequestBody {
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let mut state = self.0.state.lock();
-        if let Some(data) = state.chunks.pop_front() {
+        if !state.buffer.is_empty() {
+            let data = self.0.account.charged(state.take_buffer().into());
             state.read += data.len();
             state.declared = state.declared.map(|left| left.saturating_sub(data.len() as u64));
-            if state.read >= TOLD {
+            if state.read >= MIN_REPORTED_BYTES {
                 self.0.connection.wake_by_ref();
             }
             return Poll::Ready(Some(Ok(Frame::data(data))));
         }
-        match &mut state.end {
+        match &state.end {
             None => {
                 state.reader = Some(cx.waker().clone());
                 Poll::Pending
             }
-            Some(End::Whole(trailers)) => Poll::Ready(trailers.take().map(|trailers| Ok(Frame::trailers(trailers)))),
+            Some(End::Whole) => Poll::Ready(None),
             Some(End::Cut) => {
                 let text = "the client canceled the request or is gone";
                 Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::ConnectionReset, text))))
@@ -127,7 +135,7 @@ impl Body for RequestBody {
 
     fn is_end_stream(&self) -> bool {
         let state = self.0.state.lock();
-        state.chunks.is_empty() && matches!(state.end, Some(End::Whole(None)))
+        state.buffer.is_empty() && matches!(state.end, Some(End::Whole))
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -138,17 +146,14 @@ impl Body for RequestBody {
 impl Drop for RequestBody {
     fn drop(&mut self) {
         let mut state = self.0.state.lock();
-        state.unread = true;
-        let left: usize = std::mem::take(&mut state.chunks).iter().map(Bytes::len).sum();
-        state.read += left;
-        if left > 0 {
-            self.0.connection.wake_by_ref();
-        }
+        state.is_dropped = true;
+        state.take_buffer();
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::MemoryAccount;
     use super::super::ready::ReadyQueue;
     use super::*;
     use std::task::Waker;
@@ -157,26 +162,28 @@ mod tests {
         Pin::new(body).poll_frame(&mut Context::from_waker(Waker::noop()))
     }
 
-    /// What is read, and what nobody will read, is given back; a request that is cut is no whole one.
+    /// Only bytes that were read extend the window, and a cancelled request is an error.
     #[test]
     fn life() {
-        let waker = || PlaceWaker::new(0, Arc::<ReadyQueue>::default());
-        let (incoming, mut request) = body(waker(), Some(7));
-        assert!(next(&mut request).is_pending() && request.size_hint().exact() == Some(7));
-        incoming.push("one".into());
-        incoming.push("four".into());
-        assert!(matches!(next(&mut request), Poll::Ready(Some(Ok(frame))) if frame.data_ref().is_some_and(|d| d == "one")));
-        assert_eq!((incoming.take_read(), incoming.take_read()), (3, 0));
+        let memory = MemoryAccount::new(1 << 20, || false);
+        let open = |declared| body(PlaceWaker::new(0, Arc::<ReadyQueue>::default()), memory.open(None).request(0), declared);
+        let (incoming, mut request) = open(Some(13));
+        assert!(next(&mut request).is_pending() && request.size_hint().exact() == Some(13));
+        incoming.push(b"one");
+        incoming.push(b"two");
+        assert!(memory.used() >= 6);
+        assert!(matches!(next(&mut request), Poll::Ready(Some(Ok(frame))) if frame.data_ref().is_some_and(|d| d == "onetwo")));
+        assert_eq!((incoming.take_read(), incoming.take_read()), (6, 0));
+        incoming.push(b"a");
         drop(request);
-        assert_eq!(incoming.take_read(), 4);
-        incoming.push("unread".into());
-        assert_eq!(incoming.take_read(), 6);
-        let (incoming, mut request) = body(waker(), None);
-        incoming.end(None);
+        incoming.push(b"unread");
+        assert_eq!((incoming.take_read(), memory.used()), (0, 0));
+        let (incoming, mut request) = open(None);
+        incoming.end();
         assert!(request.is_end_stream() && matches!(next(&mut request), Poll::Ready(None)));
         drop(incoming);
         assert!(matches!(next(&mut request), Poll::Ready(None)), "the end stays what it was");
-        let (incoming, mut request) = body(waker(), None);
+        let (incoming, mut request) = open(None);
         drop(incoming);
         assert!(matches!(next(&mut request), Poll::Ready(Some(Err(_)))));
     }

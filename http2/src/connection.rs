@@ -1,10 +1,10 @@
 //! One connection: reads frames, lets its streams work, writes what they have.
 
 mod answer;
+mod limits;
 mod receive;
 
 use std::collections::VecDeque;
-use std::future::Future;
 use std::io;
 use std::ops::ControlFlow;
 use std::pin::Pin;
@@ -20,11 +20,12 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use super::frame::{self, FrameHead, HEAD, MAX_PAYLOAD, Reason, kind, setting};
 use super::hpack::Encoder;
+use super::memory::{Charge, ConnectionAccount};
 use super::output::Output;
 use super::ready::{PlaceWaker, ReadyQueue};
 use super::request::HeadReader;
 use super::stream::Streams;
-use super::{Answers, CONNECTION_WINDOW, FIRST_WINDOW, HEADER_LIST, STREAM_WINDOW, Settings, UnaryCalls, buffer};
+use super::{Answers, CONNECTION_WINDOW, FIRST_WINDOW, HEADER_LIST, Settings, UnaryCalls, buffer};
 
 /// With more than this to write, nothing is read and no body is asked for more.
 const FULL: usize = 256 << 10;
@@ -34,6 +35,8 @@ const READS: usize = 8;
 const TURNS: usize = 8;
 /// What one stream sends before the others of its connection have their turn, and one connection before the others of its thread.
 const SHARE: usize = 64 << 10;
+/// The time after which a connection stops handling frames or streams and lets other connections run.
+const TIME_SLICE: Duration = Duration::from_millis(1);
 /// The most that a window may be.
 const MAX_WINDOW: i64 = (1 << 31) - 1;
 /// A header block longer than this costs more to decode than any request is worth.
@@ -50,27 +53,37 @@ pub struct Connection<S, A, C> {
     unary: Option<Arc<dyn UnaryCalls<C>>>,
     client: Arc<C>,
     max_streams: usize,
+    stream_window: i64,
+    memory: Arc<ConnectionAccount>,
+    /// Covers the buffers that belong to no request.
+    buffers: Charge,
     input: BytesMut,
+    /// The time slice ended before all complete frames in `input` were handled.
+    has_frames: bool,
     output: Output,
     heads: HeadReader,
     encoder: Encoder,
     streams: Streams,
     ready: Arc<ReadyQueue>,
-    /// Places noted there, while they are looked at; kept for its memory.
-    due: Vec<usize>,
-    /// Streams that wait until there is room in the output, or in the connection's window.
-    held: VecDeque<usize>,
+    /// Receives the places from `ready`; kept for its allocation.
+    woken: Vec<usize>,
+    /// Places that were woken and not polled yet.
+    due: VecDeque<usize>,
+    /// Places of the unary calls that were opened by the current read.
+    buffering: Vec<usize>,
     /// A header block that is not whole.
     block: Option<Block>,
+    /// The tick since which a header block has been incomplete.
+    header_block_since: Option<u32>,
+    ticks: u32,
     /// The highest stream so far.
     last: u32,
     /// The client has said its settings.
     is_begun: bool,
-    receive_window: i64,
-    /// Room that the client has not been told of.
+    /// Bytes received since the last WINDOW_UPDATE for the connection.
     returned: u32,
     send_window: i64,
-    /// What a new stream may send.
+    /// The client's SETTINGS_INITIAL_WINDOW_SIZE.
     first_send_window: i64,
     phase: Phase,
     /// What the client did that it may not do.
@@ -104,6 +117,7 @@ struct Own {
     ping_after: Duration,
     ping_timeout: Duration,
     alarm: Option<Pin<Box<Sleep>>>,
+    tick: Option<Pin<Box<Sleep>>>,
     heard: Instant,
     is_asked: bool,
 }
@@ -111,6 +125,7 @@ struct Own {
 impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
     /// A connection whose client has said [`super::PREFACE`]; `input` is what came after that. It ends when `closing` is cancelled and what
     /// runs by then is answered.
+    #[expect(clippy::too_many_arguments, reason = "each is an independent dependency")]
     pub fn new(
         io: S,
         input: BytesMut,
@@ -118,14 +133,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         unary: Option<Arc<dyn UnaryCalls<C>>>,
         client: Arc<C>,
         settings: &Settings,
+        memory: Arc<ConnectionAccount>,
         closing: CancellationToken,
     ) -> Self {
         let ready = Arc::<ReadyQueue>::default();
         let noted = PlaceWaker::new(0, ready.clone());
         let waker = Waker::from(noted.clone());
         waker.wake_by_ref();
+        memory.wake_on_excess(&waker);
         let mut output = Output::default();
-        let window = unary.as_ref().map_or(STREAM_WINDOW, |unary| unary.room().first_window());
+        let window = settings.stream_window;
         let mut ours = vec![(setting::INITIAL_WINDOW_SIZE, window), (setting::MAX_HEADER_LIST_SIZE, HEADER_LIST)];
         if settings.max_streams != u32::MAX {
             ours.push((setting::MAX_CONCURRENT_STREAMS, settings.max_streams));
@@ -138,18 +155,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             unary,
             client,
             max_streams: settings.max_streams as usize,
+            stream_window: i64::from(window),
+            buffers: memory.request(0).charge(),
+            memory,
             input,
+            has_frames: true,
             output,
             heads: HeadReader::default(),
             encoder: Encoder::default(),
             streams: Streams::new(window),
             ready,
-            due: Vec::new(),
-            held: VecDeque::new(),
+            woken: Vec::new(),
+            due: VecDeque::new(),
+            buffering: Vec::new(),
             block: None,
+            header_block_since: None,
+            ticks: 0,
             last: 0,
             is_begun: false,
-            receive_window: i64::from(CONNECTION_WINDOW),
             returned: 0,
             send_window: i64::from(FIRST_WINDOW),
             first_send_window: i64::from(FIRST_WINDOW),
@@ -162,6 +185,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
                 ping_after: settings.ping_after,
                 ping_timeout: settings.ping_timeout,
                 alarm: (!settings.ping_after.is_zero()).then(|| Box::pin(tokio::time::sleep(settings.ping_after))),
+                tick: None,
                 heard: Instant::now(),
                 is_asked: false,
             },
@@ -173,7 +197,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
     /// # Errors
     /// When the connection breaks, or the client breaks the rules.
     pub async fn serve(mut self) -> io::Result<()> {
-        self.take_frames();
         while std::future::poll_fn(|cx| self.poll_turn(cx)).await?.is_continue() {
             // A task that wakes itself runs again dozens of times before the runtime looks at other sockets; after a yield it looks first.
             tokio::task::yield_now().await;
@@ -194,19 +217,31 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         }
     }
 
-    /// Works until there is nothing to do, the connection is over, or others are to have their turn.
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<ControlFlow<()>>> {
-        let mut written = 0;
+        let turn = self.poll_work_and_write(cx);
+        let block = self.block.as_ref().map_or(0, |block| block.bytes.capacity());
+        self.buffers.set(self.input.capacity() + block + self.output.len() + self.streams.allocated_bytes());
+        self.schedule_tick();
+        turn
+    }
+
+    /// Works until there is nothing to do, the connection is over, or others are to have their turn.
+    fn poll_work_and_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<ControlFlow<()>>> {
+        let (mut written, slice) = (0, TimeSlice::start());
         for _ in 0..TURNS {
-            let is_busy = self.work(cx)?;
+            let is_busy = self.work(cx, slice)?;
             if self.phase == Phase::Last && self.streams.len() == 0 {
                 self.phase = Phase::Over;
             }
             written += self.output.len();
             if self.output.poll_flush(Pin::new(&mut self.io), cx)?.is_pending() {
                 // With a full output it is the socket that wakes us.
-                if is_busy && self.output.len() <= FULL {
+                if !self.due.is_empty() || (is_busy && self.output.len() <= FULL) {
                     break;
+                }
+                if self.broken.is_some() {
+                    // The client violated the protocol and does not read the GOAWAY.
+                    return Poll::Ready(Ok(ControlFlow::Break(())));
                 }
                 return Poll::Pending;
             }
@@ -216,54 +251,72 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             if !self.resume() && !is_busy {
                 return Poll::Pending;
             }
-            if written >= SHARE {
+            if written >= SHARE || slice.is_over() {
                 break;
             }
         }
         Poll::Ready(Ok(ControlFlow::Continue(())))
     }
 
-    /// Goes on with streams that waited, each for a while, as far as there is room; true when there were any.
+    /// Resumes waiting streams until they have a share to write. A full output would starve reading.
+    /// Returns true if it resumed any.
     fn resume(&mut self) -> bool {
-        let mut waiting = self.held.len();
-        let any = waiting > 0 && self.send_window > 0;
-        while any && waiting > 0 && self.output.len() <= FULL {
-            waiting -= 1;
-            if let Some(place) = self.held.pop_front() {
-                self.attend(place);
+        let mut slice = None;
+        while self.send_window > 0
+            && self.output.len() < SHARE
+            && let Some(place) = self.streams.next_to_resume(self.first_send_window)
+        {
+            let slice = slice.get_or_insert_with(TimeSlice::start);
+            self.attend(place);
+            if slice.is_over() {
+                break;
             }
         }
-        any
+        slice.is_some()
     }
 
-    /// Lets streams that can go on do so, and reads; true when it stopped before there was nothing left to read.
-    fn work(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
+    /// Polls the streams that were woken, and reads. Returns true if work may be left.
+    fn work(&mut self, cx: &mut Context<'_>, slice: TimeSlice) -> io::Result<bool> {
         let mut is_read = false;
         for _ in 0..READS {
-            self.ready.take(&mut self.due, cx);
+            self.ready.take(&mut self.woken, cx);
+            self.due.extend(self.woken.drain(..));
+            self.free_excess()?;
             if self.due.is_empty() && is_read {
                 return Ok(false);
             }
-            let mut due = std::mem::take(&mut self.due);
-            for place in due.drain(..) {
+            while let Some(place) = self.due.pop_front() {
                 match place.checked_sub(1) {
                     None => self.attend_self()?,
                     Some(place) => self.attend(place),
                 }
+                if self.must_pause(slice) {
+                    break;
+                }
             }
-            self.due = due;
             if self.phase == Phase::Over || self.output.len() > FULL {
                 return Ok(self.phase != Phase::Over);
             }
-            if !is_read {
+            // Frames get a time slice of their own, so that busy streams cannot starve them.
+            if self.has_frames {
+                self.take_frames();
+            } else if !is_read {
                 match self.poll_read(cx)? {
                     Poll::Ready(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                     Poll::Ready(_) => self.take_frames(),
                     Poll::Pending => is_read = true,
                 }
             }
+            if slice.is_over() {
+                break;
+            }
         }
         Ok(true)
+    }
+
+    /// Returns true if the time slice is over, or if memory must be freed before more work starts.
+    fn must_pause(&self, slice: TimeSlice) -> bool {
+        self.memory.has_excess() || slice.is_over()
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
@@ -277,8 +330,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         read
     }
 
+    /// Handles the complete frames in `input` for one time slice.
     fn take_frames(&mut self) {
-        let mut input = std::mem::take(&mut self.input);
+        let (mut input, slice) = (std::mem::take(&mut self.input), TimeSlice::start());
+        self.has_frames = false;
         while self.phase != Phase::Over
             && let Some(head) = FrameHead::peek(&input)
         {
@@ -286,23 +341,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
                 self.fail(Reason::FrameSize);
                 break;
             }
-            if input.len() < HEAD + head.length {
+            if head.kind == kind::HEADERS {
+                self.header_block_since.get_or_insert(self.ticks);
+            }
+            let Some(payload) = input.get(HEAD..HEAD + head.length) else {
                 input.reserve(HEAD + head.length - input.len());
                 break;
-            }
-            input.advance(HEAD);
-            let taken = if head.kind == kind::DATA && self.is_begun && self.block.is_none() {
-                self.data(head, input.split_to(head.length).freeze())
-            } else {
-                let taken = self.control(head, &input[..head.length]);
-                input.advance(head.length);
-                taken
             };
-            if let Err(reason) = taken {
+            if let Err(reason) = self.frame(head, payload) {
                 self.fail(reason);
+            }
+            input.advance(HEAD + head.length);
+            if !input.is_empty() && self.must_pause(slice) {
+                self.has_frames = true;
+                break;
             }
         }
         self.input = input;
+        self.start_buffered_calls();
     }
 
     /// Ends the connection for something that the client may not do.
@@ -310,31 +366,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         frame::put_goaway(self.output.tail(), self.last, reason);
         (self.phase, self.broken) = (Phase::Over, Some(reason));
     }
+}
 
-    /// Leaves when the server closes, and asks a client that has been silent for long whether it is there.
-    fn attend_self(&mut self) -> io::Result<()> {
-        let own = &mut self.own;
-        own.noted.looking();
-        let mut cx = Context::from_waker(&own.waker);
-        if self.phase == Phase::Open && own.closing.as_mut().poll(&mut cx).is_ready() {
-            frame::put_goaway(self.output.tail(), MAX_WINDOW as u32, Reason::NoError);
-            frame::put_ping(self.output.tail(), 0, &LEAVING);
-            self.phase = Phase::Leaving;
-        }
-        while let Some(alarm) = &mut own.alarm
-            && alarm.as_mut().poll(&mut cx).is_ready()
-        {
-            if own.is_asked {
-                return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not answer"));
-            }
-            let mut next = own.heard + own.ping_after;
-            if next <= Instant::now() {
-                frame::put_ping(self.output.tail(), 0, b"are you?");
-                own.is_asked = true;
-                next = Instant::now() + own.ping_timeout;
-            }
-            alarm.as_mut().reset(next);
-        }
-        Ok(())
+#[derive(Clone, Copy)]
+struct TimeSlice {
+    end: std::time::Instant,
+}
+
+impl TimeSlice {
+    fn start() -> Self {
+        Self { end: std::time::Instant::now() + TIME_SLICE }
+    }
+
+    fn is_over(self) -> bool {
+        std::time::Instant::now() >= self.end
     }
 }

@@ -48,6 +48,7 @@ pub(super) enum Reason {
     Protocol = 1,
     Internal = 2,
     FlowControl = 3,
+    SettingsTimeout = 4,
     StreamClosed = 5,
     FrameSize = 6,
     RefusedStream = 7,

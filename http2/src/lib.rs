@@ -2,24 +2,29 @@
 //!
 //! A connection is one task that reads, asks those who answer, and writes. Calls of [`UnaryCalls`] go from the bytes of a frame to their handler
 //! and back without a task, a queue or HTTP's types between; all others are requests for a router, with bodies that flow.
-//! Invariants: what a client may send ahead is bounded for each stream and for all; a client that does not read stops what it asked for, not
-//! what others do; whatever a client sends, it gets an answer or the protocol's error, and nothing else ends.
+//!
+//! Invariants:
+//! - Every buffer is charged to a [`MemoryAccount`].
+//! - A stream that the client does not read holds back only that stream.
+//! - The work for a frame does not depend on the number of open streams.
+//! - A connection yields its thread after a time slice.
 //!
 //! ```text
 //! bytes -> frames -> header block --> UnaryCalls -> message ---------\
 //!                                \-> router -> head, body, trailers --+-> frames -> bytes
 //! ```
 
+pub mod admission;
 mod body;
 mod buffer;
 mod connection;
 mod frame;
 mod hpack;
 mod huffman;
+mod memory;
 mod output;
 mod ready;
 mod request;
-mod room;
 mod static_table;
 mod stream;
 #[cfg(test)]
@@ -27,7 +32,9 @@ mod tests;
 
 pub use connection::Connection;
 pub use frame::PREFACE;
-pub use room::Room;
+pub use memory::{Charge, ConnectionAccount, MIN_PROGRESS, MemoryAccount, RequestAccount, STALL_TIMEOUT};
+pub use request::is_grpc_content_type;
+pub use stream::stream_visits;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -41,8 +48,9 @@ use tokio_stream::Stream;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-/// What a client may send on one stream, and on all streams of a connection, before our side has taken it in.
-const STREAM_WINDOW: u32 = 1 << 20;
+/// The largest receive window of a stream.
+const MAX_STREAM_WINDOW: u32 = 1 << 20;
+/// The receive window of a connection. It is restored on receipt; the account bounds the memory.
 const CONNECTION_WINDOW: u32 = 16 << 20;
 /// What a window is before anybody says otherwise.
 const FIRST_WINDOW: u32 = 65_535;
@@ -58,18 +66,37 @@ pub struct Settings {
     pub ping_after: Duration,
     /// How long the answer to a ping may take before the connection is dropped.
     pub ping_timeout: Duration,
+    /// Request bytes that a client may send on a stream before the handler reads them.
+    pub stream_window: u32,
+}
+
+impl Settings {
+    /// Scales the stream window so that the unread bytes of 512 streams fit in `memory`.
+    #[must_use]
+    pub fn with_window_for(self, memory: &MemoryAccount) -> Self {
+        let stream_window = (memory.limit() / 512).clamp(FIRST_WINDOW as usize, MAX_STREAM_WINDOW as usize) as u32;
+        Self { stream_window, ..self }
+    }
 }
 
 impl Default for Settings {
     /// etcd's defaults.
     fn default() -> Self {
-        Self { max_streams: u32::MAX, ping_after: Duration::from_secs(7200), ping_timeout: Duration::from_secs(20) }
+        Self {
+            max_streams: u32::MAX,
+            ping_after: Duration::from_secs(7200),
+            ping_timeout: Duration::from_secs(20),
+            stream_window: MAX_STREAM_WINDOW,
+        }
     }
 }
 
 /// Answers every request that is no call of [`UnaryCalls`].
 pub trait Answers {
     fn answer(&self, request: Request<Body>) -> Answering;
+
+    /// Returns true if a call of `path` may never end by itself. Shutdown ends such calls at once.
+    fn is_endless(&self, path: &str) -> bool;
 }
 
 /// An answer under way.
@@ -82,14 +109,12 @@ pub trait UnaryCalls<C>: Send + Sync {
     /// The number of the method behind a path; without one the router is asked.
     fn method(&self, path: &str) -> Option<u8>;
 
-    /// Largest message of a request.
-    fn max_message_bytes(&self) -> usize;
+    /// Returns false if a call with `metadata` must go to the router.
+    fn accepts(&self, metadata: &MetadataMap) -> bool;
 
-    /// Where long messages have their turn.
-    fn room(&self) -> &Room;
-
-    /// Answers a message with a frame of gRPC: five bytes and the message.
-    fn call(&self, method: u8, metadata: Arc<MetadataMap>, client: Arc<C>, message: Bytes) -> UnaryFuture;
+    /// Starts a call. The request body is `received`, followed by `rest` if the client is still
+    /// sending. The response is one length-prefixed gRPC message.
+    fn call(&self, method: u8, metadata: Arc<MetadataMap>, client: Arc<C>, received: Bytes, rest: Option<Body>) -> UnaryFuture;
 }
 
 /// An answer of [`UnaryCalls`] under way.

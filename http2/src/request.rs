@@ -13,13 +13,28 @@ use super::{HEADER_LIST, UnaryCalls};
 
 /// Header blocks whose meaning is kept. A client that calls again sends the same bytes as before.
 const KEPT: usize = 4;
-const OF_GRPC: &[u8] = b"application/grpc";
+/// Larger blocks and header lists are not kept.
+const MAX_KEPT_BYTES: usize = 2 << 10;
+
+/// Returns true for the content types that grpc-go serves. `application/grpc-web` is not one of them.
+pub fn is_grpc_content_type(value: &[u8]) -> bool {
+    value.strip_prefix(b"application/grpc").is_some_and(|rest| matches!(rest.first(), None | Some(b'+' | b';')))
+}
 
 /// Who answers a request, with what it says.
 pub(super) enum RequestHead {
     Unary(Arc<UnaryHead>),
-    /// With the body's length, when the client says it.
-    Routed(Box<request::Parts>, Option<u64>),
+    Routed(Box<RoutedHead>),
+}
+
+/// A request for the router.
+pub(super) struct RoutedHead {
+    pub(super) parts: request::Parts,
+    pub(super) is_grpc: bool,
+    /// The value of `content-length`.
+    pub(super) announced: Option<u64>,
+    /// The size of the header list (RFC 9113, section 6.5.2).
+    pub(super) size: usize,
 }
 
 /// A call for [`UnaryCalls`].
@@ -31,18 +46,20 @@ pub(super) struct UnaryHead {
     pub(super) announced: Option<u64>,
     /// Without what every call of gRPC says.
     pub(super) metadata: Arc<MetadataMap>,
+    /// As [`RoutedHead::size`].
+    pub(super) size: usize,
 }
 
 impl UnaryHead {
     /// The same call for the router.
-    pub(super) fn for_router(&self) -> request::Parts {
+    pub(super) fn for_router(&self) -> RoutedHead {
         let mut request = Request::new(());
         *request.method_mut() = Method::POST;
         *request.uri_mut() = Uri::from(self.path.clone());
         *request.version_mut() = Version::HTTP_2;
         *request.headers_mut() = (*self.metadata).clone().into_headers();
         request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        request.into_parts().0
+        RoutedHead { parts: request.into_parts().0, is_grpc: true, announced: self.announced, size: self.size }
     }
 }
 
@@ -85,7 +102,9 @@ impl HeadReader {
         let mut fields = Fields::new(&calls);
         self.decoder.decode(block, |name, value| fields.add(name, value))?;
         let head = fields.request();
-        if let (Ok(RequestHead::Unary(head)), true) = (&head, self.decoder.generation == before) {
+        if let (Ok(RequestHead::Unary(head)), true) = (&head, self.decoder.generation == before)
+            && block.len().max(head.size) <= MAX_KEPT_BYTES
+        {
             self.keep(block, head.clone());
         }
         Ok(head)
@@ -100,6 +119,7 @@ impl HeadReader {
         fields.regular = true;
         self.decoder.decode(block, |name, value| fields.add(name, value))?;
         Ok(match fields.refused {
+            None if fields.has_invalid_te => Err(Refused::Malformed),
             None => Ok(fields.headers),
             Some(refused) => Err(refused),
         })
@@ -133,6 +153,8 @@ struct Fields<'a> {
     announced: Option<u64>,
     /// A field that is no pseudo-header was there: none of those may follow.
     regular: bool,
+    is_grpc: bool,
+    has_invalid_te: bool,
     size: usize,
     refused: Option<Refused>,
 }
@@ -149,6 +171,8 @@ impl<'a> Fields<'a> {
             headers: HeaderMap::new(),
             announced: None,
             regular: false,
+            is_grpc: false,
+            has_invalid_te: false,
             size: 0,
             refused: None,
         }
@@ -178,10 +202,15 @@ impl<'a> Fields<'a> {
             self.regular = true;
             self.call = self.find_call();
         }
+        match &name[..] {
+            b"content-type" => self.is_grpc |= is_grpc_content_type(&value),
+            b"te" => self.has_invalid_te |= &value[..] != b"trailers",
+            _ => {}
+        }
         if self.call.is_some() {
             match &name[..] {
                 b"te" | b"user-agent" | b"grpc-accept-encoding" => return Ok(()),
-                b"content-type" if value.starts_with(OF_GRPC) => return Ok(()),
+                b"content-type" if self.is_grpc => return Ok(()),
                 // Not gRPC after all: the router's.
                 b"content-type" => self.call = None,
                 _ => {}
@@ -189,10 +218,7 @@ impl<'a> Fields<'a> {
         }
         let name = HeaderName::from_lowercase(&name).map_err(|_| Refused::Malformed)?;
         let of_connection = [header::CONNECTION, header::TRANSFER_ENCODING, header::UPGRADE];
-        let is_wrong = of_connection.contains(&name)
-            || ["keep-alive", "proxy-connection"].contains(&name.as_str())
-            || (name == header::TE && &value[..] != b"trailers");
-        if is_wrong {
+        if of_connection.contains(&name) || ["keep-alive", "proxy-connection"].contains(&name.as_str()) {
             return Err(Refused::Malformed);
         }
         if name == header::CONTENT_LENGTH {
@@ -205,28 +231,37 @@ impl<'a> Fields<'a> {
 
     fn find_call(&self) -> Option<u8> {
         let path = std::str::from_utf8(self.path.as_deref()?).ok()?;
-        let is_post = self.method.as_deref() == Some(b"POST") && self.scheme.is_some();
-        if is_post { (self.calls)(path) } else { None }
+        if self.method.as_deref() == Some(b"POST") { (self.calls)(path) } else { None }
     }
 
     fn request(self) -> Result<RequestHead, Refused> {
         if let Some(refused) = self.refused {
             return Err(refused);
         }
-        let malformed = |_| Refused::Malformed;
-        if let (Some(method), Some(path)) = (self.call, &self.path) {
+        let (is_grpc, announced, size) = (self.is_grpc, self.announced, self.size);
+        if let (Some(method), Some(path), true) = (self.call, &self.path, is_grpc) {
             let path = PathAndQuery::from_maybe_shared(path.clone()).map_err(|_| Refused::Malformed)?;
-            let (metadata, announced) = (Arc::new(MetadataMap::from_headers(self.headers)), self.announced);
-            return Ok(RequestHead::Unary(Arc::new(UnaryHead { method, path, announced, metadata })));
+            let metadata = Arc::new(MetadataMap::from_headers(self.headers));
+            return Ok(RequestHead::Unary(Arc::new(UnaryHead { method, path, announced, metadata, size })));
         }
+        let malformed = |_| Refused::Malformed;
         let method = Method::from_bytes(&self.method.ok_or(Refused::Malformed)?).map_err(|_| Refused::Malformed)?;
         let mut uri = http::uri::Parts::default();
-        uri.authority =
-            self.authority.filter(|a| !a.is_empty()).map(Authority::from_maybe_shared).transpose().map_err(malformed)?;
+        // grpc-go ignores `:authority`, `:scheme` and `te`. Several clients send an invalid authority
+        // (etcd-io/etcd#13192).
+        if !is_grpc {
+            if self.has_invalid_te {
+                return Err(Refused::Malformed);
+            }
+            uri.authority =
+                self.authority.filter(|a| !a.is_empty()).map(Authority::from_maybe_shared).transpose().map_err(malformed)?;
+            if method != Method::CONNECT {
+                let scheme = self.scheme.ok_or(Refused::Malformed)?;
+                // Without an authority an URI has a path alone.
+                uri.scheme = uri.authority.as_ref().map(|_| Scheme::try_from(&scheme[..])).transpose().map_err(malformed)?;
+            }
+        }
         if method != Method::CONNECT {
-            let scheme = self.scheme.ok_or(Refused::Malformed)?;
-            // Without an authority an URI has a path alone.
-            uri.scheme = uri.authority.as_ref().map(|_| Scheme::try_from(&scheme[..])).transpose().map_err(malformed)?;
             let path = self.path.filter(|path| !path.is_empty()).ok_or(Refused::Malformed)?;
             uri.path_and_query = Some(PathAndQuery::from_maybe_shared(path).map_err(malformed)?);
         }
@@ -235,7 +270,7 @@ impl<'a> Fields<'a> {
         *request.uri_mut() = Uri::from_parts(uri).map_err(|_| Refused::Malformed)?;
         *request.version_mut() = Version::HTTP_2;
         *request.headers_mut() = self.headers;
-        Ok(RequestHead::Routed(Box::new(request.into_parts().0), self.announced))
+        Ok(RequestHead::Routed(Box::new(RoutedHead { parts: request.into_parts().0, is_grpc, announced, size })))
     }
 }
 
@@ -246,10 +281,9 @@ fn length(value: &[u8]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Room, UnaryFuture};
+    use super::super::UnaryFuture;
     use super::*;
     use bytes::BufMut;
-    use std::sync::LazyLock;
 
     struct One;
 
@@ -258,16 +292,11 @@ mod tests {
             (path == "/a.B/C").then_some(3)
         }
 
-        fn max_message_bytes(&self) -> usize {
-            100
+        fn accepts(&self, _: &MetadataMap) -> bool {
+            true
         }
 
-        fn room(&self) -> &Room {
-            static ROOM: LazyLock<Room> = LazyLock::new(|| Room::new(1 << 20));
-            &ROOM
-        }
-
-        fn call(&self, _: u8, _: Arc<MetadataMap>, _: Arc<()>, message: Bytes) -> UnaryFuture {
+        fn call(&self, _: u8, _: Arc<MetadataMap>, _: Arc<()>, message: Bytes, _: Option<axum::body::Body>) -> UnaryFuture {
             Box::pin(std::future::ready(Ok(message.into())))
         }
     }
@@ -303,14 +332,34 @@ mod tests {
         let Ok(RequestHead::Unary(first)) = read(&mut reader, &grpc) else { panic!("a call") };
         assert_eq!((first.method, first.metadata.len()), (3, 1));
         assert!(matches!(read(&mut reader, &grpc), Ok(RequestHead::Unary(again)) if Arc::ptr_eq(&first, &again)));
-        let routed = first.for_router();
+        let routed = first.for_router().parts;
         assert_eq!((routed.uri.path(), routed.headers.len()), ("/a.B/C", 2));
         let json = post(&[("content-type", "application/json"), ("content-length", "3")]);
-        let Ok(RequestHead::Routed(parts, announced)) = read(&mut reader, &json) else { panic!("not gRPC") };
+        let Ok(RequestHead::Routed(head)) = read(&mut reader, &json) else { panic!("not gRPC") };
+        let RoutedHead { parts, announced, .. } = *head;
         assert_eq!((parts.uri.to_string(), parts.headers.len(), announced), ("http://host:1/a.B/C".into(), 2, Some(3)));
         // An entry in the table changes what the same bytes may mean.
         reader.decoder.decode(&[0x40, 1, b'a', 1, b'1'], |_, _| {}).expect("a block");
         assert!(matches!(read(&mut reader, &grpc), Ok(RequestHead::Unary(again)) if !Arc::ptr_eq(&first, &again)));
+    }
+
+    #[test]
+    fn invalid_authority_is_accepted_only_for_grpc() {
+        for authority in ["#initially=[http://127.0.0.1:2379]", "127.0.0.1:2379,127.0.0.2:2379", "tmp%2Fstore.sock"] {
+            for (content_type, is_accepted) in [("application/grpc", true), ("application/json", false)] {
+                let fields =
+                    [POST[0], POST[1], (":path", "/a.B/Routed"), (":authority", authority), ("content-type", content_type)];
+                assert_eq!(read(&mut HeadReader::default(), &fields).is_ok(), is_accepted, "{authority} {content_type}");
+            }
+        }
+    }
+
+    #[test]
+    fn call_without_a_grpc_content_type_is_not_grpc() {
+        for more in [("te", "trailers"), ("content-type", "application/grpc-web"), ("content-type", "application/grpcx")] {
+            let head = read(&mut HeadReader::default(), &post(&[more]));
+            assert!(matches!(head, Ok(RequestHead::Routed(head)) if !head.is_grpc), "{more:?}");
+        }
     }
 
     /// What the protocol forbids is refused.

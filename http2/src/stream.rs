@@ -1,19 +1,32 @@
 //! The streams of a connection: where each of them is.
 
-use std::collections::VecDeque;
+use std::cell::Cell;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::task::{Context, Waker};
+use std::task::Waker;
 
 use axum::body::Body;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use rustc_hash::FxHashMap;
-use tonic::Status;
 
 use super::body::Incoming;
+use super::memory::RequestAccount;
 use super::ready::{PlaceWaker, ReadyQueue};
 use super::request::UnaryHead;
-use super::room::Turn;
 use super::{Answering, Pieces, UnaryFuture};
+
+/// The memory of a place, which stays allocated after its stream has closed.
+const PLACE_BYTES: usize = size_of::<Stream>() + 128;
+
+thread_local! {
+    static VISITS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns how often this thread's connections have accessed a stream. Tests bound the work for each
+/// frame with it.
+pub fn stream_visits() -> u64 {
+    VISITS.get()
+}
 
 /// What a stream does next.
 #[derive(Default)]
@@ -21,7 +34,8 @@ pub(super) enum Work {
     /// Nothing: all that is left of the answer waits to be sent.
     #[default]
     None,
-    Collecting(Collected),
+    /// A unary call and its body so far. It starts at END_STREAM or after the frames of this read.
+    Buffering(Arc<UnaryHead>, Vec<u8>),
     Unary(UnaryFuture),
     Routed(Answering),
     Body(Body),
@@ -43,8 +57,13 @@ pub(super) enum Then {
 pub(super) struct Stream {
     pub(super) number: u32,
     pub(super) work: Work,
-    /// Of a unary call's message.
-    pub(super) turn: Turn,
+    /// Set when the handler starts.
+    pub(super) account: Option<Arc<RequestAccount>>,
+    pub(super) is_grpc: bool,
+    /// See [`super::Answers::is_endless`].
+    pub(super) is_endless: bool,
+    /// The response headers were sent.
+    pub(super) has_responded: bool,
     /// The client has sent all that it has to say.
     pub(super) all_received: bool,
     /// Where its data go when they are read while they come.
@@ -55,76 +74,26 @@ pub(super) struct Stream {
     pub(super) announced: Option<u64>,
     /// What the client may still send.
     pub(super) receive_window: i64,
-    /// What we may still send.
-    pub(super) send_window: i64,
+    /// The send window minus the client's initial window, so that SETTINGS need not visit the streams.
+    pub(super) send_credit: i64,
+    /// The key under which the stream is in [`Streams::blocked`].
+    blocked_at: Option<i64>,
+    /// The tick since which the response has waited for the client without enough progress.
+    pub(super) waiting_since: Option<u32>,
+    /// Bytes sent since `waiting_since` was set.
+    pub(super) progress: usize,
     pub(super) unsent: Bytes,
     pub(super) then: Then,
-    /// It is among those that wait for the connection.
-    pub(super) is_held: bool,
+    /// The place is in [`Streams::held`]. This outlasts the stream, so a place is never there twice.
+    is_held: bool,
     pub(super) place: usize,
     pub(super) noted: Arc<PlaceWaker>,
     pub(super) waker: Waker,
 }
 
 impl Stream {
-    /// True unless it brings a long message that waits for its turn; the stream is noted when that comes.
-    pub(super) fn may_go_on(&mut self) -> bool {
-        let is_unknown = matches!((&self.work, &self.turn), (Work::Collecting(_), Turn::Unknown));
-        !is_unknown && self.turn.has_come(&mut Context::from_waker(&self.waker))
-    }
-}
-
-/// The message of a unary call as far as it is there, with the five bytes before it.
-pub(super) struct Collected {
-    pub(super) head: Arc<UnaryHead>,
-    first: Bytes,
-    /// All of it, when it comes in more than one piece.
-    joined: BytesMut,
-}
-
-/// Bytes before a message of gRPC: whether it is compressed, and its length.
-pub(super) const PREFIX: usize = 5;
-
-impl Collected {
-    pub(super) fn new(head: Arc<UnaryHead>) -> Self {
-        Self { head, first: Bytes::new(), joined: BytesMut::new() }
-    }
-
-    /// Adds a piece; gives the length that the message says it has, once that is there.
-    ///
-    /// # Errors
-    /// When the message says that it is longer than `limit`.
-    pub(super) fn add(&mut self, data: Bytes, limit: usize) -> Result<Option<usize>, Status> {
-        if self.first.is_empty() {
-            self.first = data;
-        } else {
-            if self.joined.is_empty() {
-                self.joined.extend_from_slice(&self.first);
-            }
-            self.joined.extend_from_slice(&data);
-        }
-        match self.announced() {
-            Some(length) if length > limit => {
-                Err(Status::resource_exhausted(format!("grpc: received message larger than max ({length} vs. {limit})")))
-            }
-            announced => Ok(announced),
-        }
-    }
-
-    fn bytes(&self) -> &[u8] {
-        if self.joined.is_empty() { &self.first } else { &self.joined }
-    }
-
-    fn announced(&self) -> Option<usize> {
-        let length = self.bytes().get(1..PREFIX)?;
-        Some(u32::from_be_bytes(length.try_into().ok()?) as usize)
-    }
-
-    /// The message, if it is one that is whole and not compressed; else all that came.
-    pub(super) fn message(self) -> Result<Bytes, Bytes> {
-        let is_plain = self.bytes().first() == Some(&0) && self.announced() == Some(self.bytes().len() - PREFIX);
-        let all = if self.joined.is_empty() { self.first } else { self.joined.freeze() };
-        if is_plain { Ok(all.slice(PREFIX..)) } else { Err(all) }
+    pub(super) fn charged_bytes(&self) -> usize {
+        self.account.as_ref().map_or(0, |account| account.used())
     }
 }
 
@@ -147,12 +116,57 @@ pub(super) struct Streams {
     free: Vec<usize>,
     by_number: FxHashMap<u32, usize>,
     ended: VecDeque<(u32, Ended)>,
+    /// Places that wait for the connection's window or for room in the output.
+    held: VecDeque<usize>,
+    /// The send credit and place of each stream that waits for its own window.
+    blocked: BTreeSet<(i64, usize)>,
 }
 
 impl Streams {
     pub(super) fn new(window: u32) -> Self {
-        let (places, free, by_number, ended) = Default::default();
-        Self { window: i64::from(window), places, free, by_number, ended }
+        let (places, free, by_number, ended, held, blocked) = Default::default();
+        Self { window: i64::from(window), places, free, by_number, ended, held, blocked }
+    }
+
+    /// Returns the memory of the places, without what their requests are charged.
+    pub(super) fn allocated_bytes(&self) -> usize {
+        self.places.len() * PLACE_BYTES
+    }
+
+    /// Queues a stream that waits for the connection.
+    pub(super) fn hold(&mut self, stream: &mut Stream) {
+        if !std::mem::replace(&mut stream.is_held, true) {
+            self.held.push_back(stream.place);
+        }
+    }
+
+    /// Records that a stream waits for its own window.
+    pub(super) fn block(&mut self, stream: &mut Stream) {
+        self.unblock(stream);
+        stream.blocked_at = Some(stream.send_credit);
+        self.blocked.insert((stream.send_credit, stream.place));
+    }
+
+    pub(super) fn unblock(&mut self, stream: &mut Stream) {
+        if let Some(credit) = stream.blocked_at.take() {
+            self.blocked.remove(&(credit, stream.place));
+        }
+    }
+
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.held.is_empty() || !self.blocked.is_empty()
+    }
+
+    /// Returns the place of the next stream that can send, given the client's `initial_window`.
+    pub(super) fn next_to_resume(&mut self, initial_window: i64) -> Option<usize> {
+        if self.blocked.last().is_some_and(|(credit, _)| initial_window + credit > 0) {
+            return self.blocked.pop_last().map(|(_, place)| place);
+        }
+        let place = self.held.pop_front()?;
+        if let Some(stream) = &mut self.places[place] {
+            stream.is_held = false;
+        }
+        Some(place)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -160,7 +174,7 @@ impl Streams {
     }
 
     /// Opens a stream. Places are used again, with their wakers; the first belongs to the connection.
-    pub(super) fn open(&mut self, number: u32, send_window: i64, queue: &Arc<ReadyQueue>) -> Box<Stream> {
+    pub(super) fn open(&mut self, number: u32, queue: &Arc<ReadyQueue>) -> Box<Stream> {
         let place = self.free.pop();
         let mut stream = match place.and_then(|at| self.places[at].take()) {
             Some(stream) => stream,
@@ -171,13 +185,19 @@ impl Streams {
                 Box::new(Stream {
                     number,
                     work: Work::None,
-                    turn: Turn::Unknown,
+                    account: None,
+                    is_grpc: false,
+                    is_endless: false,
+                    has_responded: false,
                     all_received: false,
                     incoming: None,
                     unread: 0,
                     announced: None,
                     receive_window: 0,
-                    send_window,
+                    send_credit: 0,
+                    blocked_at: None,
+                    waiting_since: None,
+                    progress: 0,
                     unsent: Bytes::new(),
                     then: Then::More,
                     is_held: false,
@@ -188,7 +208,7 @@ impl Streams {
             }
         };
         stream.number = number;
-        (stream.send_window, stream.receive_window) = (send_window, self.window);
+        (stream.send_credit, stream.receive_window) = (0, self.window);
         self.by_number.insert(number, stream.place);
         stream
     }
@@ -209,6 +229,7 @@ impl Streams {
 
     /// Takes an open stream out, to work on it beside the connection; [`Streams::put_back`] or [`Streams::close`] follows.
     pub(super) fn take(&mut self, place: usize) -> Option<Box<Stream>> {
+        VISITS.set(VISITS.get() + 1);
         let slot = self.places.get_mut(place)?;
         slot.take_if(|stream| stream.number != 0)
     }
@@ -227,12 +248,14 @@ impl Streams {
         self.ended.push_back((stream.number, how));
         stream.number = 0;
         stream.work = Work::None;
-        stream.turn = Turn::Unknown;
+        stream.account = None;
         stream.incoming = None;
         stream.announced = None;
         stream.unsent = Bytes::new();
         stream.then = Then::More;
-        (stream.all_received, stream.is_held, stream.unread) = (false, false, 0);
+        (stream.all_received, stream.is_grpc, stream.is_endless, stream.has_responded) = (false, false, false, false);
+        (stream.unread, stream.waiting_since, stream.progress) = (0, None, 0);
+        self.unblock(&mut stream);
         self.free.push(stream.place);
         self.put_back(stream);
     }
@@ -249,14 +272,16 @@ impl Streams {
     }
 
     /// All that are open.
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Stream> {
-        self.places.iter_mut().filter_map(|slot| slot.as_deref_mut()).filter(|stream| stream.number != 0)
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Stream> {
+        VISITS.set(VISITS.get() + self.places.len() as u64);
+        self.places.iter().filter_map(|slot| slot.as_deref()).filter(|stream| stream.number != 0)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::task::Context;
 
     /// A stream that ends with something noted does not make its place deaf.
     #[test]
@@ -264,7 +289,7 @@ mod tests {
         let (mut streams, queue, mut due) = (Streams::new(0), Arc::<ReadyQueue>::default(), Vec::new());
         let cx = Context::from_waker(Waker::noop());
         for number in [1, 3] {
-            let stream = streams.open(number, 0, &queue);
+            let stream = streams.open(number, &queue);
             let (place, waker) = (stream.place, stream.waker.clone());
             streams.put_back(stream);
             waker.wake_by_ref();

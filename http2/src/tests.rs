@@ -45,36 +45,28 @@ impl Answers for Echo {
             }
         })
     }
+
+    fn is_endless(&self, _: &str) -> bool {
+        false
+    }
 }
 
 /// Turns a message round.
-struct Reverse {
-    room: Room,
-    /// Long messages in hand, and the most there were.
-    long: Arc<[AtomicUsize; 2]>,
-}
+struct Reverse;
 
 impl UnaryCalls<()> for Reverse {
     fn method(&self, path: &str) -> Option<u8> {
         (path == "/s/Reverse").then_some(0)
     }
 
-    fn max_message_bytes(&self) -> usize {
-        100_000
+    fn accepts(&self, metadata: &MetadataMap) -> bool {
+        !metadata.contains_key("routed")
     }
 
-    fn room(&self) -> &Room {
-        &self.room
-    }
-
-    fn call(&self, _: u8, metadata: Arc<MetadataMap>, _: Arc<()>, message: Bytes) -> UnaryFuture {
-        let long = self.long.clone();
+    fn call(&self, _: u8, metadata: Arc<MetadataMap>, _: Arc<()>, received: Bytes, rest: Option<Body>) -> UnaryFuture {
         Box::pin(async move {
-            if message.len() > FIRST_WINDOW as usize {
-                long[1].fetch_max(long[0].fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
-                tokio::time::sleep(Duration::from_millis(2)).await;
-                long[0].fetch_sub(1, Ordering::Relaxed);
-            }
+            let rest = rest.unwrap_or_default().collect().await.expect("a body").to_bytes();
+            let message = [received, rest].concat().split_off(5);
             if metadata.contains_key("refuse") {
                 return Err(Status::not_found("no such thing"));
             }
@@ -100,8 +92,6 @@ struct Server {
     closing: CancellationToken,
     ended: tokio::task::JoinHandle<std::io::Result<()>>,
     echo: Echo,
-    /// [`Reverse::long`].
-    long: Arc<[AtomicUsize; 2]>,
 }
 
 /// Bytes under way.
@@ -111,17 +101,16 @@ const PIPE: usize = 1 << 16;
 fn connect(settings: Settings, pipe: usize) -> (DuplexStream, Server) {
     let (ours, theirs) = tokio::io::duplex(pipe);
     let (closing, echo) = (CancellationToken::new(), Echo::default());
-    let long = Arc::<[AtomicUsize; 2]>::default();
-    // For one long message.
-    let unary: Option<Arc<dyn UnaryCalls<()>>> = Some(Arc::new(Reverse { room: Room::new(100 << 10), long: long.clone() }));
+    let unary: Option<Arc<dyn UnaryCalls<()>>> = Some(Arc::new(Reverse));
+    let memory = MemoryAccount::new(1 << 30, || false).open(None);
     let (answers, cancelled) = (echo.clone(), closing.clone());
     let ended = tokio::spawn(async move {
         let mut ours = ours;
         let mut preface = vec![0; PREFACE.len()];
         ours.read_exact(&mut preface).await?;
-        Connection::new(ours, BytesMut::new(), answers, unary, Arc::new(()), &settings, cancelled).serve().await
+        Connection::new(ours, BytesMut::new(), answers, unary, Arc::new(()), &settings, memory, cancelled).serve().await
     });
-    (theirs, Server { closing, ended, echo, long })
+    (theirs, Server { closing, ended, echo })
 }
 
 async fn client() -> (SendRequest<Full<Bytes>>, Server) {
@@ -163,24 +152,7 @@ async fn bodies_flow() {
     calls.join_all().await;
 }
 
-/// Long messages are taken one after the other when there is room for one, and short ones beside them.
-#[tokio::test]
-async fn long_messages_have_their_turns() {
-    let (requests, server) = client().await;
-    let mut calls = tokio::task::JoinSet::new();
-    for size in [90_000, 10].repeat(8) {
-        let mut requests = requests.clone();
-        calls.spawn(async move {
-            let (headers, back) =
-                post(&mut requests, "/s/Reverse", &[("content-type", "application/grpc")], grpc(&vec![1; size], 0)).await;
-            assert_eq!((&headers["grpc-status"], back.len()), (&http::HeaderValue::from_static("0"), 5 + size));
-        });
-    }
-    calls.join_all().await;
-    assert_eq!(server.long[1].load(Ordering::Relaxed), 1);
-}
-
-/// Calls of gRPC take the short way; what is odd about one is the router's, and one that is too large is refused at once.
+/// Calls take the direct path, unless their handler leaves them to the router.
 #[tokio::test]
 async fn unary_calls() {
     let (mut requests, _server) = client().await;
@@ -193,14 +165,8 @@ async fn unary_calls() {
     }
     let (headers, _) = post(&mut requests, "/s/Reverse", &[is_grpc, ("refuse", "1")], grpc(b"abc", 0)).await;
     assert!(headers["grpc-status"] == "5" && headers["grpc-message"] == "no%20such%20thing", "{headers:?}");
-    for odd in [grpc(b"abc", 1), Bytes::from_static(b"abc"), Bytes::new()] {
-        let (_, answer) = post(&mut requests, "/s/Reverse", &[is_grpc], odd.clone()).await;
-        assert_eq!(answer, odd, "echoed");
-    }
-    let (headers, _) = post(&mut requests, "/s/Reverse", &[is_grpc], grpc(&vec![0; 1_000_000], 0)).await;
-    assert_eq!(headers["grpc-status"], "8");
-    let text = "grpc:%20received%20message%20larger%20than%20max%20(1000000%20vs.%20100000)";
-    assert_eq!(headers["grpc-message"], text);
+    let (_, answer) = post(&mut requests, "/s/Reverse", &[is_grpc, ("routed", "1")], grpc(b"abc", 0)).await;
+    assert_eq!(answer, grpc(b"abc", 0), "echoed");
 }
 
 /// A server that closes answers what it was asked, and then the connection ends.

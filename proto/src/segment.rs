@@ -94,6 +94,8 @@ fn check(segment: &Segment) -> Result<(), String> {
             }
             last = (row.main, row.sub);
         }
+        // A delta completes its revision. A replay would skip a later row of that revision.
+        last = last.max((revision, i64::MAX));
     }
     if revision == segment.revision {
         Ok(())

@@ -23,7 +23,7 @@ mod traces;
 
 pub(crate) use announce::notify_ready;
 pub use check::check;
-pub(crate) use memory_budget::node_settings;
+pub(crate) use memory_budget::{client_account, node_settings};
 
 use self::member::Member;
 use self::services::Services;
@@ -90,6 +90,8 @@ pub struct Server {
     /// What goes on beside the requests; each holds the node.
     upkeep: JoinSet<()>,
     data_dir: PathBuf,
+    /// How long finite calls may take to end when the server stops: the request timeout, as in etcd.
+    drain_timeout: Duration,
     /// There when requests are followed.
     traces: Option<Exporter>,
 }
@@ -106,7 +108,8 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     }
     let metrics = Metrics::new(config.extensive_metrics);
     let net = Arc::new(NetThreads::for_clients().map_err(|e| ExitError::new(5, e))?);
-    let limits = connection_limits::places();
+    let limits = connection_limits::places(config);
+    status_pages::observe_memory(&metrics, limits.client_memory.clone());
     let clients = join::ClientListeners {
         net: net.clone(),
         client: (&sockets.client, sockets.client_tls.clone()),
@@ -125,7 +128,7 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     }
     // Peers' streams never end by themselves: they have listeners of their own, closed after the clients'.
     let peer_listeners = ListenerSet::new(member.thread.clone());
-    listeners::open(&peer_listeners, sockets.peer, &listeners::for_peers(&member, sockets.peer_tls, limits.peers.clone()))?;
+    listeners::open(&peer_listeners, sockets.peer, &listeners::for_peers(&member, sockets.peer_tls, &limits))?;
     if !first_state::wait(config, &member, &services, &clients, waiting).await? {
         member.peers.stop();
         stop_node(member.node).await;
@@ -149,11 +152,10 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     memory::release_program();
     let Member { node, peers, hub, .. } = member;
     let (serving, data_dir) = (services.serving, config.data_dir.clone());
-    Ok(Server { node, peers, hub, client_listeners, peer_listeners, serving, upkeep, data_dir, traces })
+    let drain_timeout = config.request_timeout();
+    Ok(Server { node, peers, hub, client_listeners, peer_listeners, serving, upkeep, data_dir, drain_timeout, traces })
 }
 
-/// How long open requests may take to end when the server stops.
-const DRAIN: Duration = Duration::from_millis(800);
 /// How long peers' calls may take to end.
 const PEER_DRAIN: Duration = Duration::from_millis(50);
 
@@ -172,7 +174,7 @@ impl Server {
             membership::hand_over(&handle, &self.peers).await;
         }
         self.hub.close();
-        self.client_listeners.close(DRAIN).await;
+        self.client_listeners.close(self.drain_timeout).await;
         if let Some(traces) = self.traces {
             traces.finish().await;
         }

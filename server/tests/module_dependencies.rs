@@ -57,7 +57,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("state", &["auth", "engine", "env", "lease", "mvcc"]),
     ("telemetry", &["net"]),
     ("types", &[]),
-    ("v2", &["gateway"]),
+    ("v2", &["gateway", "net"]),
     ("wal", &["env", "queue"]),
     ("watch", &["env", "mvcc"]),
 ];

@@ -5,6 +5,7 @@
 
 use super::{AuthError, AuthStore, Identity, Jwt};
 use bytes::Bytes;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::Semaphore;
 
@@ -28,13 +29,13 @@ pub struct SignIn {
     pub certificates: bool,
     /// 4 to 31; one more doubles the time.
     bcrypt_cost: u32,
-    turns: Semaphore,
+    turns: Arc<Semaphore>,
 }
 
 impl SignIn {
     pub fn new(tokens: TokenKind, certificates: bool, bcrypt_cost: u32) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, |n| n.get());
-        Self { tokens, certificates, bcrypt_cost, turns: Semaphore::new(cores.div_ceil(2)) }
+        Self { tokens, certificates, bcrypt_cost, turns: Arc::new(Semaphore::new(cores.div_ceil(2))) }
     }
 
     /// What is kept of a password.
@@ -57,7 +58,12 @@ impl SignIn {
     }
 
     async fn work<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-        let _turn = self.turns.acquire().await.ok()?;
+        let turn = self.turns.clone().acquire_owned().await.ok()?;
+        // The hash goes on if the call is cancelled, so it keeps the turn itself.
+        let work = move || {
+            let _turn = turn;
+            work()
+        };
         tokio::task::spawn_blocking(work).await.ok()
     }
 

@@ -2,6 +2,7 @@
 //! used, and keys must ascend, so that a walk ends even where pages point in circles.
 
 use super::{BRANCH, BoltError, ELEMENT, HEAD, IS_BUCKET, LEAF, META_SIZE, Meta, u16_at, u32_at, u64_at};
+use std::collections::HashSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
@@ -9,6 +10,10 @@ use std::os::unix::fs::FileExt;
 const DEPTH: usize = 64;
 /// Bytes that a page takes with its overflow at most; etcd's rows are bounded by what a request may hold.
 const LARGEST: u64 = 1 << 30;
+/// Limits the rows of a page to this multiple of the page's size, and the overflow pages of a tree
+/// to this multiple of the file's size. Only overlapping data exceeds a factor of 1. The limit keeps
+/// a walk linear, and its margin lets salvage continue after one damaged length.
+const MAX_OVERLAP: u64 = 2;
 
 /// An open database file.
 pub struct Bolt {
@@ -78,6 +83,17 @@ impl Page {
         let value_at = u64::from(position) + u64::from(key);
         Ok((flags, self.part(at, position.into(), key)?, self.part(at, value_at, value)?))
     }
+
+    /// Returns the flags, key and value of each element of a leaf.
+    fn rows(&self) -> impl Iterator<Item = Result<(u32, &[u8], &[u8]), BoltError>> {
+        let mut budget = MAX_OVERLAP * self.bytes.len() as u64;
+        (0..self.count()).map(move |n| {
+            let (flags, key, value) = self.row(n)?;
+            let size = (key.len() + value.len()) as u64;
+            budget = budget.checked_sub(size).ok_or_else(|| self.damaged(HEAD + n * ELEMENT, "its rows overlap"))?;
+            Ok((flags, key, value))
+        })
+    }
 }
 
 fn meta_at(file: &File, offset: u64) -> Result<Meta, &'static str> {
@@ -115,7 +131,8 @@ impl Bolt {
         self.meta.pages.saturating_mul(self.meta.page_size.into())
     }
 
-    fn page(&self, id: u64) -> Result<Page, BoltError> {
+    /// Reads a page and subtracts the bytes of its overflow pages from `overflow_budget`.
+    fn page(&self, id: u64, overflow_budget: &mut u64) -> Result<Page, BoltError> {
         let size = u64::from(self.meta.page_size);
         let offset = id.saturating_mul(size);
         let damaged = |why: String| BoltError::Damaged { page: id, offset, why };
@@ -132,6 +149,10 @@ impl Bolt {
         fits(size)?;
         let mut bytes = vec![0; size as usize];
         self.file.read_exact_at(&mut bytes, offset)?;
+        let named = u64_at(&bytes, 0);
+        if named != id {
+            return Err(damaged(format!("its header names it page {named}")));
+        }
         let overflow = u64::from(u32_at(&bytes, 12));
         if overflow > 0 {
             let whole = (overflow + 1) * size;
@@ -139,14 +160,12 @@ impl Bolt {
             if whole > LARGEST {
                 return Err(damaged(format!("it takes {whole} bytes, more than any row of etcd")));
             }
+            *overflow_budget =
+                overflow_budget.checked_sub(whole - size).ok_or_else(|| damaged("it overlaps other pages".into()))?;
             bytes.resize(whole as usize, 0);
             self.file.read_exact_at(&mut bytes[size as usize..], offset + size)?;
         }
-        let page = Page { id, offset, bytes };
-        match u64_at(&page.bytes, 0) {
-            told if told == id => Ok(page),
-            told => Err(page.damaged(0, format!("its header names it page {told}"))),
-        }
+        Ok(Page { id, offset, bytes })
     }
 
     /// Gives each row of a tree to `visit`: its flags, key and value.
@@ -160,8 +179,8 @@ impl Bolt {
             if page.count() == 0 && !is_root {
                 return Err(page.damaged(0, "a leaf without rows").into());
             }
-            for n in 0..page.count() {
-                let (flags, key, value) = page.row(n)?;
+            for (n, row) in page.rows().enumerate() {
+                let (flags, key, value) = row?;
                 if last.as_deref().is_some_and(|last| last >= key) {
                     return Err(page.damaged(HEAD + n * ELEMENT, "keys are out of order").into());
                 }
@@ -179,12 +198,15 @@ impl Bolt {
         // Branches on the way to where the walk is, each with its next child.
         let mut way: Vec<(Page, usize)> = Vec::new();
         let mut next = Some(root);
+        let mut overflow_budget = self.length.saturating_mul(MAX_OVERLAP);
         while let Some(id) = next.take() {
-            let page = self.page(id)?;
+            let page = self.page(id, &mut overflow_budget)?;
             match page.flags() {
                 LEAF => leaf(&page, way.is_empty())?,
                 BRANCH if page.count() == 0 => return Err(page.damaged(0, "a branch without children").into()),
-                BRANCH if way.len() == DEPTH => return Err(page.damaged(0, "its child pages form a cycle").into()),
+                BRANCH if way.len() == DEPTH || way.iter().any(|(ancestor, _)| ancestor.id == id) => {
+                    return Err(page.damaged(0, "its child pages form a cycle").into());
+                }
                 BRANCH => way.push((page, 0)),
                 flags => return Err(page.damaged(8, format!("it is neither a branch nor a leaf: flags {flags:#x}")).into()),
             }
@@ -246,8 +268,8 @@ impl Bolt {
         mut lost: impl FnMut(BoltError),
     ) -> Result<(), E> {
         let mut leaf = |page: &Page, lost: &mut dyn FnMut(BoltError)| -> Result<(), E> {
-            for n in 0..page.count() {
-                match page.row(n) {
+            for row in page.rows() {
+                match row {
                     Ok((_, key, value)) => visit(key, value)?,
                     Err(fault) => {
                         lost(fault);
@@ -261,14 +283,27 @@ impl Bolt {
             Ok(root) => vec![*root],
             Err(page) => return leaf(page, &mut lost),
         };
-        // No walk has more pages than the file, unless they point in circles.
-        for _ in 0..self.meta.pages {
-            let Some(id) = ahead.pop() else { break };
-            match self.page(id) {
+        // Each page is visited once, so a cycle does not hide the pages after it. This set is the
+        // only memory that grows with the file.
+        let mut visited = HashSet::new();
+        let mut overflow_budget = self.length.saturating_mul(MAX_OVERLAP);
+        while let Some(id) = ahead.pop() {
+            if !visited.insert(id) {
+                let offset = id.saturating_mul(self.meta.page_size.into());
+                lost(BoltError::Damaged { page: id, offset, why: "more than one element refers to it".into() });
+                continue;
+            }
+            match self.page(id, &mut overflow_budget) {
                 Err(fault) => lost(fault),
                 Ok(page) if page.flags() == LEAF => leaf(&page, &mut lost)?,
                 Ok(page) if page.flags() == BRANCH => {
-                    for n in (0..page.count()).rev() {
+                    let count = page.count().min((page.bytes.len() - HEAD) / ELEMENT);
+                    if count < page.count()
+                        && let Err(fault) = page.element(count)
+                    {
+                        lost(fault);
+                    }
+                    for n in (0..count).rev() {
                         match page.child(n) {
                             Ok(child) => ahead.push(child),
                             Err(fault) => lost(fault),

@@ -2,7 +2,6 @@
 
 use std::ffi::CString;
 use std::ptr;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Sets how long the allocator keeps freed memory, in case it is asked for more: by itself ten seconds. False when it refuses.
@@ -36,26 +35,14 @@ pub fn give_back() -> bool {
     0 == unsafe { tikv_jemalloc_sys::mallctl(command, ptr::null_mut(), ptr::null_mut(), ptr::null_mut(), 0) }
 }
 
-/// Gives freed memory back early when the process is large. Each arena keeps what was freed in it, so a budget that threads use in turn is
-/// resident several times over.
-pub struct Ceiling {
-    bytes: u64,
-    allocated: AtomicU64,
-}
-
-impl Ceiling {
-    /// Bytes allocated between two looks at the size of the process.
-    const STEP: u64 = 1 << 20;
-
-    /// For a process that is to keep no freed memory beyond so many resident bytes.
-    pub fn new(bytes: u64) -> Self {
-        Self { bytes, allocated: AtomicU64::new(0) }
-    }
-
-    /// Is told of an allocation; true when memory was given back for it.
-    pub fn allocates(&self, bytes: u64) -> bool {
-        let is_due = self.allocated.fetch_add(bytes, Ordering::Relaxed) % Self::STEP + bytes >= Self::STEP;
-        is_due && resident().is_some_and(|resident| resident > self.bytes) && give_back()
+/// Returns true if the process is above 75% of `limit` bytes even without the freed memory that the
+/// allocator keeps. Above 62.5%, that memory is returned to the system: each arena keeps what was freed
+/// in it, so a budget that threads use in turn is resident several times over.
+pub fn is_nearly_full(limit: u64) -> bool {
+    let exceeds = |bytes| resident().is_none_or(|resident| resident > bytes);
+    exceeds(limit / 8 * 5) && {
+        give_back();
+        exceeds(limit / 4 * 3)
     }
 }
 
@@ -125,15 +112,9 @@ mod tests {
         assert!(give_back());
     }
 
-    /// Only a process above its ceiling gives memory back, and once for each step.
     #[test]
-    fn above_the_ceiling() {
-        let purges = |ceiling| {
-            let ceiling = Ceiling::new(ceiling);
-            [3, 1, 1, 9, 1].map(|quarters| ceiling.allocates(quarters * Ceiling::STEP / 4))
-        };
-        assert_eq!(purges(1 << 20), [false, true, false, true, false]);
-        assert_eq!(purges(1 << 40), [false; 5]);
+    fn process_is_full_only_near_its_limit() {
+        assert!(is_nearly_full(1 << 20) && !is_nearly_full(1 << 40));
     }
 
     /// A program whose pages were let go runs on, constants and all.

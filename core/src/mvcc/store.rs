@@ -178,6 +178,11 @@ impl Store {
         self.rows.load_full().range_sparing_at(q, current, keep, Caches::Bypass)
     }
 
+    /// As [`Store::range_at`], but leaves all pairs in the store, even a single one.
+    pub(crate) fn range_stored_at(&self, q: &entry::Range, current: i64) -> Result<RangeResult, ReadError> {
+        self.rows.load_full().list_at(q, current, &mut |_| false, Caches::Bypass)
+    }
+
     /// Refuses what was read at `at`, which was the newest revision then, if rows may have gone from under it, or others took the place
     /// of those that were read.
     pub(crate) fn check_not_swept(&self, at: i64) -> Result<(), ReadError> {

@@ -210,6 +210,10 @@ impl StoreVersion {
         if q.range_end.is_empty() || q.count_only || q.limit == 1 {
             return self.range_at(q, current, caches);
         }
+        self.list_at(q, current, keep, caches)
+    }
+
+    pub(super) fn list_at(self: &Arc<Self>, q: &Range, current: i64, keep: Keep, caches: Caches) -> Result<RangeResult, ReadError> {
         let at = self.check_revision(q.revision, current)?;
         let listed = self.list(q, at, current, keep, caches);
         self.check_overtaken(q.revision, at)?;

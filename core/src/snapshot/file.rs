@@ -31,6 +31,9 @@ pub(super) const FRAME_HEAD: u64 = 9;
 pub(super) const TRAILER: u64 = 12;
 /// A frame is never larger: one row may be, but rows are bounded by what a request may hold.
 const MAX_FRAME: u32 = 1 << 30;
+/// Most bytes reserved for a frame before they are read. In a pipe, a frame's length cannot be
+/// checked against the length of the file.
+const MAX_RESERVED: u32 = 1 << 20;
 
 pub(super) const HEADER_KIND: u8 = 1;
 pub(super) const ROWS_KIND: u8 = 2;
@@ -193,8 +196,10 @@ fn read_frames(
         if length > MAX_FRAME || u64::from(length) > size {
             return Err(damaged("it is truncated or damaged: a frame is longer than the file"));
         }
-        let mut body = vec![0; length as usize];
-        input.read_exact(&mut body).map_err(fail)?;
+        let mut body = Vec::with_capacity(length.min(MAX_RESERVED) as usize);
+        if input.by_ref().take(length.into()).read_to_end(&mut body).map_err(fail)? < length as usize {
+            return Err(damaged("it is truncated"));
+        }
         if !head.is_of(&body) {
             return Err(damaged("a frame's checksum is wrong"));
         }

@@ -16,6 +16,7 @@ pub mod data_dirs_mem;
 mod etcd;
 pub mod export;
 pub mod file;
+mod history_row;
 pub mod pinned;
 pub mod receive;
 pub mod replay;

@@ -8,7 +8,7 @@
 //! Between two words about leases a lease may have come or gone: of a key that is alive the lease is taken from the word before or
 //! after, and if neither has it, it is a short one, for it lived shorter than the time between the two.
 
-use super::SnapshotError;
+use super::{SnapshotError, history_row};
 use crate::engine::schema::sys;
 use crate::engine::{Engine, EngineError};
 use crate::mvcc::{FlushPolicy, HistoryRow, ReadError, Store};
@@ -16,7 +16,6 @@ use crate::types::{LeaseId, Revision};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::backup::{Delta, Segment};
-use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::segment;
 use quorate_proto::state::{Applied, LeaseRow};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -252,11 +251,11 @@ impl<'a> ReplayWriter<'a> {
                 continue;
             }
             // Rows of one revision are replayed in one go: it becomes the reached one only below.
-            let kv = KeyValue::decode(row.kv.clone()).map_err(|e| damaged(format!("{}: {e}", path.display())))?;
+            let main = row.revision.main;
+            let kv = history_row::decode(&row).map_err(|why| damaged(format!("{}: revision {main}: {why}", path.display())))?;
             if kv.lease != 0 {
                 self.named.insert(kv.lease);
             }
-            let main = row.revision.main;
             self.store.replay(&row).map_err(|e| failed(path, e))?;
             if self.waiting.front().is_none_or(|next| next.revision.main > main) {
                 self.reached.revision = main;

@@ -1,6 +1,7 @@
 //! Restore: durable rows of a new cluster from a snapshot file, and what a file holds.
 
 use super::file::{self, Contents};
+use super::history_row::MAX_REVISION;
 use super::replay::{self, ChangeFiles, ReplayResult};
 use super::{SnapshotError, etcd, rows};
 use crate::engine::schema::sys;
@@ -112,7 +113,18 @@ impl Restoring {
     /// # Errors
     /// When the file is damaged or the folder cannot be written.
     pub fn begin(path: &Path, folder: &Path, rocks: RocksOptions, options: &RestoreOptions) -> Result<Self, SnapshotError> {
-        let open = || Ok::<Arc<dyn Engine>, SnapshotError>(Arc::new(RocksEngine::open(folder, rocks)?));
+        Self::begin_with(path, || Ok(Arc::new(RocksEngine::open(folder, rocks)?)), options)
+    }
+
+    /// Works like [`Restoring::begin`], but writes the rows into the empty engine that `open` returns.
+    ///
+    /// # Errors
+    /// When the file is damaged or the engine cannot be written.
+    pub fn begin_with(
+        path: &Path,
+        open: impl FnOnce() -> Result<Arc<dyn Engine>, SnapshotError>,
+        options: &RestoreOptions,
+    ) -> Result<Self, SnapshotError> {
         if file::is_ours(path)? {
             let base = open()?;
             let (cluster, applied) = own_rows(path, base.as_ref(), options.skip_hash)?;
@@ -164,8 +176,11 @@ impl Restoring {
     pub fn end(self, options: &RestoreOptions) -> Result<ReplayResult, SnapshotError> {
         let Self { base, mut applied, cluster, .. } = self;
         let reached = replay::replay(&base, cluster, &mut applied, &options.deltas)?;
-        let bump = i64::try_from(options.bump_revision).ok();
-        applied.revision = bump.and_then(|b| applied.revision.checked_add(b)).ok_or_else(|| {
+        if !(0..=MAX_REVISION).contains(&applied.revision) {
+            return Err(SnapshotError::Damaged(format!("its revision {} is out of range", applied.revision)));
+        }
+        let bump = i64::try_from(options.bump_revision).ok().filter(|bump| *bump <= MAX_REVISION - applied.revision);
+        applied.revision = bump.map(|bump| applied.revision + bump).ok_or_else(|| {
             SnapshotError::Refused(format!(
                 "revision {} cannot be raised by {}: the result is too large",
                 applied.revision, options.bump_revision

@@ -40,18 +40,18 @@ pub fn size(key: &[u8], value: &[u8]) -> usize {
 /// `Damaged` when the bytes are not rows, or what `visit` returns.
 pub fn each(chunk: &Bytes, mut visit: impl FnMut(Bytes, Bytes) -> Result<(), SnapshotError>) -> Result<(), SnapshotError> {
     let mut rest = chunk.as_ref();
-    let mut field = || -> Option<Bytes> {
-        let length = usize::try_from(take_varint(&mut rest)?).ok()?;
+    let field = |rest: &mut &[u8]| -> Option<Bytes> {
+        let length = usize::try_from(take_varint(rest)?).ok()?;
         let (found, after) = rest.split_at_checked(length)?;
-        rest = after;
+        *rest = after;
         Some(chunk.slice_ref(found))
     };
-    loop {
-        let Some(key) = field() else { break };
-        let value = field().ok_or_else(|| SnapshotError::Damaged("a row without a value".into()))?;
+    while !rest.is_empty() {
+        let key = field(&mut rest).ok_or_else(|| SnapshotError::Damaged("a chunk ends in the middle of a row".into()))?;
+        let value = field(&mut rest).ok_or_else(|| SnapshotError::Damaged("a row without a value".into()))?;
         visit(key, value)?;
     }
-    if rest.is_empty() { Ok(()) } else { Err(SnapshotError::Damaged("a chunk ends in the middle of a row".into())) }
+    Ok(())
 }
 
 #[cfg(test)]

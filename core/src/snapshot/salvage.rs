@@ -3,7 +3,7 @@
 //! In: a file that [`super::restore`] refuses. Out: rows that hold each version that was read whole, and a list of what was not. No member is
 //! ever made of them: they are for looking things up.
 
-use super::{SnapshotError, etcd, file, rows};
+use super::{SnapshotError, etcd, file, history_row, rows};
 use crate::engine::schema::latest::Latest;
 use crate::engine::schema::{log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine};
@@ -11,7 +11,6 @@ use crate::mvcc::{HistoryImport, HistoryRow};
 use crate::types::Revision;
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::state::Applied;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -37,13 +36,14 @@ pub fn salvage(path: &Path, base: &dyn Engine) -> Result<Vec<String>, SnapshotEr
     let mut newest = Revision::new(1, 0);
     let mut wrong = Vec::new();
     let mut row = |key: &[u8], kv: Bytes| -> Result<(), SnapshotError> {
-        let found = log::parse_key(key).filter(|(at, _)| *at > newest).zip(KeyValue::decode(kv.clone()).ok());
-        let Some(((revision, tombstone), found)) = found.filter(|(_, found)| !found.key.is_empty()) else {
+        let row = log::parse_key(key).map(|(revision, tombstone)| HistoryRow { revision, tombstone, kv });
+        let row = row.filter(|row| row.revision > newest);
+        let Some((found, row)) = row.and_then(|row| Some((history_row::decode(&row).ok()?, row))) else {
             wrong.push(log::parse_key(key).map_or(0, |(at, _)| at.main));
             return Ok(());
         };
-        newest = revision;
-        Ok(history.row(HistoryRow { revision, tombstone, kv }, &found)?)
+        newest = row.revision;
+        Ok(history.row(row, &found)?)
     };
     if is_ours {
         let log_rows = |family, chunk: &Bytes| match rows::family(family) {

@@ -48,6 +48,12 @@ impl StreamHandle {
         Self { shared, shard, key }
     }
 
+    /// Calls `observer` with the bytes of the stream's watchers and queued messages whenever they
+    /// have changed noticeably. It runs under the shard's lock and must not call the hub.
+    pub fn observe_memory(&self, observer: impl FnMut(usize) + Send + 'static) {
+        self.shared.with(self.shard, |core| core.observe_memory(self.key, Box::new(observer)));
+    }
+
     /// Waits while too many answers wait for the client. To be called before each request: it bounds what a client that asks
     /// and does not listen can make the member hold.
     pub async fn ready(&self) {

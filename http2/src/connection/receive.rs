@@ -1,20 +1,18 @@
 //! What a client sends, frame by frame.
 
 use axum::body::Body;
-use bytes::{Buf, Bytes};
-use http::header::HeaderMap;
+use bytes::Buf;
 use http::{Response, StatusCode};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::super::frame::{self, FrameHead, MAX_PAYLOAD, Reason, flag, kind, setting};
 use super::super::request::{Refused, RequestHead};
-use super::super::room::Turn;
-use super::super::stream::{Collected, Ended, Stream, Work};
-use super::super::{Answers, CONNECTION_WINDOW, STREAM_WINDOW};
+use super::super::stream::{Ended, Stream, Work};
+use super::super::{Answers, CONNECTION_WINDOW};
 use super::{Block, Connection, LEAVING, MAX_BLOCK, MAX_WINDOW, Phase};
 
 impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
-    pub(super) fn control(&mut self, head: FrameHead, payload: &[u8]) -> Result<(), Reason> {
+    pub(super) fn frame(&mut self, head: FrameHead, payload: &[u8]) -> Result<(), Reason> {
         let continues = self.block.as_ref().map(|block| block.stream);
         let is_expected = match continues {
             Some(stream) => head.kind == kind::CONTINUATION && head.stream == stream,
@@ -24,6 +22,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             return Err(Reason::Protocol);
         }
         match head.kind {
+            kind::DATA => self.data(head, payload),
             kind::HEADERS => self.headers(head, payload),
             kind::CONTINUATION => self.continuation(head, payload),
             kind::PRIORITY => self.priority(head, payload),
@@ -72,12 +71,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
 
     /// A whole block. It is decoded whatever becomes of it, since the client's table goes on from it.
     fn header_block(&mut self, number: u32, block: &[u8], is_last: bool, depends_on_itself: bool) -> Result<(), Reason> {
+        self.header_block_since = None;
         let undecodable = |_| Reason::Compression;
         if let Some(stream) = self.streams.take_number(number) {
-            let trailers = self.heads.trailers(block).map_err(undecodable)?;
+            let Ok(trailers) = self.heads.trailers(block) else {
+                self.streams.put_back(stream);
+                return Err(Reason::Compression);
+            };
             match trailers {
                 _ if stream.all_received => self.reset(stream, Reason::StreamClosed),
-                Ok(trailers) if is_last => self.all_received(stream, Some(trailers)),
+                Ok(_) if is_last => self.all_received(stream),
                 _ => self.reset(stream, Reason::Protocol),
             }
             return Ok(());
@@ -103,20 +106,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         }
         self.last = number;
         let has_room = self.streams.len() < self.max_streams;
-        let mut stream = self.streams.open(number, self.first_send_window, &self.ready);
+        let mut stream = self.streams.open(number, &self.ready);
         stream.all_received = is_last;
         match request {
             _ if depends_on_itself => self.reset(stream, Reason::Protocol),
             _ if !has_room => self.reset(stream, Reason::RefusedStream),
-            Ok(RequestHead::Unary(head)) => {
-                stream.announced = head.announced;
-                stream.work = Work::Collecting(Collected::new(head));
-                if is_last { self.all_received(stream, None) } else { self.streams.put_back(stream) }
+            Ok(RequestHead::Unary(head)) if self.unary.as_ref().is_some_and(|unary| unary.accepts(&head.metadata)) => {
+                (stream.announced, stream.is_grpc) = (head.announced, true);
+                stream.work = Work::Buffering(head, Vec::new());
+                self.buffering.push(stream.place);
+                if is_last { self.all_received(stream) } else { self.streams.put_back(stream) }
             }
-            Ok(RequestHead::Routed(head, announced)) => {
-                stream.announced = announced;
-                self.route(stream, *head, None);
-            }
+            Ok(RequestHead::Unary(head)) => self.route(stream, head.for_router()),
+            Ok(RequestHead::Routed(head)) => self.route(stream, *head),
             Err(Refused::Malformed) => self.reset(stream, Reason::Protocol),
             Err(Refused::TooLarge) => {
                 let mut response = Response::new(Body::empty());
@@ -127,18 +129,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         Ok(())
     }
 
-    pub(super) fn data(&mut self, head: FrameHead, payload: Bytes) -> Result<(), Reason> {
+    fn data(&mut self, head: FrameHead, payload: &[u8]) -> Result<(), Reason> {
         let length = head.length;
-        self.receive_window -= length as i64;
         if head.stream == 0 || (head.stream > self.last && self.phase != Phase::Last) {
             return Err(Reason::Protocol);
         }
-        if self.receive_window < 0 {
-            return Err(Reason::FlowControl);
-        }
-        let data = payload.slice_ref(unpadded(head, &payload)?);
+        self.restore_connection_window(length);
+        let data = unpadded(head, payload)?;
         let Some(mut stream) = self.streams.take_number(head.stream) else {
-            self.return_room(length);
             if head.stream <= self.last && self.streams.how_ended(head.stream) != Some(Ended::ByUs) {
                 frame::put_reset(self.output.tail(), head.stream, Reason::StreamClosed);
             }
@@ -155,35 +153,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             _ => None,
         };
         if let Some(reason) = wrong {
-            self.return_room(length);
             self.reset(stream, reason);
             return Ok(());
         }
         stream.announced = left.flatten();
         match (&mut stream.work, &stream.incoming) {
-            (Work::Collecting(collected), _) => {
-                self.return_room(length);
-                let Some(unary) = &self.unary else { return Err(Reason::Internal) };
-                match collected.add(data, unary.max_message_bytes()) {
-                    Ok(Some(length)) if matches!(stream.turn, Turn::Unknown) => stream.turn = unary.room().ask(length),
-                    Ok(_) => {}
-                    Err(status) => {
-                        self.respond(stream, status.into_http());
-                        return Ok(());
-                    }
-                }
-            }
-            (_, Some(incoming)) => {
+            (Work::Buffering(_, received), _) => received.extend_from_slice(data),
+            (_, Some(incoming)) if !data.is_empty() => {
                 stream.unread += data.len();
-                self.return_room(length - data.len());
-                if !data.is_empty() {
-                    incoming.push(data);
-                }
+                incoming.push(data);
             }
-            _ => self.return_room(length),
+            _ => {}
         }
         if is_last {
-            self.all_received(stream, None);
+            self.all_received(stream);
         } else {
             self.extend_window(&mut stream);
             self.streams.put_back(stream);
@@ -191,29 +174,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         Ok(())
     }
 
-    /// The client has said all that it has to say on a stream.
-    pub(super) fn all_received(&mut self, mut stream: Box<Stream>, trailers: Option<HeaderMap>) {
+    /// Handles END_STREAM. No handler reads request trailers, so they are dropped.
+    fn all_received(&mut self, mut stream: Box<Stream>) {
         stream.all_received = true;
         if stream.announced.is_some_and(|left| left > 0) {
             return self.reset(stream, Reason::Protocol);
         }
         if let Some(incoming) = &stream.incoming {
-            incoming.end(trailers);
+            incoming.end();
         }
-        let collected = match std::mem::take(&mut stream.work) {
-            Work::Collecting(collected) if stream.may_go_on() => collected,
-            other => {
-                stream.work = other;
-                return self.streams.put_back(stream);
+        self.start_call(stream);
+    }
+
+    /// Starts the unary calls whose END_STREAM has not arrived with their HEADERS.
+    pub(super) fn start_buffered_calls(&mut self) {
+        while self.phase != Phase::Over
+            && let Some(place) = self.buffering.pop()
+        {
+            if let Some(stream) = self.streams.take(place) {
+                self.start_call(stream);
             }
-        };
-        let head = collected.head.clone();
-        match (collected.message(), &self.unary) {
-            (Ok(message), Some(unary)) => {
-                stream.work = Work::Unary(unary.call(head.method, head.metadata.clone(), self.client.clone(), message));
-                self.drive(stream);
-            }
-            (Ok(odd) | Err(odd), _) => self.route(stream, head.for_router(), Some(Body::from(odd))),
         }
     }
 
@@ -237,7 +217,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             return Err(Reason::Protocol);
         }
         match self.streams.take_number(head.stream) {
-            Some(stream) => self.close(stream, Ended::ByClient),
+            Some(stream) => self.streams.close(stream, Ended::ByClient),
             None => self.streams.client_heard(head.stream),
         }
         Ok(())
@@ -254,7 +234,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             return Err(Reason::FrameSize);
         }
         self.is_begun = true;
-        let before = self.first_send_window;
         while payload.has_remaining() {
             let (id, value) = (payload.get_u16(), payload.get_u32());
             match id {
@@ -267,22 +246,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             }
         }
         frame::put_head(self.output.tail(), 0, kind::SETTINGS, flag::ACK, 0);
-        self.change_windows(self.first_send_window - before)
-    }
-
-    /// Changes what the streams under way may send.
-    fn change_windows(&mut self, more: i64) -> Result<(), Reason> {
-        let mut waiting = Vec::new();
-        for stream in self.streams.iter_mut() {
-            stream.send_window += more;
-            if stream.send_window > MAX_WINDOW {
-                return Err(Reason::FlowControl);
-            }
-            if !stream.unsent.is_empty() {
-                waiting.push(stream.place);
-            }
-        }
-        waiting.into_iter().for_each(|place| self.attend(place));
         Ok(())
     }
 
@@ -296,8 +259,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         if !head.has(flag::ACK) {
             frame::put_ping(self.output.tail(), flag::ACK, payload);
         } else if payload == LEAVING && self.phase == Phase::Leaving {
-            frame::put_goaway(self.output.tail(), self.last, Reason::NoError);
-            self.phase = Phase::Last;
+            self.stop_accepting_streams();
         }
         Ok(())
     }
@@ -319,29 +281,29 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             return Err(Reason::Protocol);
         }
         let Some(mut stream) = self.streams.take_number(head.stream) else { return Ok(()) };
-        stream.send_window += more;
+        stream.send_credit += more;
         match more {
             0 => self.reset(stream, Reason::Protocol),
-            _ if stream.send_window > MAX_WINDOW => self.reset(stream, Reason::FlowControl),
+            _ if self.first_send_window + stream.send_credit > MAX_WINDOW => self.reset(stream, Reason::FlowControl),
             _ if stream.unsent.is_empty() => self.streams.put_back(stream),
             _ => self.drive(stream),
         }
         Ok(())
     }
 
-    /// Lets the client send as much again on all streams together.
-    pub(super) fn return_room(&mut self, bytes: usize) {
+    /// Restores the connection's window after `bytes` were received, in batches. The window never
+    /// falls below half of its size, so a client cannot exceed it.
+    fn restore_connection_window(&mut self, bytes: usize) {
         self.returned += bytes as u32;
         if self.returned >= CONNECTION_WINDOW / 2 {
-            frame::put_window(self.output.tail(), 0, self.returned);
-            self.receive_window += i64::from(std::mem::take(&mut self.returned));
+            frame::put_window(self.output.tail(), 0, std::mem::take(&mut self.returned));
         }
     }
 
-    /// Lets it send on this one what there is room for, when that is worth a frame.
+    /// Extends a stream's window by the bytes that its handler has read, if they are worth a frame.
     pub(super) fn extend_window(&mut self, stream: &mut Stream) {
-        let more = i64::from(STREAM_WINDOW) - stream.unread as i64 - stream.receive_window;
-        if !stream.all_received && more >= i64::from(STREAM_WINDOW / 4) && stream.may_go_on() {
+        let more = self.stream_window - stream.unread as i64 - stream.receive_window;
+        if !stream.all_received && more >= self.stream_window / 4 {
             frame::put_window(self.output.tail(), stream.number, more as u32);
             stream.receive_window += more;
         }

@@ -21,6 +21,15 @@ static TYPES: LazyLock<HashMap<&'static str, Vec<Field>>> = LazyLock::new(|| {
     lines.filter_map(|line| line.split_once(' ')).map(|(name, rest)| (name, fields(rest))).collect()
 });
 
+/// The `apiVersion` and kind of each top-level type. If a type has several, the first is used.
+static KINDS: LazyLock<HashMap<&'static str, (&'static str, &'static str)>> = LazyLock::new(|| {
+    let entry = |line: &'static str| {
+        let (api_version, rest) = line.strip_prefix('=')?.split_once(' ')?;
+        rest.split_once(' ').map(|(kind, name)| (name, (api_version, kind)))
+    };
+    FACTS.lines().rev().filter_map(entry).collect()
+});
+
 /// A field of a type.
 #[derive(Debug)]
 pub struct Field {
@@ -108,8 +117,7 @@ pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static str> {
 
 /// The `apiVersion` and the kind of objects of a type, if there are any.
 pub fn kind_of(name: &str) -> Option<(&'static str, &'static str)> {
-    let mut kinds = FACTS.lines().filter_map(|line| line.strip_prefix('=')?.split_once(' '));
-    kinds.find_map(|(version, rest)| Some((version, rest.strip_suffix(name)?.strip_suffix(' ')?)))
+    KINDS.get(name).copied()
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@ use serde_json::{Map, Value};
 
 /// Words that some reader takes for something else than text.
 const WORDS: &[&str] = &["true", "false", "yes", "no", "on", "off", "y", "n", "null"];
+/// Longest key that may be written as `key: value` (YAML 1.2, section 7.4.2).
+const MAX_IMPLICIT_KEY: usize = 1024;
 
 /// A document, its lines ended.
 pub fn document(value: &Value) -> String {
@@ -27,7 +29,12 @@ fn object(map: &Map<String, Value>, indent: usize, out: &mut String) {
         if at > 0 {
             out.push_str(&" ".repeat(indent));
         }
-        out.push_str(&word(name));
+        let key = word(name);
+        if key.len() > MAX_IMPLICIT_KEY {
+            out.push_str(&format!("? {key}\n{}", " ".repeat(indent)));
+        } else {
+            out.push_str(&key);
+        }
         out.push(':');
         match value {
             Value::Object(map) if !map.is_empty() => {

@@ -196,7 +196,18 @@ async fn hashed(ctx: &ApiContext, caller: &Caller, password: String) -> Result<B
         ctx.barrier().await?;
         ctx.require_root(caller).await?;
     }
-    Ok(ctx.context.sign_in.hash(password).await.map_err(ApiError::from)?)
+    let sign_in = ctx.context.sign_in.clone();
+    Ok(in_slot(async move { sign_in.hash(password).await }).await?.map_err(ApiError::from)?)
+}
+
+/// Runs password hashing in one of the connection's slots, so that one connection cannot queue many
+/// hashes ahead of the others.
+async fn in_slot<T: Send + 'static>(hashing: impl Future<Output = T> + Send + 'static) -> Result<T, ApiError> {
+    let start = |slot| async move {
+        let _slot = slot;
+        hashing.await
+    };
+    quorate_http2::admission::with_slot(start).await.map_err(|_| ApiError::Stopped)
 }
 
 /// Has a change carried out.
@@ -236,7 +247,8 @@ async fn sign_in(ctx: &ApiContext, request: pb::AuthenticateRequest) -> Result<p
         }
         let user = table.user(&request.name).ok_or(ApiError::AuthFailed)?;
         let hash = user.password_hash().ok_or(ApiError::NoPasswordUser)?.clone();
-        if !sign_in.matches(request.password.clone(), hash).await {
+        let (hasher, password) = (sign_in.clone(), request.password.clone());
+        if !in_slot(async move { hasher.matches(password, hash).await }).await? {
             tracing::warn!(user = request.name, "a user gave a wrong password");
             return Err(ApiError::AuthFailed.into());
         }

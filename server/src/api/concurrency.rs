@@ -20,12 +20,18 @@ use crate::{
 /// Time to live of a lease granted for a caller without one, in seconds.
 const SESSION_TTL: i64 = 60;
 
-/// An error as etcd's own client hands it on: the text without the code.
+/// Returns an error as etcd's embedded client passes it on: the text without the code. Shutdown stays
+/// `Unavailable`, so that clients retry on another member.
 pub fn without_code(status: Status) -> Status {
     match status.code() {
         Code::Cancelled | Code::DeadlineExceeded => status,
+        _ if is_shutdown(&status) => status,
         _ => Status::unknown(status.message()),
     }
+}
+
+pub fn is_shutdown(status: &Status) -> bool {
+    status.message() == Status::from(ApiError::Stopped).message()
 }
 
 /// The caller's lease, or a new one.

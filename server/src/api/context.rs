@@ -10,12 +10,13 @@ use std::{
 };
 
 use jiff::Timestamp;
+use prost::Message;
+use quorate_http2::admission::{self, MAX_SMALL_WRITE_BYTES, MAX_WRITE_WAIT};
 use quorate_proto::{entry, etcdserverpb::ResponseHeader};
-use tonic::{Request, Response, Status, metadata::MetadataMap};
+use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
 use super::{
     Context, Limits,
-    answer_memory::AnswerMemory,
     authz::Caller,
     call_info::CallInfo,
     client_version::{ClientVersions, RpcKind},
@@ -28,6 +29,7 @@ use super::{
 };
 use crate::{
     mvcc::{RangeResult, ReadError, Store},
+    node::{Phase, ProposeError},
     state::{ApplyResponse, ApplyResult},
     telemetry::{
         Read, SlowCall,
@@ -52,8 +54,6 @@ pub struct ApiContext {
     versions: ClientVersions,
     /// Who follows what clients ask.
     pub(super) listeners: Listeners,
-    /// Room for the pairs of lists.
-    pub(super) answers: Arc<AnswerMemory>,
 }
 
 /// Whether a learner, which has no vote and may lag, serves the call.
@@ -69,9 +69,8 @@ impl ApiContext {
     /// One over `context`.
     pub fn new(context: Context, limits: Limits) -> ApiContext {
         let versions = ClientVersions::new(context.metrics.clone());
-        let answers = AnswerMemory::new(limits.message_memory, context.allocates.clone());
         context.store.set_quota(u64::try_from(limits.quota_bytes).unwrap_or(u64::MAX));
-        ApiContext { context, limits, versions, listeners: Listeners::default(), answers }
+        ApiContext { context, limits, versions, listeners: Listeners::default() }
     }
 
     /// Runs a unary method. `learner` looks at the message, since a learner serves some requests of a method and not others.
@@ -308,11 +307,31 @@ impl ApiContext {
         let node = &self.context.node;
         let led = node.has_leader();
         let mut phases = span.as_ref().map(|_| Vec::new());
-        let answer = node.propose_noting(command, user, auth_revision, &mut phases).await;
+        let answer = if command.encoded_len() <= MAX_SMALL_WRITE_BYTES {
+            node.propose_noting(command, user, auth_revision, &mut phases).await
+        } else {
+            Box::pin(self.propose_large(command, user, auth_revision, &mut phases)).await?
+        };
         if let Some((span, phases)) = span.zip(phases) {
             add_phases(&span, &phases);
         }
         answer.map_err(|error| proposal_status(error, led || node.has_leader()))
+    }
+
+    /// Proposes `command` when the earlier large writes leave room for its copies.
+    async fn propose_large(
+        &self,
+        command: entry::Command,
+        user: String,
+        auth_revision: u64,
+        phases: &mut Option<Vec<Phase>>,
+    ) -> Result<Result<ApplyResponse, ProposeError>, ApiError> {
+        let (node, bytes, mut noted) = (self.context.node.clone(), command.encoded_len(), phases.take());
+        let write = async move { (node.propose_noting(command, user, auth_revision, &mut noted).await, noted) };
+        let written = admission::run_write(bytes, MAX_WRITE_WAIT, write).await.map_err(|_| ApiError::Stopped)?;
+        let (answer, noted) = written.ok_or(ApiError::TimedOut)?;
+        *phases = noted;
+        Ok(answer)
     }
 
     /// Reads `query`, first agreeing with the cluster unless it is serializable.
@@ -344,10 +363,10 @@ impl ApiContext {
         result
     }
 
-    /// Counts a message on a client's stream that could not be taken, such as one too large. A client that went away is no failure: that
-    /// error comes from the connection and names it as its source.
+    /// Counts a rejected message of a client's stream, such as one that is too large. A client that
+    /// disconnects causes `Unknown`, which is not counted.
     pub fn refused_message(&self, api: &str, error: Status) -> Status {
-        if std::error::Error::source(&error).is_none() {
+        if error.code() != Code::Unknown {
             self.context.metrics.stream_failures.with(&[api, "receive"]).inc();
         }
         error
@@ -401,7 +420,7 @@ impl ApiContext {
             return work(&self.context.store).map_err(read_status);
         }
         let store = self.context.store.clone();
-        match tokio::task::spawn_blocking(move || work(&store)).await {
+        match admission::run_blocking(move || work(&store)).await {
             Ok(result) => result.map_err(read_status),
             Err(error) => Err(Status::unknown(format!("read did not finish: {error}"))),
         }

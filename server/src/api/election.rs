@@ -67,9 +67,11 @@ impl v3electionpb::election_server::Election for Election {
         self.0
             .stream(Method::Observe, request, LearnerPolicy::Refuses, |ctx, caller, request, mut out| async move {
                 out.received();
-                // What ends an observer ends its stream without an error: the client opens another.
-                if let Err(error) = observe(&ctx, caller, request, &mut out).await {
-                    tracing::debug!(%error, "an election is no longer observed");
+                // As in etcd, an error ends the stream without a status. Only shutdown is reported.
+                match observe(&ctx, caller, request, &mut out).await {
+                    Err(error) if concurrency::is_shutdown(&error) => return Err(error),
+                    Err(error) => tracing::debug!(%error, "an election is no longer observed"),
+                    Ok(()) => {}
                 }
                 Ok(())
             })

@@ -8,13 +8,12 @@ use std::{collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
-use quorate_http2::UnaryAnswer;
+use quorate_http2::{Charge, UnaryAnswer};
 use quorate_proto::{RawKv, etcdserverpb as pb};
 use tonic::Status;
 
 use super::{
     ApiContext,
-    answer_memory::AnswerShare,
     stream::{Yielder, generate},
 };
 use crate::mvcc::{StoredPairs, repeated_len};
@@ -35,7 +34,7 @@ pub struct KeyAnswer<R> {
     pub message: R,
     pub stored: Stored,
     /// Held as long as the pairs of `message` and the buffered pairs of `stored`.
-    pub memory: Option<AnswerShare>,
+    pub memory: Option<Charge>,
 }
 
 impl<R> From<R> for KeyAnswer<R> {
@@ -59,16 +58,16 @@ impl<R: Lists> KeyAnswer<R> {
         Some(self.message.encoded_len()).filter(|length| *length <= PIECE && self.is_whole())
     }
 
-    /// Reads the pairs that an applied write left in the store, and keeps them if the response memory
+    /// Reads the pairs that an applied write left in the store, and keeps them if the memory account
     /// has room. The other pairs are measured and read again while they are sent.
     pub async fn measured(mut self, ctx: &ApiContext) -> Result<Self, Status> {
         if !self.is_whole() {
-            let (mut stored, mut memory) = (self.stored, ctx.answers.share());
+            let (mut stored, mut memory) = (self.stored, Charge::current());
             let measure = move |_: &_| {
                 for pairs in stored.iter_mut().flatten() {
                     let reserved = memory.bytes();
-                    if !pairs.buffer_or_measure(&mut |bytes| memory.take(bytes))? {
-                        memory.shrink_to(reserved);
+                    if !pairs.buffer_or_measure(&mut |bytes| memory.try_add(bytes))? {
+                        memory.set(reserved);
                     }
                 }
                 Ok((stored, Some(memory)))
@@ -87,8 +86,10 @@ impl<R: Lists> KeyAnswer<R> {
             self.message.encode(&mut out).expect("a vector grows");
             return Ok(Bytes::from(out).into());
         }
+        let (ctx, mut memory) = (ctx.clone(), self.memory.unwrap_or_else(Charge::current));
+        // Single pairs and previous pairs are not charged yet.
+        memory.set(memory.bytes().max(self.message.encoded_len()));
         let Parts { parts, length } = self.message.into_parts(&mut self.stored);
-        let (ctx, memory) = (ctx.clone(), self.memory);
         let rest = generate(|out| async move {
             let _memory = memory;
             send(&ctx, parts, out).await
@@ -208,7 +209,7 @@ async fn send(ctx: &ApiContext, parts: Vec<Part>, out: Yielder<Bytes>) -> Result
     let mut pieces = Pieces { piece: Vec::new(), out };
     for part in parts {
         match part {
-            Part::Encoded(bytes) => pieces.put(None, &bytes).await,
+            Part::Encoded(bytes) => pieces.put(None, bytes.into()).await,
             Part::Held(field, pairs) => pieces.put_pairs(field, pairs).await,
             Part::Stored(field, mut stored) => loop {
                 let pairs;
@@ -216,6 +217,8 @@ async fn send(ctx: &ApiContext, parts: Vec<Part>, out: Yielder<Bytes>) -> Result
                 if pairs.is_empty() {
                     break;
                 }
+                let mut buffered = Charge::current();
+                buffered.set(repeated_len(&pairs) as usize);
                 pieces.put_pairs(field, pairs).await;
             },
         }
@@ -235,21 +238,29 @@ struct Pieces {
 impl Pieces {
     async fn put_pairs(&mut self, field: u32, pairs: Vec<RawKv>) {
         for RawKv(pair) in pairs {
-            self.put(Some(field), &pair).await;
+            self.put(Some(field), pair).await;
         }
     }
 
     /// Adds bytes, as they are or as a field.
-    async fn put(&mut self, field: Option<u32>, bytes: &[u8]) {
-        // Few pairs are longer than a piece; most make one together.
-        let least = if self.piece.is_empty() { PIECE + PIECE / 8 } else { 0 };
-        self.piece.reserve(least.max(FIELD_HEAD + bytes.len()));
+    async fn put(&mut self, field: Option<u32>, bytes: Bytes) {
+        let is_large = bytes.len() >= PIECE;
+        if !is_large {
+            let least = if self.piece.is_empty() { PIECE + PIECE / 8 } else { 0 };
+            self.piece.reserve(least.max(FIELD_HEAD + bytes.len()));
+        }
         if let Some(field) = field {
             put_field_head(field, bytes.len() as u64, &mut self.piece);
         }
-        self.piece.extend_from_slice(bytes);
-        if self.piece.len() >= PIECE {
+        if !is_large {
+            self.piece.extend_from_slice(&bytes);
+        }
+        if self.piece.len() >= PIECE || (is_large && !self.piece.is_empty()) {
             self.out.send(std::mem::take(&mut self.piece).into()).await;
+        }
+        // A large pair is a piece by itself, and is not copied.
+        if is_large {
+            self.out.send(bytes).await;
         }
     }
 }

@@ -7,6 +7,7 @@ use std::{future::Future, sync::Arc};
 
 use bytes::Bytes;
 use prost::Message;
+use quorate_http2::Charge;
 use quorate_proto::{RawKv, entry, etcdserverpb as pb, mvccpb::KeyValue};
 use tonic::{Request, Response, Status};
 
@@ -158,9 +159,17 @@ pub async fn range(ctx: &ApiContext, caller: Caller, request: pb::RangeRequest) 
 
 /// Answers a range; its pairs are in memory only if there is room for them.
 async fn list(ctx: &ApiContext, caller: Caller, request: pb::RangeRequest) -> Answered<pb::RangeResponse> {
-    let mut memory = ctx.answers.share();
+    let mut memory = Charge::current();
     let read = move |store: &Store, query: &entry::Range| {
-        Ok((store.range_sparing(query, &mut |bytes| memory.take_or_leave(bytes))?, memory))
+        // A list that does not fit keeps none of its pairs.
+        let mut keep = |bytes| {
+            let fits = memory.try_add(bytes);
+            if !fits {
+                memory.set(0);
+            }
+            fits
+        };
+        Ok((store.range_sparing(query, &mut keep)?, memory))
     };
     let (mut result, memory) = ctx.range_by(&caller, decode::range(request)?, read).await?;
     let (header, stored) = (ctx.header(result.revision), result.stored.take().map(Some).into_iter().collect());
@@ -219,10 +228,10 @@ async fn read_txn(ctx: &ApiContext, caller: Caller, txn: entry::Txn) -> Answered
         ctx.barrier().await?;
     }
     let allowed = ctx.allow_reads(&caller, ranges_of(&txn)).await?;
-    let mut memory = ctx.answers.share();
+    let mut memory = Charge::current();
     let read = ctx.read(reads_single_keys(&txn), move |store| {
         let before = store.revision();
-        let outcome = state::read_txn(store, &txn, &mut |bytes| memory.take(bytes))?;
+        let outcome = state::read_txn(store, &txn, &mut |bytes| memory.try_add(bytes))?;
         // Every read of the transaction was at one revision, which is the header's; a transaction without reads shows none.
         let read_at = outcome.ops.iter().find_map(|op| match op {
             TxnOpOutcome::Range(result) => Some(result.revision),

@@ -8,7 +8,6 @@
 
 mod activity;
 pub mod age;
-mod answer_memory;
 pub mod auth;
 pub mod authz;
 pub mod backup;
@@ -31,7 +30,6 @@ pub mod lease;
 mod listeners;
 pub mod lock;
 pub mod maintenance;
-mod message_size;
 pub mod migration;
 mod overlap;
 pub mod quota;
@@ -66,7 +64,7 @@ use quorate_proto::{
     v3lockpb::lock_server::LockServer,
 };
 use tokio::sync::watch as signal;
-use tonic::{codec::CompressionEncoding, service::Routes};
+use tonic::service::Routes;
 
 pub use self::{
     cluster::{MemberError, Membership},
@@ -118,8 +116,6 @@ pub struct Context {
     pub sign_in: Arc<SignIn>,
     /// Follows calls; `None` when none is to be followed.
     pub tracer: Option<Arc<Tracer>>,
-    /// Gives the memory of earlier answers back to the system where it is short.
-    pub allocates: answer_memory::AllocationHook,
 }
 
 /// Numbers and names fixed at start.
@@ -137,8 +133,6 @@ pub struct Limits {
     pub slow_call: Duration,
     /// A read that takes longer is named in the log and counted (`--warning-apply-duration`).
     pub slow_read: Duration,
-    /// Memory that requests and answers of all clients may take, in bytes: a part of `--memory-limit`.
-    pub message_memory: u64,
     /// The etcd version clients are told, `major.minor.patch`.
     pub etcd_version: String,
 }
@@ -146,22 +140,13 @@ pub struct Limits {
 /// How far a gRPC message may exceed [`Limits::max_request_bytes`]; the same allowance as etcd's.
 pub const MESSAGE_OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// What requests may be compressed with, as etcd takes them. Answers are never compressed: clients that offer it, as the API server does,
-/// are near, and the time would be lost.
-pub(crate) const COMPRESSION: CompressionEncoding = CompressionEncoding::Gzip;
-
 /// All services, ready for the accept loop, and the calls on keys by themselves, for who spares them the router.
 pub fn routes(context: Context, limits: Limits) -> (Routes, Arc<UnaryCalls>) {
     let limit = limits.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
     let ctx = Arc::new(ApiContext::new(context, limits));
     macro_rules! service {
         ($server:ident, $room:path) => {
-            message_size::MessageSizeLayer::new(
-                $server::new($room(ctx.clone()))
-                    .max_decoding_message_size(limit)
-                    .max_encoding_message_size(usize::MAX)
-                    .accept_compressed(COMPRESSION),
-            )
+            $server::new($room(ctx.clone())).max_decoding_message_size(limit).max_encoding_message_size(usize::MAX)
         };
     }
     let routes = Routes::new(kv_wire::LongAnswers(service!(KvServer, kv::Kv)))

@@ -3,7 +3,6 @@
 //! A member of three whose peers never come stands for a cluster without a leader.
 
 use std::{
-    net::SocketAddr,
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
@@ -20,11 +19,8 @@ use quorate_proto::{
 };
 use sha2::{Digest, Sha256};
 use tokio::sync::{mpsc, watch as signal};
-use tokio_stream::{
-    StreamExt,
-    wrappers::{ReceiverStream, TcpListenerStream},
-};
-use tonic::{Code, Request, Status, transport::Channel};
+use tokio_stream::{StreamExt, wrappers::ReceiverStream};
+use tonic::{Code, Request, Status, codec::CompressionEncoding, transport::Channel};
 
 use super::*;
 use crate::{
@@ -33,6 +29,7 @@ use crate::{
     env::files::RealFiles,
     lease::LeaseTable,
     mvcc::FlushPolicy,
+    net::{Address, ConnectionLimit, ListenerConfig, ListenerSet, MemoryAccount, NetThreads},
     node::{BootstrapPlan, CompactionThrottle, Node, NodeBuilder, NodeSettings},
     watch::HubOptions,
 };
@@ -135,6 +132,10 @@ struct World {
     unary: Arc<UnaryCalls>,
     counters: Arc<Counters>,
     serving: signal::Sender<bool>,
+    memory: Arc<MemoryAccount>,
+    /// Fills the account; see [`World::leave_room`].
+    filler: quorate_http2::Charge,
+    _listeners: ListenerSet,
     _dir: tempfile::TempDir,
 }
 
@@ -188,7 +189,6 @@ impl World {
             election_timeout: Duration::from_millis(100),
             slow_call: Duration::from_secs(60),
             slow_read: Duration::from_secs(60),
-            message_memory: 1 << 20,
             etcd_version: "3.7.3".into(),
         };
         let mut snapshots = Fixed { claimed: 300 };
@@ -208,18 +208,28 @@ impl World {
             metrics: crate::telemetry::Metrics::new(false),
             sign_in: Arc::new(SignIn::new(TokenKind::Simple { ttl: Duration::from_secs(300) }, false, 4)),
             tracer: None,
-            allocates: Arc::new(drop),
         };
         adjust(&mut context);
-        let listener = tokio::net::TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
-        let address = listener.local_addr().unwrap();
         let ctx = Arc::new(ApiContext::new(context.clone(), limits.clone()));
+        let max_message_bytes = limits.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
         let (routes, unary) = routes(context, limits);
-        let server = tonic::transport::Server::builder().add_routes(routes);
-        tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        let url = format!("http://{address}");
+        let listener = Address::parse("http://127.0.0.1:0").unwrap().bind().unwrap();
+        let url = format!("http://{}", listener.local());
+        let listeners = ListenerSet::new(Arc::new(NetThreads::start("net", 1).unwrap()));
+        let memory = MemoryAccount::new(1 << 30, || false);
+        let config = ListenerConfig::new("client", ConnectionLimit::new(1000), memory.clone());
+        listeners.open(listener, ListenerConfig { grpc: Some(routes.into_axum_router()), max_message_bytes, ..config }).unwrap();
         let channel = Channel::from_shared(url.clone()).unwrap().connect().await.unwrap();
-        World { node, hub, ctx, url, channel, unary, counters, serving, _dir: dir }
+        let filler = memory.open(None).request(0).charge();
+        let mut world =
+            World { node, hub, ctx, url, channel, unary, counters, serving, memory, filler, _listeners: listeners, _dir: dir };
+        world.leave_room(1 << 20);
+        world
+    }
+
+    /// Leaves about `bytes` of the account for the pairs of responses.
+    fn leave_room(&mut self, bytes: usize) {
+        self.filler.set(self.memory.limit() / 2 - bytes);
     }
 
     async fn alone() -> World {

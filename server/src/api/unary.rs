@@ -2,33 +2,46 @@
 
 use std::sync::Arc;
 
+use axum::body::Body;
 use bytes::Bytes;
-use quorate_http2::{Room, UnaryAnswer, UnaryCalls, UnaryFuture};
+use quorate_http2::{UnaryCalls, UnaryFuture};
 use quorate_proto::etcdserverpb as pb;
 use tonic::{Status, metadata::MetadataMap};
 
 use super::{
-    ApiContext,
+    ApiContext, Method,
     call_info::CallInfo,
     kv::{self, KeyCall},
 };
-use crate::net::ConnInfo;
+use crate::net::grpc::{self, Encoding, MessageReader};
+use crate::net::{BodyReader, ConnInfo};
 
 /// Where they are served.
 pub struct KvCalls {
     ctx: Arc<ApiContext>,
     max_message_bytes: usize,
-    requests: Room,
 }
-
-/// Copies of a long request at a time: as it came, as a proposal, in an entry, on its way to the log, among the newest changes.
-const COPIES: u64 = 5;
 
 impl KvCalls {
     /// The calls of a member, with messages of so many bytes at most.
     pub fn new(ctx: Arc<ApiContext>, max_message_bytes: usize) -> KvCalls {
-        let memory = ctx.limits.message_memory;
-        KvCalls { ctx, max_message_bytes, requests: Room::new(memory / COPIES) }
+        KvCalls { ctx, max_message_bytes }
+    }
+
+    fn serve<C: KeyCall + 'static>(
+        &self,
+        metadata: Arc<MetadataMap>,
+        client: Arc<ConnInfo>,
+        received: Bytes,
+        rest: Option<Body>,
+    ) -> UnaryFuture {
+        let (ctx, max_bytes) = (self.ctx.clone(), self.max_message_bytes);
+        Box::pin(async move {
+            let body = BodyReader::new(received, rest);
+            let message = MessageReader { body, encoding: Encoding::Identity, max_bytes, is_txn: C::METHOD == Method::Txn }.only();
+            let request = C::decode(message.await?).map_err(|error| Status::internal(error.to_string()))?;
+            kv::answer(&ctx, CallInfo { metadata: &metadata, client: Some(&client) }, request).await?.encode(&ctx)
+        })
     }
 }
 
@@ -42,32 +55,24 @@ impl UnaryCalls<ConnInfo> for KvCalls {
         METHODS.iter().position(|method| *method == name)?.try_into().ok()
     }
 
-    fn max_message_bytes(&self) -> usize {
-        self.max_message_bytes
+    fn accepts(&self, metadata: &MetadataMap) -> bool {
+        matches!(grpc::check_metadata(metadata.as_ref()), Ok(Encoding::Identity))
     }
 
-    fn room(&self) -> &Room {
-        &self.requests
-    }
-
-    fn call(&self, method: u8, metadata: Arc<MetadataMap>, client: Arc<ConnInfo>, message: Bytes) -> UnaryFuture {
-        let ctx = self.ctx.clone();
+    fn call(
+        &self,
+        method: u8,
+        metadata: Arc<MetadataMap>,
+        client: Arc<ConnInfo>,
+        received: Bytes,
+        rest: Option<Body>,
+    ) -> UnaryFuture {
         match method {
-            0 => Box::pin(serve::<pb::RangeRequest>(ctx, metadata, client, message)),
-            1 => Box::pin(serve::<pb::PutRequest>(ctx, metadata, client, message)),
-            2 => Box::pin(serve::<pb::TxnRequest>(ctx, metadata, client, message)),
-            3 => Box::pin(serve::<pb::DeleteRangeRequest>(ctx, metadata, client, message)),
+            0 => self.serve::<pb::RangeRequest>(metadata, client, received, rest),
+            1 => self.serve::<pb::PutRequest>(metadata, client, received, rest),
+            2 => self.serve::<pb::TxnRequest>(metadata, client, received, rest),
+            3 => self.serve::<pb::DeleteRangeRequest>(metadata, client, received, rest),
             _ => Box::pin(std::future::ready(Err(Status::unimplemented("")))),
         }
     }
-}
-
-async fn serve<C: KeyCall>(
-    ctx: Arc<ApiContext>,
-    metadata: Arc<MetadataMap>,
-    client: Arc<ConnInfo>,
-    message: Bytes,
-) -> Result<UnaryAnswer, Status> {
-    let request = C::decode(message).map_err(|error| Status::internal(error.to_string()))?;
-    kv::answer(&ctx, CallInfo { metadata: &metadata, client: Some(&client) }, request).await?.encode(&ctx)
 }

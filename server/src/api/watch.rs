@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_http2::Charge;
 use quorate_proto::etcdserverpb as pb;
 use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming};
@@ -51,6 +52,8 @@ async fn serve(
 ) -> Result<(), Status> {
     let fragment_bytes = ctx.limits.max_request_bytes + MESSAGE_OVERHEAD_BYTES;
     let (handle, mut messages) = ctx.context.hub.open(Limits { fragment_bytes, ..Limits::default() });
+    let mut queued = Charge::current();
+    handle.observe_memory(move |bytes| queued.set(bytes));
     let mut open = true;
     let mut claims = WatchPermissions::default();
     let mut changes = ctx.context.shared.auth().changes();
@@ -120,7 +123,9 @@ async fn next_request(
 async fn take(ctx: &ApiContext, caller: &Caller, handle: &StreamHandle, claims: &mut WatchPermissions, request: pb::WatchRequest) {
     use pb::watch_request::RequestUnion;
     match request.request_union {
-        Some(RequestUnion::CreateRequest(request)) => {
+        Some(RequestUnion::CreateRequest(mut request)) => {
+            // Slices would keep the whole request buffer for the life of the watch.
+            (request.key, request.range_end) = (Bytes::copy_from_slice(&request.key), Bytes::copy_from_slice(&request.range_end));
             let wish = create(&request);
             match claim(ctx, caller, &wish.range.start, request.range_end).await {
                 Ok(claim) => {

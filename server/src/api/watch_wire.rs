@@ -17,13 +17,12 @@ use tokio_stream::Empty;
 use tonic::{
     Code, Status,
     body::Body,
-    codec::EnabledCompressionEncodings,
     server::{Grpc, NamedService, StreamingService},
 };
 use tonic_prost::ProstCodec;
 use tower::Service;
 
-use super::{COMPRESSION, stream::GeneratorStream, watch::Watch, watch_frame::Frames};
+use super::{stream::GeneratorStream, watch::Watch, watch_frame::Frames};
 
 /// The watch service for the router. It stands where a generated one would, for the sake of the codec.
 #[derive(Clone)]
@@ -115,10 +114,7 @@ impl Service<Request<Body>> for WatchServer {
             if request.uri().path() != "/etcdserverpb.Watch/Watch" {
                 return Ok(Status::new(Code::Unimplemented, "").into_http());
             }
-            let mut accepted = EnabledCompressionEncodings::default();
-            accepted.enable(COMPRESSION);
             let mut grpc = Grpc::new(ProstCodec::default())
-                .apply_compression_config(accepted, EnabledCompressionEncodings::default())
                 .apply_max_message_size_config(Some(server.max_decoding_message_size), Some(usize::MAX));
             let answers = Arc::<Mutex<_>>::default();
             let response = grpc.streaming(Opening { watch: server.watch, answers: answers.clone() }, request).await;

@@ -54,7 +54,7 @@ pub use model::{
 pub use tls::{CertPair, CipherSuite, SUITES, TlsBounds, TlsSettings, TlsVersion};
 pub use tracing::Tracing;
 pub use url::{Bind, ListenUrl, Scheme, Url};
-pub(crate) use value::{parse_bool, parse_duration, parse_uint};
+pub(crate) use value::{parse_bool, parse_bytes, parse_duration, parse_uint};
 
 use crate::types::unmarked;
 use settings::{Action, Settings};

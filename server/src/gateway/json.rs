@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 use axum::Router;
-use axum::body::{Body, BodyDataStream};
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -19,29 +19,26 @@ use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor};
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, MapAccess, SeqAccess, Visitor};
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::StreamExt;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 use tower::ServiceExt;
 
 use super::json_answers::{Answers, Piece};
+use super::json_stream::next_object;
 use super::route_table::ROUTES;
-use crate::net::ConnInfo;
-use crate::net::grpc_timeout;
+use crate::net::{BodyReader, ConnInfo, grpc, grpc_timeout};
 
 /// What gRPC allows a message above --max-request-bytes.
 const GRPC_ROOM: usize = 512 << 10;
-/// Messages of a request stream that wait for the handler.
-const STREAM_AHEAD: usize = 4;
 /// A watch stays open when its requests have ended; the other streams end with them.
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
 /// The translator and the router it calls.
 pub struct JsonTranscoder {
     router: Router,
-    max_json_bytes: usize,
+    /// The largest gRPC message. Its JSON may be twice as large, because of base64 and field names.
+    max_message_bytes: usize,
 }
 
 type Methods = HashMap<&'static str, (&'static str, MethodDescriptor)>;
@@ -61,7 +58,7 @@ impl JsonTranscoder {
     /// (twice what gRPC takes: base64 and names take room) is refused here.
     #[must_use]
     pub fn new(router: Router, max_request_bytes: usize) -> Self {
-        Self { router, max_json_bytes: max_request_bytes.saturating_add(GRPC_ROOM).saturating_mul(2) }
+        Self { router, max_message_bytes: max_request_bytes.saturating_add(GRPC_ROOM) }
     }
 }
 
@@ -101,14 +98,8 @@ fn late() -> Status {
     Status::deadline_exceeded("context deadline exceeded")
 }
 
-/// Why a body could not be had whole.
-fn unread(e: &axum::Error) -> Status {
-    match std::error::Error::source(e) {
-        Some(source) if source.is::<http_body_util::LengthLimitError>() => {
-            Status::invalid_argument("etcdserver: request is too large")
-        }
-        _ => Status::invalid_argument(format!("the body cannot be read: {e}")),
-    }
+fn too_large() -> Status {
+    Status::invalid_argument("etcdserver: request is too large")
 }
 
 impl JsonTranscoder {
@@ -120,19 +111,13 @@ impl JsonTranscoder {
         deadline: Option<Instant>,
     ) -> Result<Response, Status> {
         let (parts, body) = request.into_parts();
-        let body = if method.is_client_streaming() {
-            let (sender, receiver) = mpsc::channel(STREAM_AHEAD);
-            let feed = JsonToGrpcBody {
-                body: body.into_data_stream(),
-                input: method.input(),
-                limit: self.max_json_bytes,
-                hold: path == WATCH,
-            };
-            tokio::spawn(feed.run(sender));
-            Body::from_stream(ReceiverStream::new(receiver).map(Ok::<_, Infallible>))
+        let mut requests =
+            Requests { body: BodyReader::new(Bytes::new(), Some(body)), input: method.input(), limit: self.max_message_bytes };
+        // The reader of a single request keeps it charged until the response ends.
+        let (body, reader) = if method.is_client_streaming() {
+            (requests.into_stream(path == WATCH), None)
         } else {
-            let bytes = axum::body::to_bytes(body, self.max_json_bytes).await.map_err(|e| unread(&e))?;
-            Body::from(frame(&parse(&bytes, method.input())?))
+            (Body::from(requests.only().await?), Some(requests.body))
         };
         let mut call = Request::post(path).header(header::CONTENT_TYPE, "application/grpc").header(header::TE, "trailers");
         if let Some(headers) = call.headers_mut() {
@@ -151,7 +136,7 @@ impl JsonTranscoder {
         }
         let mut answers = Answers::new(response.into_body(), method.output());
         if method.is_server_streaming() {
-            return stream(answers, deadline).await;
+            return stream(answers, deadline, reader).await;
         }
         let answer = answers.next().await.ok_or_else(|| Status::internal("the call had no answer"))??;
         if !answer.is_last {
@@ -188,42 +173,46 @@ fn metadata(from: &HeaderMap, to: &mut HeaderMap) {
 
 // === requests ===
 
-/// Turns the body's JSON messages into gRPC frames until it ends, is wrong, or nobody listens.
-struct JsonToGrpcBody {
-    body: BodyDataStream,
+/// Translates the JSON messages of a body to gRPC frames.
+struct Requests {
+    body: BodyReader,
     input: MessageDescriptor,
+    /// The largest gRPC message.
     limit: usize,
-    hold: bool,
 }
 
-impl JsonToGrpcBody {
-    async fn run(mut self, sender: mpsc::Sender<Bytes>) {
-        let mut waiting = Vec::new();
-        while let Some(Ok(chunk)) = self.body.next().await {
-            waiting.extend_from_slice(&chunk);
-            loop {
-                let mut values = serde_json::Deserializer::from_slice(&waiting).into_iter::<serde::de::IgnoredAny>();
-                let used = match values.next() {
-                    Some(Ok(_)) => values.byte_offset(),
-                    Some(Err(e)) if e.is_eof() => break,
-                    Some(Err(_)) => return,
-                    None => {
-                        waiting.clear();
-                        break;
-                    }
-                };
-                let Ok(message) = parse(&waiting[..used], self.input.clone()) else { return };
-                if sender.send(frame(&message)).await.is_err() {
-                    return;
-                }
-                waiting.drain(..used);
-            }
-            if waiting.len() > self.limit {
-                return;
-            }
+impl Requests {
+    async fn only(&mut self) -> Result<Bytes, Status> {
+        let json = self.body.read_to_end(self.limit.saturating_mul(2)).await.map_err(|status| match status.code() {
+            Code::Unknown => Status::invalid_argument(status.message()),
+            _ => status,
+        })?;
+        self.translate(&json.ok_or_else(too_large)?)
+    }
+
+    /// Returns the frames up to the end of the body or the first invalid message. With `stays_open`, the
+    /// end of the body does not end the stream.
+    fn into_stream(self, stays_open: bool) -> Body {
+        Body::from_stream(futures::stream::try_unfold(self, move |mut requests| async move {
+            let frame = match next_object(&mut requests.body, requests.limit.saturating_mul(2)).await {
+                Ok(Some(json)) => requests.translate(&json).ok(),
+                Err(status) if status.code() == Code::Unavailable => return Err(status),
+                _ if stays_open => std::future::pending().await,
+                _ => None,
+            };
+            Ok(frame.map(|frame| (frame, requests)))
+        }))
+    }
+
+    fn translate(&mut self, json: &[u8]) -> Result<Bytes, Status> {
+        // Each value but the first follows a comma, and base64 has none.
+        if !self.body.cover_decoded(json.len(), json.iter().filter(|byte| **byte == b',').count()) {
+            return Err(too_large());
         }
-        if self.hold {
-            sender.closed().await;
+        let message = parse(json, self.input.clone())?;
+        match message.encoded_len() {
+            bytes if bytes > self.limit => Err(grpc::message_too_large(bytes, self.limit)),
+            _ => Ok(frame(&message)),
         }
     }
 }
@@ -313,45 +302,33 @@ fn frame(message: &DynamicMessage) -> Bytes {
     let mut bytes = BytesMut::with_capacity(5 + length);
     bytes.put_u8(0);
     bytes.put_u32(length as u32);
-    bytes.put_slice(&message.encode_to_vec());
+    message.encode(&mut bytes).expect("the buffer has room");
     bytes.freeze()
 }
 
 // === answers ===
 
 /// A stream's answer begins with its first message, because an error before it still sets the HTTP status.
-async fn stream(mut answers: Answers, deadline: Option<Instant>) -> Result<Response, Status> {
+async fn stream(mut answers: Answers, deadline: Option<Instant>, request: Option<BodyReader>) -> Result<Response, Status> {
     let first = match answers.next().await {
         Some(Err(status)) => return Ok(stream_refusal(&status)),
         Some(Ok(first)) => Some(line(&first)),
         None => None,
     };
-    let (sender, receiver) = mpsc::channel(STREAM_AHEAD);
-    tokio::spawn(async move {
-        loop {
-            let ends = async {
-                match deadline {
-                    Some(deadline) => tokio::time::sleep_until(deadline).await,
-                    None => std::future::pending().await,
-                }
-            };
-            let answer = tokio::select! {
-                () = sender.closed() => return,
-                () = ends => Some(Err(late())),
-                answer = answers.next() => answer,
-            };
-            let (text, is_over) = match answer {
-                None => return,
-                Some(Ok(piece)) => (line(&piece), false),
-                // An error has a line of its own.
-                Some(Err(status)) => (format!("{}{}", if answers.is_midway() { "\n" } else { "" }, error_line(&status)), true),
-            };
-            if sender.send(text).await.is_err() || is_over {
-                return;
-            }
-        }
+    let rest = futures::stream::unfold(Some((answers, request)), move |state| async move {
+        let (mut answers, request) = state?;
+        let answer = match deadline {
+            Some(deadline) if deadline <= Instant::now() => Some(Err(late())),
+            Some(deadline) => tokio::time::timeout_at(deadline, answers.next()).await.unwrap_or_else(|_| Some(Err(late()))),
+            None => answers.next().await,
+        };
+        Some(match answer? {
+            Ok(piece) => (line(&piece), Some((answers, request))),
+            // An error has a line of its own.
+            Err(status) => (format!("{}{}", if answers.is_midway() { "\n" } else { "" }, error_line(&status)), None),
+        })
     });
-    let texts = tokio_stream::iter(first).chain(ReceiverStream::new(receiver));
+    let texts = tokio_stream::iter(first).chain(rest);
     Ok((ANSWER, Body::from_stream(texts.map(Ok::<_, Infallible>))).into_response())
 }
 

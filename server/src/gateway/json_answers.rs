@@ -8,6 +8,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::BodyExt;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, SerializeOptions};
+use quorate_http2::{Charge, admission};
 use tonic::{Code, Status};
 
 /// Bytes of a message up to which it is translated at once; a piece has a quarter of that.
@@ -23,7 +24,16 @@ pub(super) struct Piece {
 /// The answers of a call; an error is the last.
 pub(super) struct Answers {
     body: Body,
+    /// `None` while it runs on the blocking pool.
+    translator: Option<Translator>,
+    /// An answer has begun and not ended.
+    is_midway: bool,
+}
+
+struct Translator {
     buffer: BytesMut,
+    /// Covers the largest size of `buffer`, which keeps its allocation.
+    charge: Charge,
     output: MessageDescriptor,
     /// The long answer under way, and the long messages inside it that have begun.
     open: Vec<Open>,
@@ -39,17 +49,21 @@ struct Open {
 
 impl Answers {
     pub fn new(body: Body, output: MessageDescriptor) -> Self {
-        Self { body, buffer: BytesMut::new(), output, open: Vec::new() }
+        let translator = Translator { buffer: BytesMut::new(), charge: Charge::current(), output, open: Vec::new() };
+        Self { body, translator: Some(translator), is_midway: false }
     }
 
+    /// Returns the next piece. Must not be called again after it was cancelled.
     pub async fn next(&mut self) -> Option<Result<Piece, Status>> {
         loop {
-            if let Some(piece) = self.take().transpose() {
+            if let Some(piece) = self.translate().await.transpose() {
                 return Some(piece.map_err(Status::internal));
             }
             let trailers = match self.body.frame().await.map(|frame| frame.map(http_body::Frame::into_data)) {
                 Some(Ok(Ok(data))) => {
-                    self.buffer.extend_from_slice(&data);
+                    let Translator { buffer, charge, .. } = self.translator.as_mut()?;
+                    buffer.extend_from_slice(&data);
+                    charge.set(charge.bytes().max(buffer.capacity()));
                     continue;
                 }
                 Some(Err(e)) => return Some(Err(Status::internal(e.to_string()))),
@@ -63,12 +77,24 @@ impl Answers {
 
     /// True between two pieces of an answer.
     pub fn is_midway(&self) -> bool {
-        !self.open.is_empty()
+        self.is_midway
     }
 
-    /// Translates what has come.
+    /// Translates what has come. A large value would delay the thread's other connections.
+    async fn translate(&mut self) -> Result<Option<Piece>, String> {
+        let mut translator = self.translator.take().ok_or("the translation was cancelled")?;
+        let is_large = translator.buffer.len() > WHOLE;
+        let work = move || (translator.take(), translator);
+        let (piece, translator) = if is_large { admission::run_blocking(work).await.map_err(|e| e.to_string())? } else { work() };
+        self.is_midway = !translator.open.is_empty();
+        self.translator = Some(translator);
+        piece
+    }
+}
+
+impl Translator {
     fn take(&mut self) -> Result<Option<Piece>, String> {
-        let (mut text, is_first) = (String::new(), !self.is_midway());
+        let (mut text, is_first) = (String::new(), self.open.is_empty());
         if is_first {
             let Some(length) = self.buffer.get(1..5).map(|mut head| head.get_u32() as usize) else { return Ok(None) };
             if self.buffer.len() - 5 < length.min(WHOLE) {
@@ -82,7 +108,7 @@ impl Answers {
             self.begin(self.output.clone(), length, &mut text);
         }
         while text.len() < WHOLE / 4 && self.step(&mut text)? {}
-        Ok((!text.is_empty()).then(|| Piece { text, is_first, is_last: !self.is_midway() }))
+        Ok((!text.is_empty()).then(|| Piece { text, is_first, is_last: self.open.is_empty() }))
     }
 
     fn begin(&mut self, message: MessageDescriptor, length: usize, text: &mut String) {

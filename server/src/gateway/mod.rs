@@ -8,6 +8,7 @@ mod access;
 mod health;
 mod json;
 mod json_answers;
+mod json_stream;
 mod pages;
 mod route_table;
 mod status_page;

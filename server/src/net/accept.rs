@@ -34,16 +34,14 @@ pub(super) fn spawn(set: &ListenerSet, listener: Listener, settings: Arc<Listene
     let mixed = listener.mixed;
     let accepting = async move {
         loop {
-            let next = async {
-                let place = settings.limit.place(settings.name).await;
-                (source.accept().await, place)
-            };
-            let (accepted, place) = tokio::select! {
+            // Accepts first, so that a connection is evicted only for one that really waits.
+            let next = async { io::Result::Ok((source.accept().await?, settings.limit.place(settings.name).await)) };
+            let accepted = tokio::select! {
                 () = closing.cancelled() => break,
                 next = next => next,
             };
             match accepted {
-                Ok(raw) => {
+                Ok((raw, place)) => {
                     let Some(net) = net.upgrade() else { break };
                     let arrival = AcceptedConnection {
                         raw,

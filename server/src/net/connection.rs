@@ -1,39 +1,44 @@
 //! The life of one connection: handshake, rules, requests, end.
 
-use std::convert::Infallible;
 use std::fmt;
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::IntoResponse;
 use bytes::{Buf, BytesMut};
-use http::{Request, Response, StatusCode, header};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use quorate_http2::{Answering, Answers, PREFACE};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
-use tokio::sync::OwnedSemaphorePermit;
+use http::{Request, Response, StatusCode, Version, header};
+use quorate_http2::{Answering, Answers, Charge, ConnectionAccount, PREFACE, is_grpc_content_type};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tokio_util::sync::CancellationToken;
 use tower::Service;
 
 use super::byte_counter::Metered;
 use super::handshakes::{HANDSHAKE_TIMEOUT, Handshakes};
+use super::limit::Place;
+use super::rewound::Rewound;
 use super::threads::ConnectionGuard;
 use super::tls::{common_name, leads_to};
 use super::tls_errors::in_the_fields_words;
-use super::{ListenerConfig, ServerTls};
+use super::{ListenerConfig, ServerTls, grpc, http1};
 
 /// A TLS record that begins a handshake begins with this byte; no request of HTTP does.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// How long a connection may stay without a whole HTTP/1 head or HTTP/2 preface, as in etcd.
-const SILENCE: Duration = Duration::from_secs(300);
+/// The type, version and length of a TLS record.
+const TLS_RECORD_HEADER: usize = 5;
+const MAX_TLS_RECORD: usize = 16 << 10;
+/// The time for the first bytes after a TLS handshake, as in etcd.
+const TLS_PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The memory of an idle connection, and what TLS adds to it.
+const CONNECTION_BYTES: usize = 6 << 10;
+const TLS_BYTES: usize = 16 << 10;
+
+type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
 /// Who is on the other side; each request carries an `Arc` of it among its extensions.
 #[derive(Debug)]
@@ -68,7 +73,7 @@ pub(super) struct AcceptedConnection {
     /// TLS only if the first byte is that of a TLS handshake.
     pub(super) mixed: bool,
     /// Held as long as the connection.
-    pub(super) place: OwnedSemaphorePermit,
+    pub(super) place: Place,
     /// Where its handshake is done; `None` on a listener without TLS.
     pub(super) handshakes: Option<Arc<Handshakes>>,
     pub(super) closing: CancellationToken,
@@ -97,59 +102,111 @@ pub(super) async fn serve(arrival: AcceptedConnection, _guard: ConnectionGuard) 
     }
 }
 
-async fn begin(arrival: AcceptedConnection, remote: Remote) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let AcceptedConnection { raw, settings, mixed, place: _place, handshakes, closing, .. } = arrival;
-    let mut tls = settings.tls.clone().zip(handshakes);
-    match raw {
-        RawStream::Tcp(s, _) => {
-            let stream = tokio::net::TcpStream::from_std(s)?;
-            // Who says nothing takes no turn of those who do.
-            if tls.is_some() && !greets_in_tls(&stream, &closing).await? && mixed {
-                tls = None;
-            }
-            meet(stream, tls, settings, remote, closing).await
+async fn begin(arrival: AcceptedConnection, remote: Remote) -> Outcome {
+    let AcceptedConnection { raw, settings, mixed, place, handshakes, closing, .. } = arrival;
+    let address = if let Remote::Tcp(address) = remote { Some(address) } else { None };
+    let connection = Connection { memory: settings.memory.open(address), settings, remote, place, closing };
+    let _overhead = connection.memory.request(CONNECTION_BYTES);
+    let tls = connection.settings.tls.clone().zip(handshakes);
+    // Each stage is boxed, so that an idle connection holds only the stage that it is in.
+    let serve = async {
+        match raw {
+            RawStream::Tcp(s, _) => Box::pin(connection.meet(tokio::net::TcpStream::from_std(s)?, tls, mixed)).await,
+            RawStream::Unix(s) => Box::pin(connection.meet(tokio::net::UnixStream::from_std(s)?, tls, false)).await,
         }
-        RawStream::Unix(s) => meet(tokio::net::UnixStream::from_std(s)?, tls, settings, remote, closing).await,
-    }
+    };
+    connection.memory.run(serve).await
 }
 
-/// Looks at the first byte without taking it.
-async fn greets_in_tls(stream: &tokio::net::TcpStream, closing: &CancellationToken) -> io::Result<bool> {
-    let mut first = [0];
-    tokio::select! {
-        () = closing.cancelled() => Err(io::ErrorKind::ConnectionAborted.into()),
-        seen = tokio::time::timeout(HANDSHAKE_TIMEOUT, stream.peek(&mut first)) => {
-            let seen = seen.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-            Ok(seen > 0 && first[0] == TLS_HANDSHAKE)
-        }
-    }
-}
-
-async fn meet<S>(
-    stream: S,
-    tls: Option<(Arc<ServerTls>, Arc<Handshakes>)>,
+struct Connection {
     settings: Arc<ListenerConfig>,
     remote: Remote,
+    memory: Arc<ConnectionAccount>,
+    place: Place,
     closing: CancellationToken,
-) -> Result<(), Box<dyn std::error::Error + Send + Sync>>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let info = ConnInfo { listener: settings.name, remote, tls: tls.is_some(), common_name: None };
-    let Some((tls, handshakes)) = tls else {
-        return talk(stream, settings, info, closing).await;
-    };
-    let shaken = tokio::select! {
-        () = closing.cancelled() => return Ok(()),
-        shaken = handshakes.run(Box::pin(handshake(stream, tls, info.remote.clone()))) => shaken,
-    };
-    match shaken {
-        Ok((stream, common_name)) => talk(stream, settings, ConnInfo { common_name, ..info }, closing).await,
-        // A probe that connects and leaves says nothing of interest.
-        Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
-        Err(e) => {
-            tracing::warn!("remote-addr" = %info.remote, error = %e, "rejected connection on {} endpoint", settings.name);
-            Ok(())
+}
+
+impl Connection {
+    /// Performs the TLS handshake, if any, and serves the connection. With `mixed`, a client may also
+    /// connect without TLS.
+    async fn meet<S>(&self, mut stream: S, tls: Option<(Arc<ServerTls>, Arc<Handshakes>)>, mixed: bool) -> Outcome
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let info = ConnInfo { listener: self.settings.name, remote: self.remote.clone(), tls: false, common_name: None };
+        let Some((tls, handshakes)) = tls else {
+            return Box::pin(self.talk(stream, BytesMut::new(), info)).await;
+        };
+        let mut tls_charge = self.memory.request(0).charge();
+        let mut begun = BytesMut::new();
+        self.before_requests(HANDSHAKE_TIMEOUT, read_client_hello(&mut stream, &mut begun, &mut tls_charge)).await?;
+        if mixed && begun.first() != Some(&TLS_HANDSHAKE) {
+            return Box::pin(self.talk(stream, begun, info)).await;
+        }
+        tls_charge.set(TLS_BYTES);
+        let handshake = Box::pin(handshake(Rewound { begun: begun.freeze(), stream }, tls, self.remote.clone()));
+        // The handshake has its own timeout, which starts with its turn.
+        match Box::pin(self.before_requests(Duration::MAX, handshakes.run(handshake))).await {
+            Ok((stream, common_name)) => {
+                Box::pin(self.talk(stream, BytesMut::new(), ConnInfo { tls: true, common_name, ..info })).await
+            }
+            // A probe that connects and leaves says nothing of interest.
+            Err(e) if matches!(e.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::Interrupted) => Err(e.into()),
+            Err(e) => {
+                tracing::warn!("remote-addr" = %info.remote, error = %e, "rejected connection on {} endpoint", self.settings.name);
+                Ok(())
+            }
+        }
+    }
+
+    /// Runs a `step` that precedes the first request. Fails with `Interrupted` at shutdown, or when
+    /// other connections need this one's place or memory.
+    async fn before_requests<T>(&self, limit: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+        tokio::select! {
+            result = timeout(limit, step) => result?,
+            () = self.closing.cancelled() => Err(io::ErrorKind::Interrupted.into()),
+            () = self.place.evicted.cancelled() => Err(io::ErrorKind::Interrupted.into()),
+            () = poll_fn(|cx| self.memory.poll_excess(cx)) => Err(io::Error::new(io::ErrorKind::Interrupted, self.memory.reject())),
+        }
+    }
+
+    /// Serves HTTP/1 or HTTP/2, as the client begins. `begun` was already read from `stream`.
+    async fn talk<S>(&self, stream: S, mut begun: BytesMut, info: ConnInfo) -> Outcome
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let Self { settings, memory, closing, .. } = self;
+        let mut stream = Metered::new(stream, settings.bytes.clone());
+        let limit = if info.tls { TLS_PREFACE_TIMEOUT } else { http1::HEAD_TIMEOUT };
+        let is_http2 = self.before_requests(limit, speaks_http2(&mut stream, &mut begun)).await?;
+        self.place.establish();
+        let info = Arc::new(info);
+        let dispatcher = Dispatcher { settings: settings.clone(), info: info.clone() };
+        if !is_http2 {
+            let stream = Rewound { begun: begun.freeze(), stream };
+            return Box::pin(http1::serve(stream, dispatcher, memory.clone(), closing.clone())).await;
+        }
+        begun.advance(PREFACE.len());
+        let (unary, http2) = (settings.unary.clone(), &settings.http2);
+        let connection =
+            quorate_http2::Connection::new(stream, begun, dispatcher, unary, info, http2, memory.clone(), closing.clone());
+        Ok(Box::pin(connection.serve()).await?)
+    }
+}
+
+/// Reads the first TLS record into `begun`, so that a stalled client never gets a TLS session. Returns
+/// early if the client does not speak TLS.
+async fn read_client_hello(stream: &mut (impl AsyncRead + Unpin), begun: &mut BytesMut, charge: &mut Charge) -> io::Result<()> {
+    loop {
+        let length = begun.get(3..TLS_RECORD_HEADER).map_or(0, |mut length| usize::from(length.get_u16()));
+        let missing = (TLS_RECORD_HEADER + length.min(MAX_TLS_RECORD)).saturating_sub(begun.len());
+        if missing == 0 || begun.first().is_some_and(|first| *first != TLS_HANDSHAKE) {
+            return Ok(());
+        }
+        begun.reserve(missing.min(2 << 10));
+        charge.set(begun.capacity());
+        if stream.read_buf(begun).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }
 }
@@ -168,45 +225,6 @@ where
     Ok((stream, name))
 }
 
-/// Serves HTTP/1 or HTTP/2, as the client begins.
-async fn talk<S>(
-    stream: S,
-    settings: Arc<ListenerConfig>,
-    info: ConnInfo,
-    closing: CancellationToken,
-) -> Result<(), Box<dyn std::error::Error + Send + Sync>>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let mut stream = Metered::new(stream, settings.bytes.clone());
-    let mut begun = BytesMut::with_capacity(PREFACE.len());
-    let is_http2 = tokio::select! {
-        () = closing.cancelled() => return Ok(()),
-        known = tokio::time::timeout(SILENCE, speaks_http2(&mut stream, &mut begun)) => known.unwrap_or_else(|late| Err(late.into()))?,
-    };
-    let info = Arc::new(info);
-    let dispatcher = Dispatcher { settings: settings.clone(), info: info.clone() };
-    if is_http2 {
-        begun.advance(PREFACE.len());
-        let unary = settings.unary.clone();
-        return Ok(quorate_http2::Connection::new(stream, begun, dispatcher, unary, info, &settings.http2, closing)
-            .serve()
-            .await?);
-    }
-    let service = service_fn(move |request: Request<hyper::body::Incoming>| {
-        let answer = dispatcher.answer(request.map(Body::new));
-        async { Ok::<_, Infallible>(answer.await) }
-    });
-    let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(SILENCE);
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(Rewound { begun, stream }), service).with_upgrades());
-    tokio::select! {
-        result = connection.as_mut() => return Ok(result?),
-        () = closing.cancelled() => connection.as_mut().graceful_shutdown(),
-    }
-    Ok(connection.await?)
-}
-
 /// Reads until it is clear how the client begins; what it sent is in `begun`.
 async fn speaks_http2(stream: &mut (impl AsyncRead + Unpin), begun: &mut BytesMut) -> io::Result<bool> {
     while begun.len() < PREFACE.len() {
@@ -220,45 +238,6 @@ async fn speaks_http2(stream: &mut (impl AsyncRead + Unpin), begun: &mut BytesMu
     Ok(begun.starts_with(PREFACE))
 }
 
-/// A stream of which something was read already.
-struct Rewound<S> {
-    begun: BytesMut,
-    stream: S,
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for Rewound<S> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.begun.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(cx, buf);
-        }
-        let length = self.begun.len().min(buf.remaining());
-        buf.put_slice(&self.begun.split_to(length));
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Rewound<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bufs: &[io::IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-}
-
 /// Chooses who answers a request and tells it who asks.
 struct Dispatcher {
     settings: Arc<ListenerConfig>,
@@ -267,14 +246,23 @@ struct Dispatcher {
 
 impl Answers for Dispatcher {
     fn answer(&self, mut request: Request<Body>) -> Answering {
-        let of_grpc = |value: &http::HeaderValue| value.as_bytes().starts_with(b"application/grpc");
-        let grpc = request.headers().get(header::CONTENT_TYPE).is_some_and(of_grpc);
+        let is_grpc = request.version() == Version::HTTP_2
+            && request.headers().get_all(header::CONTENT_TYPE).iter().any(|value| is_grpc_content_type(value.as_bytes()));
         request.extensions_mut().insert(self.info.clone());
-        let Some(router) = self.settings.grpc.as_ref().filter(|_| grpc).or(self.settings.http.as_ref()) else {
-            let nowhere: Response<Body> = (StatusCode::NOT_FOUND, "404 page not found\n").into_response();
-            return Box::pin(std::future::ready(nowhere));
+        let respond = |response: Response<Body>| -> Answering { Box::pin(std::future::ready(response)) };
+        let (router, request) = match (&self.settings.grpc, &self.settings.http) {
+            (Some(router), _) if is_grpc => match grpc::admit(request, self.settings.max_message_bytes) {
+                Ok(request) => (router, request),
+                Err(rejection) => return respond(rejection.into_response()),
+            },
+            (_, Some(router)) => (router, request),
+            _ => return respond((StatusCode::NOT_FOUND, "404 page not found\n").into_response()),
         };
         let answer = router.clone().call(request);
         Box::pin(async { answer.await.unwrap_or_else(|never| match never {}) })
+    }
+
+    fn is_endless(&self, path: &str) -> bool {
+        grpc::is_endless(path)
     }
 }

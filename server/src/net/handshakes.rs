@@ -2,8 +2,10 @@
 //!
 //! Each set of listeners has its own: peers do not queue behind clients. A socket stays registered with its net thread meanwhile.
 
+use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -14,17 +16,15 @@ use tokio::time::timeout;
 use super::NetThreads;
 use crate::env::scheduling;
 
-/// Handshakes under way at once; further connections that have greeted wait.
+/// ClientHellos that are queued on the threads. Further ones wait, and their timeout has not started.
 pub(super) const HANDSHAKES: usize = if cfg!(test) { 16 } else { 512 };
 /// Bounds a handshake, as etcd does.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a handshake keeps others waiting: one whose client dawdles goes on, but no longer at their cost.
-const PATIENCE: Duration = Duration::from_secs(1);
 
 pub(super) struct Handshakes {
     threads: Vec<Handle>,
     next: AtomicUsize,
-    turns: Semaphore,
+    turns: Arc<Semaphore>,
 }
 
 impl Handshakes {
@@ -34,7 +34,7 @@ impl Handshakes {
         for thread in &threads {
             thread.spawn(async { scheduling::run_as_batch() });
         }
-        Self { threads, next: AtomicUsize::new(0), turns: Semaphore::new(HANDSHAKES) }
+        Self { threads, next: AtomicUsize::new(0), turns: Arc::new(Semaphore::new(HANDSHAKES)) }
     }
 
     /// Each of the threads in turn.
@@ -44,18 +44,21 @@ impl Handshakes {
 
     /// Does a handshake in its turn. It ends when the caller stops waiting.
     pub async fn run<T: Send + 'static>(&self, handshake: impl Future<Output = io::Result<T>> + Send + 'static) -> io::Result<T> {
-        let turn = self.turns.acquire().await;
+        let mut turn = self.turns.clone().acquire_owned().await.ok();
         let (mut done, outcome) = oneshot::channel();
         self.thread().spawn(async move {
+            let mut handshake = pin!(scheduling::giving_way(handshake));
+            // The turn ends with the first step, before the handshake waits for its client.
+            let handshake = poll_fn(|cx| {
+                let _turn = turn.take();
+                handshake.as_mut().poll(cx)
+            });
             tokio::select! {
                 () = done.closed() => {}
-                outcome = scheduling::giving_way(handshake) => drop(done.send(outcome)),
+                outcome = handshake => drop(done.send(outcome)),
             }
         });
-        let mut outcome = pin!(timeout(HANDSHAKE_TIMEOUT, outcome));
-        let prompt = timeout(PATIENCE, outcome.as_mut()).await;
-        drop(turn);
-        let outcome = if let Ok(outcome) = prompt { outcome } else { outcome.await };
+        let outcome = timeout(HANDSHAKE_TIMEOUT, outcome).await;
         let in_time = outcome.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "tls: handshake took too long"))?;
         in_time.map_err(|_| io::Error::from(io::ErrorKind::ConnectionAborted))?
     }

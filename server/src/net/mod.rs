@@ -15,9 +15,13 @@ mod accept;
 mod address;
 mod byte_counter;
 mod connection;
+pub mod grpc;
 pub mod grpc_timeout;
 mod handshakes;
+mod http1;
 mod limit;
+mod request_body;
+mod rewound;
 mod threads;
 pub mod tls;
 mod tls_errors;
@@ -26,7 +30,8 @@ pub use address::{Address, BindError, HostOrPath, Listener};
 pub use byte_counter::{ByteCounts, Metered};
 pub use connection::{ConnInfo, Remote};
 pub use limit::ConnectionLimit;
-pub use quorate_http2::Settings as Http2;
+pub use quorate_http2::{MemoryAccount, Settings as Http2};
+pub use request_body::BodyReader;
 pub use threads::NetThreads;
 pub use tls::{ClientTls, ServerTls, TlsDialer, TlsError, TlsSettings, TlsVersion};
 
@@ -62,6 +67,28 @@ pub struct ListenerConfig {
     pub bytes: Arc<ByteCounts>,
     /// How many connections may be open here; listeners that share one share it out.
     pub limit: Arc<ConnectionLimit>,
+    /// The account that the connections are charged to.
+    pub memory: Arc<MemoryAccount>,
+    /// The largest gRPC message that `grpc` receives.
+    pub max_message_bytes: usize,
+}
+
+impl ListenerConfig {
+    /// Returns a configuration without TLS and without routers, and with gRPC's default message limit.
+    pub fn new(name: &'static str, limit: Arc<ConnectionLimit>, memory: Arc<MemoryAccount>) -> Self {
+        Self {
+            name,
+            tls: None,
+            grpc: None,
+            unary: None,
+            http: None,
+            http2: Http2::default(),
+            bytes: Arc::default(),
+            limit,
+            memory,
+            max_message_bytes: 4 << 20,
+        }
+    }
 }
 
 /// The listeners that are open and their connections.

@@ -31,6 +31,10 @@ fn who(kind: &'static str) -> Router {
     }))
 }
 
+fn memory() -> Arc<MemoryAccount> {
+    MemoryAccount::new(1 << 30, || false)
+}
+
 fn serve(tls: Option<Arc<ServerTls>>) -> Target {
     serve_with(tls, who("http"))
 }
@@ -43,14 +47,11 @@ fn serve_with(tls: Option<Arc<ServerTls>>, http: Router) -> Target {
     let local = listener.local().to_owned();
     let bytes = Arc::new(ByteCounts::default());
     let settings = ListenerConfig {
-        name: "client",
         tls,
         grpc: Some(who("grpc")),
-        unary: None,
         http: Some(http),
-        http2: Http2::default(),
         bytes: bytes.clone(),
-        limit: ConnectionLimit::new(100),
+        ..ListenerConfig::new("client", ConnectionLimit::new(100), memory())
     };
     set.open(listener, settings).expect("open");
     Target { set, local, bytes }
@@ -106,16 +107,7 @@ async fn unix_socket() {
     let dir = tempfile::tempdir().expect("dir");
     let set = ListenerSet::new(Arc::new(NetThreads::start("net", 1).expect("threads")));
     let address = Address { place: HostOrPath::Unix(dir.path().join("s")), tls: false };
-    let settings = ListenerConfig {
-        name: "client",
-        tls: None,
-        grpc: Some(who("grpc")),
-        unary: None,
-        http: None,
-        http2: Http2::default(),
-        bytes: Arc::default(),
-        limit: ConnectionLimit::new(10),
-    };
+    let settings = ListenerConfig { grpc: Some(who("grpc")), ..ListenerConfig::new("client", ConnectionLimit::new(10), memory()) };
     set.open(address.bind().expect("bind"), settings).expect("open");
     let dialed = TlsDialer::new(&address, None, Arc::default()).expect("dialer").dial().await.expect("dial");
     assert_eq!(http2(dialed).await, "grpc HTTP/2.0 cn=-");
@@ -126,16 +118,7 @@ async fn unix_socket() {
 fn tls_without_files_is_refused() {
     let set = ListenerSet::new(Arc::new(NetThreads::start("net", 1).expect("threads")));
     let listener = Address::parse("https://127.0.0.1:0").expect("url").bind().expect("bind");
-    let settings = ListenerConfig {
-        name: "client",
-        tls: None,
-        grpc: None,
-        unary: None,
-        http: None,
-        http2: Http2::default(),
-        bytes: Arc::default(),
-        limit: ConnectionLimit::new(10),
-    };
+    let settings = ListenerConfig::new("client", ConnectionLimit::new(10), memory());
     assert!(set.open(listener, settings).expect_err("refused").to_string().contains("KeyFile and CertFile are not presented"));
 }
 
@@ -343,16 +326,7 @@ async fn one_port_with_and_without_tls() {
     assert_eq!(listeners.len(), 1);
     let set = ListenerSet::new(Arc::new(NetThreads::start("net", 1).expect("threads")));
     let http = Some(who("http"));
-    let settings = ListenerConfig {
-        name: "client",
-        tls: Some(tls),
-        grpc: None,
-        unary: None,
-        http,
-        http2: Http2::default(),
-        bytes: Arc::default(),
-        limit: ConnectionLimit::new(10),
-    };
+    let settings = ListenerConfig { tls: Some(tls), http, ..ListenerConfig::new("client", ConnectionLimit::new(10), memory()) };
     set.open(listeners.remove(0), settings).expect("open");
     let target = Target { set, local: free, bytes: Arc::default() };
     let plain = http1(TcpStream::connect(&target.local).await.expect("connect")).await.expect("plain");
@@ -487,22 +461,18 @@ async fn full_for_one_kind_alone() {
         let listener = Address::parse("http://127.0.0.1:0").and_then(|a| a.bind()).expect("bind");
         let local = listener.local().to_owned();
         let http = Some(who(name));
-        let settings = ListenerConfig {
-            name,
-            tls: None,
-            grpc: None,
-            unary: None,
-            http,
-            http2: Http2::default(),
-            bytes: Arc::default(),
-            limit,
-        };
+        let settings = ListenerConfig { http, ..ListenerConfig::new(name, limit, memory()) };
         set.open(listener, settings).expect("open");
         local
     };
     let clients = ConnectionLimit::new(2);
     let (client, metrics) = (open("client", clients.clone()), open("metrics", ConnectionLimit::new(1)));
-    let held = [TcpStream::connect(&client).await.expect("connect"), TcpStream::connect(&client).await.expect("connect")];
+    let mut held = [TcpStream::connect(&client).await.expect("connect"), TcpStream::connect(&client).await.expect("connect")];
+    for stream in &mut held {
+        stream.write_all(b"GET ").await.expect("the beginning of a request");
+    }
+    // A connection that never sends a request does not keep its place.
+    let _silent = TcpStream::connect(&metrics).await.expect("connect");
     let mut third = Box::pin(http1(TcpStream::connect(&client).await.expect("the kernel's queue")));
     let answer = tokio::select! {
         _ = &mut third => panic!("there was a third place"),

@@ -22,7 +22,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Which of a peer's two streams.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum ChannelKind {
+pub enum ChannelKind {
     Control,
     Append,
 }
@@ -51,7 +51,7 @@ const KEPT: usize = 256 << 10;
 /// Largest greeting, and head of an answer: nobody is known before.
 const MAX_GREETING: usize = 64 << 10;
 
-pub(super) struct FramedStream {
+pub struct FramedStream {
     stream: Box<dyn PeerStream>,
     read: BytesMut,
     written: BytesMut,
@@ -190,9 +190,10 @@ async fn switch(State(service): State<Service>, Path(channel): Path<String>, mut
         return (StatusCode::UPGRADE_REQUIRED, headers).into_response();
     }
     let switching = hyper::upgrade::on(&mut request);
+    let memory = quorate_http2::Charge::current().connection().cloned();
     tokio::spawn(async move {
         match switching.await {
-            Ok(stream) => service.receive(kind, FramedStream::new(Box::new(TokioIo::new(stream)))).await,
+            Ok(stream) => service.receive(kind, FramedStream::new(Box::new(TokioIo::new(stream))), memory).await,
             Err(e) => tracing::debug!(error = %e, "peer connection: the protocol upgrade failed"),
         }
     });

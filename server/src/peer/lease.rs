@@ -32,7 +32,7 @@ pub struct LeaseForwarder {
 /// The keys attached to a lease, read off the calling thread.
 pub(super) async fn keys_of(node: &NodeHandle, id: LeaseId) -> Result<Vec<Bytes>, ProposeError> {
     let store = node.store().clone();
-    let read = tokio::task::spawn_blocking(move || LeaseTable::keys(&store, id));
+    let read = quorate_http2::admission::run_blocking(move || LeaseTable::keys(&store, id));
     match read.await {
         Ok(Ok(keys)) => Ok(keys),
         Ok(Err(e)) => {

@@ -35,6 +35,7 @@ mod usage;
 pub use change::{ChangeFuture, MemberChangeHandler, NoAnswer};
 pub use counts::{PeerCount, PeerCounts};
 pub use dial::{Dial, Dialing, PeerStream, PlainDial};
+pub use framed_stream::{ChannelKind, FramedStream};
 pub use hash::ask_hash;
 pub use lease::LeaseForwarder;
 pub use refusal::REMOVED;

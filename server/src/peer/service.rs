@@ -15,6 +15,7 @@ use crate::types::MemberId;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message as _;
+use quorate_http2::ConnectionAccount;
 use quorate_proto::peer::peer_server::Peer;
 use quorate_proto::peer::{
     Ack, ChangeRequest, ChangeResponse, Envelope, HashRequest, HashResponse, LeaseRenewRequest, LeaseRenewResponse,
@@ -92,8 +93,9 @@ impl Service {
     }
 
     /// Serves a line to its end, or until a newer one of the same sender takes over.
-    pub(super) async fn receive(&self, kind: ChannelKind, mut line: FramedStream) {
-        let Ok(Ok(Some(hello))) = tokio::time::timeout(GREETING, line.next()).await else {
+    /// Until the sender has identified itself, `memory` may also end the line.
+    pub(super) async fn receive(&self, kind: ChannelKind, mut line: FramedStream, memory: Option<Arc<ConnectionAccount>>) {
+        let Some(hello) = read_hello(&mut line, memory).await else {
             tracing::debug!(channel = kind.name(), "closed a peer connection that did not identify itself");
             return;
         };
@@ -145,6 +147,22 @@ impl Service {
             e => Status::unavailable(e.to_string()),
         }
     }
+}
+
+async fn read_hello(line: &mut FramedStream, memory: Option<Arc<ConnectionAccount>>) -> Option<Envelope> {
+    let hello = async { tokio::time::timeout(GREETING, line.next()).await.ok()?.ok()? };
+    let Some(memory) = memory else { return hello.await };
+    let hello = async {
+        tokio::select! {
+            biased;
+            () = std::future::poll_fn(|cx| memory.poll_excess(cx)) => {
+                memory.reject();
+                None
+            }
+            hello = hello => hello,
+        }
+    };
+    memory.run(hello).await
 }
 
 struct Reader {
@@ -300,7 +318,7 @@ impl Peer for Service {
         let request = request.into_inner();
         self.check_caller(request.cluster, request.from)?;
         let node = self.node()?.clone();
-        let hashed = tokio::task::spawn_blocking(move || node.hash_history(request.revision)).await;
+        let hashed = quorate_http2::admission::run_blocking(move || node.hash_history(request.revision)).await;
         let hashed = hashed.map_err(|e| Status::internal(format!("the hash did not finish: {e}")))?;
         hashed.map(Response::new).map_err(Status::data_loss)
     }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 /// Looks at this member's store and at the disk of its data directory.
 pub async fn usage(node: &NodeHandle, data_dir: PathBuf) -> MemberUsage {
     // A disk that does not answer must hold up nobody else.
-    let disk = tokio::task::spawn_blocking(move || rustix::fs::statvfs(&data_dir).ok()).await.ok().flatten();
+    let disk = quorate_http2::admission::run_blocking(move || rustix::fs::statvfs(&data_dir).ok()).await.ok().flatten();
     let bytes = disk.map_or((0, 0), |disk| (disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize));
     MemberUsage {
         disk_free: bytes.0,

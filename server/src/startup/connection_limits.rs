@@ -3,7 +3,9 @@
 //! In: the limits that the kernel keeps for this process. Out: how many connections of each kind may be open. Invariants: what the store and the log
 //! need is not given to connections; however low the limit, each kind has a few places, and the metrics port its own: probes come by it.
 
-use crate::net::ConnectionLimit;
+use super::memory_budget;
+use crate::config::Config;
+use crate::net::{ConnectionLimit, MemoryAccount};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::Arc;
 
@@ -28,16 +30,19 @@ pub fn raise_limit() {
     }
 }
 
-/// How many connections of each kind may be open at a time.
+/// How many connections of each kind may be open at a time, and their memory.
 #[derive(Clone)]
 pub(super) struct ConnectionLimits {
     pub clients: Arc<ConnectionLimit>,
     pub peers: Arc<ConnectionLimit>,
     pub metrics: Arc<ConnectionLimit>,
+    /// Also that of the metrics port.
+    pub client_memory: Arc<MemoryAccount>,
+    pub peer_memory: Arc<MemoryAccount>,
 }
 
 /// Shares out what this process may open now.
-pub(super) fn places() -> ConnectionLimits {
+pub(super) fn places(config: &Config) -> ConnectionLimits {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let (clients, peers) = shares(files);
     if clients <= CLIENTS {
@@ -48,7 +53,13 @@ pub(super) fn places() -> ConnectionLimits {
         );
     }
     let limit = |most: u64| ConnectionLimit::new(usize::try_from(most).unwrap_or(usize::MAX));
-    ConnectionLimits { clients: limit(clients), peers: limit(peers), metrics: limit(METRICS) }
+    ConnectionLimits {
+        clients: limit(clients),
+        peers: limit(peers),
+        metrics: limit(METRICS),
+        client_memory: memory_budget::client_account(config.memory_limit_bytes),
+        peer_memory: memory_budget::peer_account(config.memory_limit_bytes),
+    }
 }
 
 /// Connections of clients and of peers, of as many files as may be open.

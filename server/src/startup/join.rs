@@ -9,7 +9,7 @@ use crate::env::files::RealFiles;
 use crate::gateway::{self, StatusSources, Versions};
 use crate::membership::bootstrap::{self, BootstrapMembers};
 use crate::membership::bootstrap_config::BootstrapConfig;
-use crate::net::{Http2, Listener, ListenerConfig, ListenerSet, NetThreads, ServerTls};
+use crate::net::{Listener, ListenerConfig, ListenerSet, NetThreads, ServerTls};
 use crate::node::{BootstrapPlan, NodeSettings, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign, survey};
 use crate::peer::{Dial, vacant};
 use axum::Router;
@@ -136,14 +136,10 @@ fn open_peers(
 ) -> Result<ListenerSet, ExitError> {
     let versions = || Versions { server: config::ETCD_VERSION.to_string(), cluster: None, storage: None };
     let settings = ListenerConfig {
-        name: "peer",
         tls,
         grpc: Some(Routes::new(vacant(boot)).prepare().into_axum_router()),
-        unary: None,
         http: Some(gateway::peer_routes(Arc::new(versions), Arc::new(|| serde_json::json!({ "state": "empty" })))),
-        http2: Http2::default(),
-        bytes: Arc::default(),
-        limit: clients.places.peers.clone(),
+        ..ListenerConfig::new("peer", clients.places.peers.clone(), clients.places.peer_memory.clone())
     };
     let set = ListenerSet::new(clients.net.clone());
     share(&set, listeners, &settings)?;
@@ -171,14 +167,10 @@ impl Answers {
 /// The client ports of a member that waits.
 pub(super) fn open_clients(clients: &ClientListeners<'_>, answers: Answers) -> Result<ListenerSet, ExitError> {
     let client = ListenerConfig {
-        name: "client",
         tls: clients.client.1.clone(),
         grpc: Some(answers.grpc),
-        unary: None,
         http: Some(answers.http),
-        http2: Http2::default(),
-        bytes: Arc::default(),
-        limit: clients.places.clients.clone(),
+        ..ListenerConfig::new("client", clients.places.clients.clone(), clients.places.client_memory.clone())
     };
     let http = ListenerConfig { name: "client http", grpc: None, ..client.clone() };
     let metrics =

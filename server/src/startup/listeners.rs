@@ -5,7 +5,7 @@ use super::member::Member;
 use super::services::Services;
 use super::{ExitError, status_pages};
 use crate::gateway;
-use crate::net::{ConnectionLimit, Http2, Listener, ListenerConfig, ListenerSet, ServerTls};
+use crate::net::{Listener, ListenerConfig, ListenerSet, ServerTls};
 use crate::telemetry::Metrics;
 use std::sync::Arc;
 use tonic::service::Routes;
@@ -21,18 +21,14 @@ pub(super) fn open(set: &ListenerSet, listeners: Vec<Listener>, settings: &Liste
 }
 
 /// The ports for peers.
-pub(super) fn for_peers(member: &Member, tls: Option<Arc<ServerTls>>, limit: Arc<ConnectionLimit>) -> ListenerConfig {
+pub(super) fn for_peers(member: &Member, tls: Option<Arc<ServerTls>>, limits: &ConnectionLimits) -> ListenerConfig {
     let node = member.node.handle();
     let pages = gateway::peer_routes(status_pages::versions(node), status_pages::members(node));
     ListenerConfig {
-        name: "peer",
         tls,
         grpc: Some(Routes::new(member.peers.service()).prepare().into_axum_router()),
-        unary: None,
         http: Some(pages.merge(member.peers.lines())),
-        http2: Http2::default(),
-        bytes: Arc::default(),
-        limit,
+        ..ListenerConfig::new("peer", limits.peers.clone(), limits.peer_memory.clone())
     }
 }
 
@@ -50,9 +46,11 @@ pub(super) fn for_clients(
         grpc: Some(services.grpc.clone()),
         unary: Some(services.kv.clone()),
         http: Some(services.http.clone()).filter(|_| !is_apart),
-        http2: services.http2,
+        http2: services.http2.with_window_for(&limits.client_memory),
         bytes: metrics.client_bytes.clone(),
         limit: limits.clients.clone(),
+        memory: limits.client_memory.clone(),
+        max_message_bytes: services.max_message_bytes,
     };
     // What is no gRPC by its port does not count as its traffic.
     let of_http =

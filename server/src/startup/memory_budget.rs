@@ -3,8 +3,9 @@
 use super::metrics_observer::MetricsObserver;
 use crate::config::Config;
 use crate::engine::RocksOptions;
-use crate::env::{failpoint, memory::Ceiling};
+use crate::env::{failpoint, memory::is_nearly_full};
 use crate::mvcc::FlushPolicy;
+use crate::net::MemoryAccount;
 use crate::node::{CompactionThrottle, CorruptionSettings, NodeSettings};
 use crate::telemetry::Metrics;
 use std::path::Path;
@@ -37,7 +38,11 @@ fn memory(read: impl Fn(&str) -> Option<String>) -> Option<u64> {
 
 /// Bytes of memory this process may plan with: the flag, else what the kernel leaves it.
 fn memory_limit(config: &Config) -> u64 {
-    config.memory_limit_bytes.or_else(|| memory(|path| std::fs::read_to_string(path).ok())).unwrap_or(1 << 30)
+    limit_or_available(config.memory_limit_bytes)
+}
+
+fn limit_or_available(flag: Option<u64>) -> u64 {
+    flag.or_else(|| memory(|path| std::fs::read_to_string(path).ok())).unwrap_or(1 << 30)
 }
 
 const MIB: u64 = 1 << 20;
@@ -55,14 +60,21 @@ pub(super) fn keeps_freed_for(config: &Config) -> Duration {
 /// What a member takes whatever its limit: the program's pages and the least of its caches.
 const FIXED: u64 = 32 * MIB;
 
-/// The part of it that clients' messages may take.
-pub(crate) fn of_messages(config: &Config) -> u64 {
-    memory_limit(config).saturating_sub(FIXED).max(FIXED) / 8
+/// Returns the account of the client ports, given the value of `--memory-limit`.
+pub(crate) fn client_account(flag: Option<u64>) -> Arc<MemoryAccount> {
+    let limit = limit_or_available(flag);
+    account(limit.saturating_sub(FIXED).max(FIXED) / 3, limit)
 }
 
-/// The size of the process from which it keeps no freed memory of answers.
-pub(crate) fn ceiling(config: &Config) -> Ceiling {
-    Ceiling::new(memory_limit(config) / 8 * 5)
+/// Returns the account of the peer ports. It is separate, so that clients cannot displace peers.
+pub(super) fn peer_account(flag: Option<u64>) -> Arc<MemoryAccount> {
+    let limit = limit_or_available(flag);
+    // A snapshot transfer buffers several chunks of 1 MiB.
+    account((limit / 16).max(16 * MIB), limit)
+}
+
+fn account(bytes: u64, process_limit: u64) -> Arc<MemoryAccount> {
+    MemoryAccount::new(usize::try_from(bytes).unwrap_or(usize::MAX), move || is_nearly_full(process_limit))
 }
 
 pub(crate) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSettings {

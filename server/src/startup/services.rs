@@ -25,6 +25,7 @@ pub(super) struct Services {
     pub kv: Arc<UnaryCalls>,
     pub http: Router,
     pub http2: Http2,
+    pub max_message_bytes: usize,
     pub status: StatusSources,
     /// As [`api::Context::serving`].
     pub serving: tokio::sync::watch::Sender<bool>,
@@ -45,7 +46,6 @@ impl Services {
         let (serving, is_serving) = tokio::sync::watch::channel(true);
         let counters = Arc::new(status_pages::counters(config, metrics));
         let led = Arc::new(AtomicBool::new(false));
-        let ceiling = memory_budget::ceiling(config);
         let context = api::Context {
             node: node.clone(),
             store: node.store().clone(),
@@ -66,7 +66,6 @@ impl Services {
             metrics: metrics.clone(),
             sign_in,
             tracer,
-            allocates: Arc::new(move |bytes| _ = ceiling.allocates(bytes)),
         };
         let (routes, kv) = api::routes(context, limits(config));
         let grpc = routes.into_axum_router();
@@ -85,7 +84,9 @@ impl Services {
                 max_streams: config.max_concurrent_streams.unwrap_or(u32::MAX),
                 ping_after: config.keepalive.map_or(Duration::ZERO, |k| k.interval),
                 ping_timeout: config.keepalive.map_or(Duration::from_secs(20), |k| k.timeout),
+                ..Http2::default()
             },
+            max_message_bytes: config.max_request_bytes + api::MESSAGE_OVERHEAD_BYTES,
             grpc,
             status,
             serving,
@@ -102,7 +103,6 @@ fn limits(config: &Config) -> api::Limits {
         election_timeout: config.election_timeout,
         slow_call: config.warning_unary_request_duration,
         slow_read: config.warning_apply_duration,
-        message_memory: memory_budget::of_messages(config),
         etcd_version: config::ETCD_VERSION.to_string(),
     }
 }

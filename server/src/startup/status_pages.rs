@@ -110,6 +110,15 @@ pub(super) fn observe_certificates(metrics: &Metrics, certificates: Certificates
     });
 }
 
+/// Exports the state of the client ports' memory account.
+pub(super) fn observe_memory(metrics: &Metrics, account: Arc<crate::net::MemoryAccount>) {
+    metrics.client_memory_limit.set(account.limit() as f64);
+    metrics.sample_with(move |m| {
+        m.client_memory.set(account.used() as f64);
+        m.client_memory_rejections.set(account.rejections());
+    });
+}
+
 /// Where this member stands, as the headers of the v2 API say it.
 pub(super) fn position(node: &NodeHandle) -> Arc<dyn Fn() -> Position + Send + Sync> {
     let node = node.clone();

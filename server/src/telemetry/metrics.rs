@@ -201,6 +201,9 @@ metrics! {
     certificate_start: Family<Gauge> = Family::new(&["listener"], gauge), "quorate_certificate_not_before_timestamp_seconds", "Unix time from which the certificate holds that this member shows to clients, or to peers.";
     certificate_end: Family<Gauge> = Family::new(&["listener"], gauge), "quorate_certificate_expiration_timestamp_seconds", "Unix time at which that certificate expires, or the first of its chain.";
     trace_spans_dropped: Counter = counter(), "quorate_trace_spans_dropped_total", "Spans that the collector of traces did not take in time.";
+    client_memory: Gauge = gauge(), "quorate_client_memory_bytes", "Bytes that client connections, requests and responses are charged.";
+    client_memory_limit: Gauge = gauge(), "quorate_client_memory_limit_bytes", "Value of quorate_client_memory_bytes above which stalled and heavy clients are rejected.";
+    client_memory_rejections: Counter = counter(), "quorate_client_memory_rejections_total", "Requests and connections that were rejected to free memory.";
     quota_usage: Gauge = gauge(), "quorate_quota_usage_bytes", "Bytes that count against the space quota: the kept history before it is compressed, the same on every member.";
     quota: Gauge = gauge(), "etcd_server_quota_backend_bytes", "Space quota in bytes.";
     range_seconds: Family<Histogram> = Family::new(&["success"], apply), "etcd_server_range_duration_seconds", "Time to read a range.";

@@ -115,7 +115,6 @@ impl From<Status> for Error {
                 Self { is_stale: true, ..Self::of_request(ErrorCode::Unauthorized, "Insufficient credentials") }
             }
             Code::InvalidArgument | Code::OutOfRange => Self::of_request(ErrorCode::InvalidField, text),
-            Code::ResourceExhausted if text.contains("larger than max") => Self::of_request(ErrorCode::InvalidField, text),
             Code::Unavailable if text.ends_with("no leader") => Self::of_request(ErrorCode::LeaderElect, text),
             _ => Self::of_request(ErrorCode::RaftInternal, text),
         }

@@ -22,6 +22,7 @@ use axum::routing::any;
 use http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::Code;
 
 use self::error::{Error, ErrorCode};
 use self::node::Event;
@@ -30,6 +31,7 @@ use self::sign_in::{Credentials, SignIns};
 use self::store::{Outcome, Store};
 use self::watch::Wait;
 use crate::gateway::{form_fields, unescape};
+use crate::net::BodyReader;
 
 const KEYS: &str = "/v2/keys";
 
@@ -65,12 +67,21 @@ impl KeysApi {
         let credentials = Credentials::read(&parts.headers)?;
         let is_form =
             parts.headers.get(header::CONTENT_TYPE).is_some_and(|t| t.as_bytes().starts_with(b"application/x-www-form-urlencoded"));
-        let mut fields = Vec::new();
+        let (mut fields, mut body) = (Vec::new(), BodyReader::new(Bytes::new(), Some(body)));
         if is_form && [Method::PUT, Method::POST].contains(&parts.method) {
             // Each byte of a value may take three.
             let limit = self.max_request_bytes.saturating_mul(3);
-            let unread = |e: axum::Error| Error::of_request(ErrorCode::InvalidForm, e.to_string());
-            let form = axum::body::to_bytes(body, limit).await.map_err(unread)?;
+            let too_large = || Error::of_request(ErrorCode::InvalidForm, "length limit exceeded");
+            let form = match body.read_to_end(limit).await {
+                Ok(form) => form.ok_or_else(too_large)?,
+                Err(status) if status.code() == Code::Unavailable => {
+                    return Ok((StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", status.message())).into_response());
+                }
+                Err(status) => return Err(Error::of_request(ErrorCode::InvalidForm, status.message())),
+            };
+            if !body.cover_decoded(form.len(), form.iter().filter(|byte| **byte == b'&').count()) {
+                return Err(too_large());
+            }
             fields = form_fields(&String::from_utf8_lossy(&form));
         }
         fields.extend(form_fields(parts.uri.query().unwrap_or_default()));

@@ -16,7 +16,7 @@ use super::request::KeyRequest;
 use super::store::{ChangeRecord, Store, now, removed, stored};
 
 /// Events that wait for a client.
-const AHEAD: usize = 16;
+const AHEAD: usize = 1;
 
 /// A wait that has begun: the index of then, and what is to be told.
 pub struct Wait {

@@ -8,14 +8,11 @@ use super::{SnapshotError, Source, users};
 use crate::engine::schema::{log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine};
 use crate::mvcc::{HistoryImport, HistoryRow};
+use crate::snapshot::history_row::{self, MAX_REVISION};
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::state::{Applied, LeaseRow};
 use std::collections::BTreeSet;
-
-/// No history comes this far; beyond it there would be no room to go on.
-const HIGHEST: i64 = 1 << 62;
 
 /// Writes the rows of a snapshot into `base`; nothing is durable yet. The position names the revision alone: there is no log.
 ///
@@ -25,7 +22,7 @@ pub fn load(source: &Source, base: &dyn Engine, without_auth: bool) -> Result<Ap
     let leases = side_rows(source, base, without_auth)?;
     let mark = |name| -> Result<i64, SnapshotError> {
         let Some(value) = source.get(schema::META, name)? else { return Ok(-1) };
-        let revision = log::parse_key(&value).map(|(revision, _)| revision.main).filter(|revision| *revision < HIGHEST);
+        let revision = log::parse_key(&value).map(|(revision, _)| revision.main).filter(|revision| *revision <= MAX_REVISION);
         revision.ok_or_else(|| source.damaged(format!("{name} is not a revision")))
     };
     // What etcd does at its start: a compaction that was begun goes on.
@@ -36,7 +33,7 @@ pub fn load(source: &Source, base: &dyn Engine, without_auth: bool) -> Result<Ap
     source.each(schema::KEY, |key, value| {
         let wrong = |why: &str| source.damaged(format!("revision {:02x?}: {why}", key));
         let (at, tombstone) = log::parse_key(key).ok_or_else(|| wrong("a history row has no such key"))?;
-        if !(1..HIGHEST).contains(&at.main) || at.sub < 0 {
+        if !(1..=MAX_REVISION).contains(&at.main) || at.sub < 0 {
             return Err(wrong("no history holds it"));
         }
         revision = revision.max(at.main);
@@ -44,12 +41,9 @@ pub fn load(source: &Source, base: &dyn Engine, without_auth: bool) -> Result<Ap
             // etcd's tools leave such a row where they raised the revision. It stands for no key.
             return Ok(());
         }
-        let kv = Bytes::copy_from_slice(value);
-        let found = KeyValue::decode(kv.clone()).map_err(|e| wrong(&e.to_string()))?;
-        if found.key.is_empty() || (!tombstone && found.mod_revision != at.main) {
-            return Err(wrong("its key or its revision is missing"));
-        }
-        Ok(rows.row(HistoryRow { revision: at, tombstone, kv }, &found)?)
+        let row = HistoryRow { revision: at, tombstone, kv: Bytes::copy_from_slice(value) };
+        let found = history_row::decode(&row).map_err(|why| wrong(&why))?;
+        Ok(rows.row(row, &found)?)
     })?;
     rows.end(compacted, swept, &leases)?;
     Ok(Applied { revision, ..Applied::default() })

@@ -25,6 +25,7 @@ pub(super) const METADATA: i64 = 1;
 pub(super) const ENTRY: i64 = 2;
 const STATE: i64 = 3;
 const CRC: i64 = 4;
+const SNAPSHOT: i64 = 5;
 /// An entry with a request, and one that changes the list of members.
 const NORMAL: i32 = 0;
 pub(super) const CHANGE: i32 = 1;
@@ -81,9 +82,9 @@ pub fn requests_after(dir: &Path, index: u64) -> Result<Vec<Bytes>, SnapshotErro
     let begin = files.iter().rposition(|(first, _)| *first <= next);
     let begin = begin.ok_or_else(|| damaged(format!("no file of the log has entry {next}")))?;
     let mut entries: BTreeMap<u64, Entry> = BTreeMap::new();
-    let (mut last, mut commit) = (0, 0);
+    let (mut last, mut commit, mut crc) = (0, 0, 0);
     for (n, (_, path)) in files.iter().enumerate().skip(begin) {
-        records(path, n + 1 == files.len(), |kind, data| {
+        records(path, n + 1 == files.len(), &mut crc, |kind, data| {
             match kind {
                 ENTRY => {
                     let entry = Entry::decode(data)?;
@@ -100,7 +101,7 @@ pub fn requests_after(dir: &Path, index: u64) -> Result<Vec<Bytes>, SnapshotErro
             Ok(())
         })?;
     }
-    let whole = entries.keys().zip(next..).all(|(has, wants)| *has == wants);
+    let whole = entries.keys().zip(next..=u64::MAX).all(|(has, wants)| *has == wants);
     if !whole || commit > last.max(index) {
         return Err(damaged(format!(
             "entries after {index} are missing: the log ends at {last} and knew of {commit} as committed"
@@ -110,16 +111,19 @@ pub fn requests_after(dir: &Path, index: u64) -> Result<Vec<Bytes>, SnapshotErro
 }
 
 /// Gives the records of a file to `visit`. A record that was cut short ends the last one.
+///
+/// `crc` is the running checksum of the files before this one, or 0 if none was read.
 pub(super) fn records(
     path: &Path,
     is_last: bool,
+    crc: &mut u32,
     mut visit: impl FnMut(i64, Bytes) -> Result<(), prost::DecodeError>,
 ) -> Result<(), SnapshotError> {
     let fail = |error| SnapshotError::Io { path: path.to_path_buf(), error };
     let file = File::open(path).map_err(fail)?;
     let length = file.metadata().map_err(fail)?.len();
     let mut input = BufReader::with_capacity(1 << 20, file);
-    let (mut at, mut crc) = (0u64, 0u32);
+    let mut at = 0u64;
     while at + 8 <= length {
         let mut head = [0; 8];
         input.read_exact(&mut head).map_err(fail)?;
@@ -137,14 +141,23 @@ pub(super) fn records(
         input.read_exact(&mut bytes).map_err(fail)?;
         let bytes = Bytes::from(bytes);
         let record = Record::decode(bytes.slice(..size as usize)).ok().filter(|record| {
-            // The first record of a file says what the checksum was before it.
-            crc = if record.kind == CRC { record.crc } else { crc32c::crc32c_append(crc, &record.data) };
-            record.crc == crc
+            // A CRC record repeats the running checksum. As in etcd's `wal.ReadAll`, it must match
+            // unless reading starts with it.
+            *crc = match record.kind {
+                CRC if *crc == 0 => record.crc,
+                CRC => *crc,
+                _ => crc32c::crc32c_append(*crc, &record.data),
+            };
+            record.crc == *crc
         });
         let Some(record) = record else {
             let torn = is_last && has_empty_sector(&bytes, at + 8);
             return if torn { Ok(()) } else { Err(damaged("a record's checksum is wrong")) };
         };
+        // The checksum does not cover the type.
+        if !(METADATA..=SNAPSHOT).contains(&record.kind) {
+            return Err(damaged(&format!("a record has the unknown type {}", record.kind)));
+        }
         visit(record.kind, record.data).map_err(|e| damaged(&e.to_string()))?;
         at += 8 + padded;
     }

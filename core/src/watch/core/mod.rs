@@ -18,14 +18,14 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 pub(super) use self::catch_up::Spans;
-use self::outbox::Outbox;
+use self::outbox::{MemoryObserver, Outbox};
 use super::counters::Counters;
 use super::index::{GroupId, Index, Options, WatcherId};
 use super::message::{CreateWatch, EventBlock, SharedEvent, WatchMessage};
 use crate::env::mutation::{self, Mutation};
 use crate::env::paths::{self, Path};
 use crate::mvcc::{ReadHold, RevisionEvents};
-use crate::types::KeyRange;
+use crate::types::{KeyRange, RangeEnd};
 
 /// etcd's texts for creates that are refused.
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
@@ -204,6 +204,12 @@ impl WatchShard {
         stream.outbox = Some(Outbox::new(limits));
         Counters::add(&self.counters.streams, 1);
         StreamKey { slot, generation: stream.generation }
+    }
+
+    pub fn observe_memory(&mut self, key: StreamKey, observer: MemoryObserver) {
+        if let Some(outbox) = self.stream(key).and_then(|stream| stream.outbox.as_mut()) {
+            outbox.observe_memory(observer);
+        }
     }
 
     /// Frees all that the stream had; calls for it do nothing from here on. False when it was closed already.
@@ -397,7 +403,9 @@ impl WatchShard {
             quiet_until,
             active: false,
         });
-        self.streams[key.slot as usize].watches.insert(id, watcher);
+        let stream = &mut self.streams[key.slot as usize];
+        stream.watches.insert(id, watcher);
+        stream.outbox.iter_mut().for_each(|outbox| outbox.add_watcher_bytes(watcher_bytes(&wish.range)));
         Counters::add(&self.counters.watchers, 1);
         if from <= self.published {
             self.start_lagging(watcher, from);
@@ -410,11 +418,13 @@ impl WatchShard {
     fn remove_watcher(&mut self, id: WatcherId) {
         let watcher = self.watchers[id as usize].take().expect("a watcher is removed once");
         self.free_watchers.push(id);
+        let bytes = watcher_bytes(&self.index.group(watcher.group).range);
         if let Some(moved) = self.index.remove(watcher.group, watcher.place) {
             self.watchers[moved as usize].as_mut().expect("groups hold watchers that exist").place = watcher.place;
         }
         let stream = &mut self.streams[watcher.stream as usize];
         stream.watches.remove(&watcher.id);
+        stream.outbox.iter_mut().for_each(|outbox| outbox.add_watcher_bytes(-bytes));
         if watcher.lagging {
             stream.lagging -= 1;
             self.resumable.remove(&(watcher.from, id));
@@ -577,6 +587,12 @@ impl Matches {
             });
         }
     }
+}
+
+/// Returns the approximate memory of a watcher of `range`, with its entries in the index.
+fn watcher_bytes(range: &KeyRange) -> isize {
+    let end = if let RangeEnd::Before(end) = &range.end { end.len() } else { 0 };
+    (512 + range.start.len() + end) as isize
 }
 
 fn push(stream: &mut Stream, slot: u32, message: WatchMessage, effects: &mut ShardEffects) {

@@ -8,6 +8,11 @@ use std::collections::VecDeque;
 use super::Limits;
 use crate::watch::message::WatchMessage;
 
+/// Smaller changes of a stream's memory are not reported.
+const MIN_REPORTED_CHANGE: usize = 16 << 10;
+
+pub(in crate::watch) type MemoryObserver = Box<dyn FnMut(usize) + Send>;
+
 pub(super) struct Outbox {
     limits: Limits,
     queue: VecDeque<WatchMessage>,
@@ -19,11 +24,45 @@ pub(super) struct Outbox {
     starved: bool,
     /// The receiver was woken and has not come yet.
     signaled: bool,
+    /// The memory of the stream's watchers. It is reported, but does not count against the budget.
+    watcher_bytes: usize,
+    observer: Option<MemoryObserver>,
+    reported: usize,
 }
 
 impl Outbox {
     pub fn new(limits: Limits) -> Self {
-        Self { limits, queue: VecDeque::new(), queued: 0, answers: 0, in_hand: 0, starved: false, signaled: false }
+        Self {
+            limits,
+            queue: VecDeque::new(),
+            queued: 0,
+            answers: 0,
+            in_hand: 0,
+            starved: false,
+            signaled: false,
+            watcher_bytes: 0,
+            observer: None,
+            reported: 0,
+        }
+    }
+
+    pub fn observe_memory(&mut self, observer: MemoryObserver) {
+        self.observer = Some(observer);
+    }
+
+    pub fn add_watcher_bytes(&mut self, change: isize) {
+        self.watcher_bytes = self.watcher_bytes.saturating_add_signed(change);
+        self.report();
+    }
+
+    fn report(&mut self) {
+        let bytes = self.bytes() + self.watcher_bytes;
+        if bytes.abs_diff(self.reported) >= MIN_REPORTED_CHANGE
+            && let Some(observer) = &mut self.observer
+        {
+            self.reported = bytes;
+            observer(bytes);
+        }
     }
 
     /// Whether events fit; when they do not, there is room again at half the budget, or, for a large message, when all is gone.
@@ -39,6 +78,7 @@ impl Outbox {
         self.queued += message.size();
         self.answers += usize::from(!matches!(message, WatchMessage::Events { .. } | WatchMessage::Long { .. }));
         self.queue.push_back(message);
+        self.report();
         !std::mem::replace(&mut self.signaled, true)
     }
 
@@ -49,6 +89,7 @@ impl Outbox {
         self.signaled = false;
         into.append(&mut self.queue);
         self.starved &= self.in_hand > 0;
+        self.report();
     }
 
     /// Whether lagging watchers should read on.

@@ -39,7 +39,9 @@ async fn fill(world: &World, keys: usize, key_bytes: usize, value_bytes: usize) 
 async fn call(world: &World, method: &str, request: &impl Message) -> quorate_http2::UnaryAnswer {
     let client = ConnInfo { listener: "client", remote: Remote::Unix, tls: false, common_name: None };
     let method = world.unary.method(&format!("/etcdserverpb.KV/{method}")).unwrap();
-    world.unary.call(method, Arc::default(), Arc::new(client), request.encode_to_vec().into()).await.unwrap()
+    let body = [&[0], &(request.encoded_len() as u32).to_be_bytes()[..], &request.encode_to_vec()].concat();
+    let call = world.unary.call(method, Arc::default(), Arc::new(client), body.into(), None);
+    world.memory.open(None).request(0).scope(call).await.unwrap()
 }
 
 /// Asks past the router; the answer's bytes are those that an encoder of whole messages makes.
@@ -98,7 +100,8 @@ async fn pieces_of_an_answer() {
 #[tokio::test]
 async fn lists_with_and_without_room() {
     for memory in [8 << 20, 300_000, 0] {
-        let world = World::start(1, |limits, _| limits.message_memory = memory).await;
+        let mut world = World::alone().await;
+        world.leave_room(memory);
         let mut pairs = fill(&world, 150, 4, 700).await;
         kv(&world).put(put("kz", &"v".repeat(200_000))).await.unwrap();
         pairs.extend(kv(&world).range(get("kz")).await.unwrap().into_inner().kvs);
@@ -115,6 +118,20 @@ async fn lists_with_and_without_room() {
         }
         world.stop().await;
     }
+}
+
+#[tokio::test]
+async fn large_single_pairs_of_a_read_only_transaction_stay_within_the_account() {
+    let mut world = World::alone().await;
+    world.leave_room(100_000);
+    let pairs = fill(&world, 50, 4, 30_000).await;
+    let mut gets: Vec<_> = (0..50).map(|n| Ask::RequestRange(get(&format!("k{n:04}")))).collect();
+    gets.push(Ask::RequestRange(pb::RangeRequest { limit: 1, ..all() }));
+    let before = world.memory.used();
+    let response = call(&world, "Txn", &txn(gets)).await;
+    assert!(world.memory.used() < before + 200_000);
+    assert!(lists(decoded(response).await).concat() == [&pairs[..], &pairs[..1]].concat());
+    world.stop().await;
 }
 
 /// Each list of a transaction that writes shows its own moment, though it is read when all is over; so does what a deletion took.
@@ -159,7 +176,8 @@ async fn wait_for_sweep(world: &World) {
 async fn response_in_transit_survives_a_physical_compaction() {
     let take = txn([Ask::RequestDeleteRange(delete_all()), Ask::RequestPut(put("taken", "yes"))]);
     for (request, memory) in [take, txn([Ask::RequestRange(all())])].iter().flat_map(|txn| [(txn, 0), (txn, 64 << 20)]) {
-        let world = World::start(1, |limits, _| limits.message_memory = memory).await;
+        let mut world = World::alone().await;
+        world.leave_room(memory);
         let pairs = fill(&world, 600, 4, 20_000).await;
         // Moves the pairs out of the memtable, whose values the response would keep alive.
         compact_physically(&world).await;

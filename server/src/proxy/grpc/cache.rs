@@ -16,7 +16,7 @@ use crate::types::KeyRange;
 
 /// How many answers are kept, as in etcd.
 const ANSWERS: usize = 2048;
-/// Bytes of all of them; one may have an eighth.
+/// The largest size of the cache. One response may take an eighth of the size.
 const BYTES: usize = 64 << 20;
 /// How long an answer stands for what others may have written past this proxy.
 const FRESH: Duration = Duration::from_secs(5);
@@ -52,6 +52,7 @@ struct Kept {
 pub struct RangeCache {
     kept: HashMap<Question, Kept>,
     bytes: usize,
+    max_bytes: usize,
     uses: u64,
     /// Ranges that were written, with the revisions that did it, oldest first.
     writes: VecDeque<(KeyRange, i64)>,
@@ -70,6 +71,11 @@ fn meet(a: &KeyRange, b: &KeyRange) -> bool {
 }
 
 impl RangeCache {
+    /// Creates a cache of `max_bytes`, or of [`BYTES`] if that is less.
+    pub fn new(max_bytes: usize) -> Self {
+        Self { max_bytes: max_bytes.min(BYTES), ..Self::default() }
+    }
+
     /// An answer, and whether it may be given while members answer; else it is for the time when none does.
     pub fn get(&mut self, question: &Question, now: Instant) -> Option<(RangeResponse, bool)> {
         let kept = self.kept.get_mut(question)?;
@@ -85,11 +91,11 @@ impl RangeCache {
         let (seen, bytes) = (revision(answer), question.request.len() + answer.encoded_len());
         let passed = request.revision == 0
             && (seen < self.forgotten || self.writes.iter().any(|(written, revision)| seen < *revision && meet(written, &range)));
-        if passed || (request.revision != 0 && request.revision < self.compacted) || bytes > BYTES / 8 {
+        if passed || (request.revision != 0 && request.revision < self.compacted) || bytes > self.max_bytes / 8 {
             return;
         }
         self.remove(&question);
-        while self.kept.len() >= ANSWERS || self.bytes + bytes > BYTES {
+        while self.kept.len() >= ANSWERS || self.bytes + bytes > self.max_bytes {
             let Some(oldest) = self.kept.iter().min_by_key(|(_, kept)| kept.used).map(|(question, _)| question.clone()) else {
                 break;
             };
@@ -157,7 +163,7 @@ mod tests {
     /// A write takes away what it touches and is newer than; an answer that was under way meanwhile is not kept.
     #[test]
     fn writes_go_over_answers() {
-        let (mut cache, now) = (RangeCache::default(), Instant::now());
+        let (mut cache, now) = (RangeCache::new(BYTES), Instant::now());
         for (key, end) in [("a", ""), ("b", "d"), ("x", "\0")] {
             cache.add(ask(&read(key, end)), &read(key, end), &seen(5), now);
         }
@@ -175,7 +181,7 @@ mod tests {
     /// An answer is young for a while only, but one of a past revision stays true until that is compacted.
     #[test]
     fn answers_age() {
-        let (mut cache, now) = (RangeCache::default(), Instant::now());
+        let (mut cache, now) = (RangeCache::new(BYTES), Instant::now());
         let past = RangeRequest { revision: 3, ..read("a", "") };
         cache.add(ask(&read("a", "")), &read("a", ""), &seen(5), now);
         cache.add(ask(&past), &past, &seen(5), now);
@@ -192,7 +198,7 @@ mod tests {
     /// Nobody is given what another user's token got.
     #[test]
     fn users_do_not_share() {
-        let (mut cache, now, request) = (RangeCache::default(), Instant::now(), read("a", ""));
+        let (mut cache, now, request) = (RangeCache::new(BYTES), Instant::now(), read("a", ""));
         let user = |token: &str| {
             let mut metadata = MetadataMap::new();
             metadata.insert("token", token.parse().unwrap());
@@ -206,7 +212,7 @@ mod tests {
     /// The oldest answers make room, by number and by size.
     #[test]
     fn room_is_bounded() {
-        let (mut cache, now) = (RangeCache::default(), Instant::now());
+        let (mut cache, now) = (RangeCache::new(BYTES), Instant::now());
         let request = |at: usize| read(&format!("k{at}"), "");
         for at in 0..=ANSWERS {
             cache.add(ask(&request(at)), &request(at), &seen(1), now);

@@ -46,7 +46,8 @@ fn revision(header: Option<&pb::ResponseHeader>) -> i64 {
 impl Kv {
     pub fn new(upstream: Upstream, space: Namespace, metrics: Arc<ProxyMetrics>, ordered: bool, leasing: Option<Leasing>) -> Self {
         let newest = ordered.then(AtomicI64::default);
-        Self(Arc::new(Shared { upstream, space, cache: Mutex::default(), metrics, newest, leasing }))
+        let cache = Mutex::new(RangeCache::new(upstream.memory_limit() / 4));
+        Self(Arc::new(Shared { upstream, space, cache, metrics, newest, leasing }))
     }
 
     fn members(&self) -> KvClient<Upstream> {

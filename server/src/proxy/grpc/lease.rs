@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use quorate_http2::Charge;
 use quorate_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt;
@@ -24,6 +25,8 @@ use crate::api::stream::{GeneratorStream, Yielder, generate};
 
 /// Distinct leases that one client stream may be renewing at a time.
 const MAX_IN_FLIGHT: usize = 16_384;
+/// The memory of a renewal in flight, with its tasks.
+const RENEWAL_BYTES: usize = 2560;
 /// Renewals that are remembered.
 const REMEMBERED: usize = 16_384;
 
@@ -78,7 +81,9 @@ impl Lease {
             let renewal = self.clone().renew(renewer.clone(), id);
             async move { (id, count, successes_before, renewal.await) }
         };
+        let mut in_flight = Charge::current();
         while is_open || !renewals.is_empty() {
+            in_flight.set(renewals.len() * RENEWAL_BYTES);
             tokio::select! {
                 request = requests.next(), if is_open && renewals.len() < MAX_IN_FLIGHT => {
                     let Some(request) = request else {

@@ -40,7 +40,6 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::v3electionpb::election_server::ElectionServer;
 use quorate_proto::v3lockpb::lock_server::LockServer;
 use tokio::runtime::Handle;
-use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
 
 pub use self::options::FLAGS;
@@ -52,10 +51,10 @@ use self::{pages::Sources, rights::Rights, upstream::PassThrough, upstream::Upst
 use super::flags::Flags;
 use super::{connections, discovery};
 use crate::net::{Address, ConnInfo, ConnectionLimit, ListenerConfig, ListenerSet, NetThreads, ServerTls};
-use crate::startup::{ExitError, notify_ready};
+use crate::startup::{ExitError, client_account, notify_ready};
 
-/// How long open calls may take to end when the proxy stops.
-const DRAIN: Duration = Duration::from_millis(800);
+/// How long finite calls may take to end when the proxy stops: a member's default request timeout.
+const DRAIN: Duration = Duration::from_secs(7);
 /// How far a client's message may exceed what members are sent; the refusal names the limit then.
 const ROOM: usize = 512 << 10;
 
@@ -79,7 +78,8 @@ pub async fn run(flags: &Flags, stop: impl Future<Output = ()>) -> Result<(), Ex
         None => None,
     };
     tracing::info!(address = listener.local(), tls = tls.is_some(), "listening for gRPC proxy client requests");
-    let upstream = Upstream::new(&options.endpoints, options.dialing.clone(), home.clone()).map_err(failed)?;
+    let memory = client_account(options.memory_limit);
+    let upstream = Upstream::new(&options.endpoints, options.dialing.clone(), memory.clone(), home.clone()).map_err(failed)?;
 
     let net = Arc::new(NetThreads::for_clients().map_err(failed)?);
     let listeners = ListenerSet::new(net);
@@ -92,7 +92,7 @@ pub async fn run(flags: &Flags, stop: impl Future<Output = ()>) -> Result<(), Ex
         }
         None => None,
     };
-    let services = services(&options, &upstream, space, &metrics, &listeners, leasing.clone()).await?;
+    let services = services(&options, &upstream, space, &metrics, leasing.clone()).await?;
     let sources = Sources { upstream: upstream.clone(), client: options.client.clone(), services: services.clone(), metrics };
     let pages = pages::routes(sources);
     let mut grpc = services.into_axum_router();
@@ -103,14 +103,12 @@ pub async fn run(flags: &Flags, stop: impl Future<Output = ()>) -> Result<(), Ex
         tokio::spawn(upstream.follow(every));
     }
     let settings = ListenerConfig {
-        name: "client",
         tls,
         grpc: Some(grpc),
-        unary: None,
         http: Some(pages),
-        http2: options.http2,
-        bytes: Arc::default(),
-        limit: ConnectionLimit::new(connections()),
+        http2: options.http2.with_window_for(&memory),
+        max_message_bytes: options.dialing.max_send_bytes + ROOM,
+        ..ListenerConfig::new("client", ConnectionLimit::new(connections()), memory)
     };
     if let Some(listener) = metrics_listener {
         let address = listener.local().to_owned();
@@ -142,7 +140,6 @@ async fn services(
     upstream: &Upstream,
     space: Namespace,
     metrics: &Arc<ProxyMetrics>,
-    listeners: &ListenerSet,
     leasing: Option<Leasing>,
 ) -> Result<Routes, ExitError> {
     let kv = Kv::new(upstream.clone(), space.clone(), metrics.clone(), options.ordered, leasing);
@@ -158,17 +155,13 @@ async fn services(
         hub: Hub::new(upstream.clone(), space.clone(), metrics.clone(), Handle::current()),
         rights: Rights::new(upstream.clone()),
         space: space.clone(),
-        closing: listeners.closing(),
     };
     let lease = Lease::new(upstream.clone(), space.clone(), metrics.clone());
     let recipes = Recipes { upstream: upstream.clone(), space };
     let limit = options.dialing.max_send_bytes + ROOM;
     macro_rules! service {
         ($server:ident, $service:expr) => {
-            $server::new($service)
-                .max_decoding_message_size(limit)
-                .max_encoding_message_size(usize::MAX)
-                .accept_compressed(CompressionEncoding::Gzip)
+            $server::new($service).max_decoding_message_size(limit).max_encoding_message_size(usize::MAX)
         };
     }
     let router = Routes::new(service!(KvServer, kv))

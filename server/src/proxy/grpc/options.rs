@@ -43,6 +43,7 @@ flags! {
     "tls-max-version" Text "" "The highest one"
     "metrics-addr" Text "" "A URL to answer /metrics, /health and the proxy's own pages at as well"
     "max-concurrent-streams" Count "4294967295" "Calls that may be open on one connection of a client"
+    "memory-limit" Text "0" "Memory that the buffers of clients are sized for, such as 512MiB; 0 means the limit of the cgroup or the host"
     "max-send-bytes" Count "1572864" "The largest request that members are sent, in bytes"
     "max-recv-bytes" Count "2147483647" "The largest answer that is taken from them"
     "dial-keepalive-time" Duration "0s" "How often a silent connection to a member is pinged while calls are open; 0 leaves it to the proxy"
@@ -73,6 +74,7 @@ pub struct Options {
     pub client: Config,
     pub tls: Option<TlsSettings>,
     pub http2: Http2,
+    pub memory_limit: Option<u64>,
     pub own: Advertised,
     pub namespace: String,
     pub ordered: bool,
@@ -96,13 +98,24 @@ impl Options {
                 max_streams: flags.count("max-concurrent-streams"),
                 ping_after: flags.duration("grpc-keepalive-interval"),
                 ping_timeout: flags.duration("grpc-keepalive-timeout"),
+                ..Http2::default()
             },
+            memory_limit: memory_limit(flags)?,
             own: advertised(flags)?,
             namespace: flags.text("namespace").to_owned(),
             ordered: flags.bool("experimental-serializable-ordering"),
             leasing: flags.some("experimental-leasing-prefix").map(str::to_owned),
             log_calls: flags.bool("experimental-enable-grpc-logging"),
         })
+    }
+}
+
+fn memory_limit(flags: &Flags) -> Result<Option<u64>, String> {
+    let text = flags.text("memory-limit");
+    match crate::config::parse_bytes(text).map_err(|why| format!("invalid argument {text:?} for --memory-limit: {why}"))? {
+        0 => Ok(None),
+        bytes if bytes < 64 << 20 => Err(format!("--memory-limit: {bytes} bytes is below the minimum of 64MiB")),
+        bytes => Ok(Some(bytes)),
     }
 }
 

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use parking_lot::Mutex;
+use quorate_http2::Charge;
+use quorate_http2::admission::{self, MAX_SMALL_WRITE_BYTES, MAX_WRITE_WAIT};
 use quorate_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
 use tokio::runtime::Handle;
 use tonic::body::Body;
@@ -21,15 +23,13 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 use tower::{Service, ServiceExt};
 
-use crate::net::{Address, ClientTls, TlsDialer, TlsSettings};
+use crate::net::{Address, ClientTls, Http2, MemoryAccount, TlsDialer, TlsSettings};
 
 /// How long a member that could not serve is passed over while others are left.
 const AVOID: Duration = Duration::from_millis(500);
 /// How long a write waits for a member that can be reached, and how often it looks for one.
 const WAIT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(50);
-/// Windows for what members send: a page of a list, and several at once.
-const WINDOWS: (u32, u32) = (1 << 20, 16 << 20);
 /// How often a silent connection with open calls is pinged where nothing is said.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
@@ -42,6 +42,17 @@ const READS: [&str; 7] = [
     "/etcdserverpb.Cluster/MemberList",
     "/etcdserverpb.Auth/AuthStatus",
     "/etcdserverpb.Auth/UserGet",
+];
+
+/// Calls with a stream of responses.
+const STREAMED: [&str; 7] = [
+    "/etcdserverpb.KV/RangeStream",
+    "/etcdserverpb.Maintenance/Snapshot",
+    "/grpc.health.v1.Health/Watch",
+    "/v3electionpb.Election/Observe",
+    "/quorate.backup.v1.Backup/Deltas",
+    "/quorate.insight.v1.Insight/Activity",
+    "/quorate.insight.v1.Insight/Usage",
 ];
 
 /// How members are reached.
@@ -85,14 +96,15 @@ struct Shared {
     members: ArcSwap<Vec<Arc<Member>>>,
     turn: AtomicUsize,
     dialing: Dialing,
+    memory: Arc<MemoryAccount>,
     /// Where the connections live.
     home: Handle,
 }
 
 impl Upstream {
     /// Checks the endpoints and what TLS needs; connects to nobody yet.
-    pub fn new(endpoints: &[String], dialing: Dialing, home: Handle) -> Result<Self, String> {
-        let shared = Shared { members: ArcSwap::default(), turn: AtomicUsize::new(0), dialing, home };
+    pub fn new(endpoints: &[String], dialing: Dialing, memory: Arc<MemoryAccount>, home: Handle) -> Result<Self, String> {
+        let shared = Shared { members: ArcSwap::default(), turn: AtomicUsize::new(0), dialing, memory, home };
         let upstream = Self(Arc::new(shared));
         upstream.lead_to(endpoints)?;
         Ok(upstream)
@@ -136,9 +148,11 @@ impl Upstream {
         let authority = url.split_once("://").map_or("", |(_, rest)| rest).split('/').next().filter(|_| !url.starts_with("unix"));
         let named = Endpoint::from_shared(format!("http://{}", authority.unwrap_or("localhost")))
             .map_err(|e| format!("{endpoint}: {e}"))?;
+        // Stalled streams exhaust the account, and are rejected, before they use up the connection's window.
+        let connection_window = (self.memory_limit() / 4 * 5).min(i32::MAX as usize) as u32;
         let named = named
-            .initial_stream_window_size(WINDOWS.0)
-            .initial_connection_window_size(WINDOWS.1)
+            .initial_stream_window_size(self.stream_window())
+            .initial_connection_window_size(connection_window)
             .http2_keep_alive_interval(Some(dialing.keep_alive).filter(|every| !every.is_zero()).unwrap_or(KEEP_ALIVE))
             .keep_alive_timeout(dialing.keep_alive_timeout)
             .keep_alive_while_idle(dialing.while_idle);
@@ -163,6 +177,15 @@ impl Upstream {
         self.0.dialing.max_receive_bytes
     }
 
+    /// Returns the size of the clients' memory account.
+    pub fn memory_limit(&self) -> usize {
+        self.0.memory.limit()
+    }
+
+    fn stream_window(&self) -> u32 {
+        Http2::default().with_window_for(&self.0.memory).stream_window
+    }
+
     pub fn count(&self) -> usize {
         self.0.members.load().len()
     }
@@ -173,6 +196,28 @@ impl Upstream {
         parts.headers.remove(http::header::HOST);
         let message = Limited::new(body, self.0.dialing.max_send_bytes + FRAME).collect().await;
         let message = message.map_err(|e| unread(&*e, self.0.dialing.max_send_bytes))?.to_bytes();
+        let mut charge = Charge::current();
+        charge.set(message.len());
+        let is_streamed = STREAMED.contains(&parts.uri.path());
+        let window = self.stream_window() as usize;
+        let response = if message.len() <= MAX_SMALL_WRITE_BYTES {
+            self.send_message(parts, message).await?
+        } else {
+            let sent = admission::run_write(message.len(), MAX_WRITE_WAIT, self.send_message(parts, message)).await;
+            sent.ok().flatten().ok_or_else(|| Status::unavailable("etcdserver: request timed out"))??
+        };
+        // A stream buffers its window while the client does not read. Any other response is decoded whole.
+        charge.set(if is_streamed { window } else { 0 });
+        let charge_data = move |frame: http_body::Frame<bytes::Bytes>| {
+            if let Some(data) = frame.data_ref().filter(|_| !is_streamed) {
+                charge.set(charge.bytes() + data.len());
+            }
+            frame
+        };
+        Ok(response.map(|body| Body::new(body.map_frame(charge_data))))
+    }
+
+    async fn send_message(self, parts: http::request::Parts, message: bytes::Bytes) -> Result<http::Response<Body>, Status> {
         let reads = READS.contains(&parts.uri.path());
         // One more than there are members: a connection may have ended just before.
         let (mut attempts, began) = (self.count() + 1, Instant::now());
@@ -234,7 +279,7 @@ const FRAME: usize = 5;
 fn unread(e: &(dyn Error + 'static), limit: usize) -> Status {
     match e.is::<LengthLimitError>() {
         true => Status::resource_exhausted(format!("trying to send message larger than max ({limit})")),
-        false => Status::cancelled(e.to_string()),
+        false => chain(e).find_map(|e| e.downcast_ref::<Status>()).cloned().unwrap_or_else(|| Status::cancelled(e.to_string())),
     }
 }
 

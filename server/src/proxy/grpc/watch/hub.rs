@@ -256,7 +256,8 @@ impl Hub {
     fn tell(&self, feed: &Feed, header: pb::ResponseHeader, mut events: Vec<Event>) {
         self.0.space.leave_events(&mut events);
         let count = events.len() as u64;
-        let room = if self.0.kept.load(Ordering::Relaxed) < ALL_BYTES { FEED_BYTES } else { 0 };
+        let max_kept = ALL_BYTES.min((self.0.upstream.memory_limit() / 2) as isize);
+        let room = if self.0.kept.load(Ordering::Relaxed) < max_kept { FEED_BYTES } else { 0 };
         let (told, kept) = feed.tell(header, events, room);
         self.0.kept.fetch_add(kept, Ordering::Relaxed);
         self.0.metrics.events_coalescing.add(count * (told as u64).saturating_sub(1));

@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_http2::Charge;
 use quorate_proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use quorate_proto::mvccpb::Event;
 use tokio_stream::StreamExt;
-use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use self::feed::{End, Subscriber, Topic, View, Wakeups};
@@ -36,6 +36,9 @@ use crate::types::KeyRange;
 const NO_WATCH: i64 = -1;
 /// Bytes of events in one message to a client that takes fragments.
 const FRAGMENT: usize = 2 << 20;
+/// The memory of a watch, and of a feed with its upstream stream.
+const WATCH_BYTES: usize = 1 << 10;
+const FEED_BYTES: usize = 32 << 10;
 
 /// The service.
 #[derive(Clone)]
@@ -43,8 +46,6 @@ pub struct Watch {
     pub hub: Hub,
     pub rights: Rights,
     pub space: Namespace,
-    /// Cancelled when the proxy ends.
-    pub closing: CancellationToken,
 }
 
 #[tonic::async_trait]
@@ -79,6 +80,7 @@ struct ClientWatch {
     fragment: bool,
     /// How many answers its feed must have before the open question is answered for it.
     asked: u64,
+    _charge: Charge,
 }
 
 /// One stream of a client.
@@ -105,7 +107,7 @@ fn reason(status: &Status) -> String {
 
 impl Session {
     async fn serve(mut self, mut requests: Streaming<pb::WatchRequest>, mut out: Out) -> Result<(), Status> {
-        let (wakeups, closing, mut open) = (self.wakeups.clone(), self.service.closing.clone(), true);
+        let (wakeups, mut open) = (self.wakeups.clone(), true);
         loop {
             tokio::select! {
                 request = requests.next(), if open => match request {
@@ -119,15 +121,15 @@ impl Session {
                     None => open = false,
                 },
                 id = wakeups.next() => self.look(id, &mut out).await?,
-                () = closing.cancelled() => return Err(Status::unavailable("the proxy is stopping")),
             }
         }
     }
 
     /// Answers a create. Every one is answered, in order: clients tell the answers apart by nothing else.
     async fn create(&mut self, request: pb::WatchCreateRequest, out: &mut Out) -> Result<(), Status> {
-        // An empty key stands for the smallest one.
-        let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { request.key.clone() };
+        // An empty key stands for the smallest one. The keys are copied, because slices would keep
+        // the whole request buffer for the life of the watch.
+        let key = if request.key.is_empty() { Bytes::from_static(b"\0") } else { Bytes::copy_from_slice(&request.key) };
         let id = match request.watch_id {
             0 => (0..).find(|id| !self.watches.contains_key(id)).unwrap_or_default(),
             id => id,
@@ -141,7 +143,7 @@ impl Session {
         } else {
             None
         };
-        let (mut inner, mut end) = (key, request.range_end.clone());
+        let (mut inner, mut end) = (key, Bytes::copy_from_slice(&request.range_end));
         self.service.space.enter_range(&mut inner, &mut end);
         let right = Question { asker: self.asker.clone(), key: inner, range_end: end, newest: request.start_revision == 0 };
         // The mark comes first: what changes after it is asked about again.
@@ -186,7 +188,11 @@ impl Session {
             .join(&topic, next, header.revision, self.subscriber(id, request.progress_notify))
             .map_err(|e| reason(&e))?;
         let notices = request.progress_notify.then(|| subscription.feed.view(next).notices);
-        self.watches.insert(id, ClientWatch { subscription, next, right, allowed, notices, fragment: request.fragment, asked: 0 });
+        let mut charge = Charge::current();
+        let feed = if subscription.feed.subscribers() == 1 { FEED_BYTES } else { 0 };
+        charge.set(WATCH_BYTES + feed + 2 * (topic.key.len() + topic.range_end.len()));
+        let fragment = request.fragment;
+        self.watches.insert(id, ClientWatch { subscription, next, right, allowed, notices, fragment, asked: 0, _charge: charge });
         Ok(header)
     }
 
@@ -232,6 +238,8 @@ impl Session {
                 watch.next = last + 1;
                 let fragment = watch.fragment;
                 let settles = self.service.hub.is_elsewhere(&watch.subscription.feed, watch.next) || self.question.contains(&id);
+                let mut unsent = Charge::current();
+                unsent.set(events.iter().map(size).sum());
                 send_events(out, id, pb::ResponseHeader { revision: header.revision.max(last), ..header }, events, fragment).await;
                 if more || end.is_some() || settles {
                     self.wakeups.wake(id);

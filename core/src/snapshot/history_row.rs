@@ -1,0 +1,27 @@
+//! Validates a history row from a file before indexes are built from it.
+
+use crate::mvcc::HistoryRow;
+use prost::Message;
+use quorate_proto::mvccpb::KeyValue;
+
+/// Highest revision or key version that a restore accepts. The margin keeps later writes from
+/// overflowing.
+pub(super) const MAX_REVISION: i64 = i64::MAX - (1 << 48);
+
+/// Returns the key-value of `row`, or the reason why no store can have written the row.
+pub(super) fn decode(row: &HistoryRow) -> Result<KeyValue, String> {
+    if !(1..=MAX_REVISION).contains(&row.revision.main) || !(0..=MAX_REVISION).contains(&row.revision.sub) {
+        return Err("the revision is out of range".into());
+    }
+    let kv = KeyValue::decode(row.kv.clone()).map_err(|e| e.to_string())?;
+    if kv.key.is_empty() {
+        return Err("the row has an empty key".into());
+    }
+    if !row.tombstone && kv.mod_revision != row.revision.main {
+        return Err(format!("the row has the modification revision {}", kv.mod_revision));
+    }
+    if !row.tombstone && kv.version > MAX_REVISION {
+        return Err(format!("the key's version {} is out of range", kv.version));
+    }
+    Ok(kv)
+}

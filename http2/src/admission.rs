@@ -1,0 +1,184 @@
+//! Bounds the expensive work that requests start: large uploads, large writes and blocking calls.
+//!
+//! A permit is never held while waiting for a client. A connection does not poll the handler of a
+//! client that has stopped reading, so every permit is acquired and released in a task of its own.
+//! Cancelling a request removes it from the queue. Work that has started keeps its permit until it
+//! ends. Outside a handler, work starts at once.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinError;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::memory::{ConnectionAccount, RequestAccount};
+
+/// Larger writes must pass through [`run_write`].
+pub const MAX_SMALL_WRITE_BYTES: usize = 16 << 10;
+/// A large write fails if the writes before it take longer.
+pub const MAX_WRITE_WAIT: Duration = Duration::from_secs(30);
+/// Large writes in progress may total this fraction of the account. A write exists in about five
+/// copies on its way through the log.
+const WRITE_SHARE: usize = 12;
+const PACED_BYTES_PER_SECOND: f64 = 200e6;
+/// Blocking calls that one connection may run at a time. All connections may run four times as many.
+static CONNECTION_SLOTS: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(4, |n| n.get().max(4)));
+
+pub(crate) struct SharedGates {
+    uploads: Mutex<()>,
+    /// In KiB.
+    writes: Arc<Semaphore>,
+    max_write_permits: u32,
+    slots: Arc<Semaphore>,
+}
+
+/// Passed before the shared gates, so that one connection cannot fill their queues.
+pub(crate) struct ConnectionGates {
+    uploads: Mutex<()>,
+    slots: Arc<Semaphore>,
+}
+
+impl SharedGates {
+    pub(crate) fn new(account_bytes: usize) -> Self {
+        let max_write_permits = (account_bytes / WRITE_SHARE / 1024).clamp(1, 1 << 28) as u32;
+        Self {
+            uploads: Mutex::default(),
+            writes: Arc::new(Semaphore::new(max_write_permits as usize)),
+            max_write_permits,
+            slots: Arc::new(Semaphore::new(4 * *CONNECTION_SLOTS)),
+        }
+    }
+
+    async fn admit_write(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let permits = u32::try_from(bytes / 1024).unwrap_or(u32::MAX).min(self.max_write_permits);
+        self.writes.clone().acquire_many_owned(permits).await.ok()
+    }
+}
+
+impl Default for ConnectionGates {
+    fn default() -> Self {
+        Self { uploads: Mutex::default(), slots: Arc::new(Semaphore::new(*CONNECTION_SLOTS)) }
+    }
+}
+
+/// Permission to run one blocking call.
+pub struct Slot {
+    _permits: [Option<OwnedSemaphorePermit>; 2],
+}
+
+fn current_connection() -> Option<Arc<ConnectionAccount>> {
+    RequestAccount::current().map(|request| request.connection().clone())
+}
+
+async fn in_task<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Result<T, JoinError> {
+    AbortOnDropHandle::new(tokio::spawn(work)).await
+}
+
+/// Waits for the turn of an upload of `bytes`. Uploads start one after another, each when the large
+/// writes before it leave room. The next one does not wait for this one to arrive.
+pub async fn pace_upload(bytes: usize) {
+    let Some(connection) = current_connection() else { return };
+    let turn = async move {
+        let shared = &connection.total().gates;
+        let _turns = (connection.gates.uploads.lock().await, shared.uploads.lock().await);
+        drop(shared.admit_write(bytes).await);
+        tokio::time::sleep(Duration::from_secs_f64(bytes as f64 / PACED_BYTES_PER_SECOND)).await;
+    };
+    // The task fails only if the runtime stops.
+    let _ = in_task(turn).await;
+}
+
+/// Runs `write`, a write of `bytes`, when the earlier large writes leave room for it. Returns `None`
+/// if it has not started after `max_wait`.
+pub async fn run_write<T: Send + 'static>(
+    bytes: usize,
+    max_wait: Duration,
+    write: impl Future<Output = T> + Send + 'static,
+) -> Result<Option<T>, JoinError> {
+    let Some(connection) = current_connection() else { return Ok(Some(write.await)) };
+    in_task(async move {
+        let Ok(permit) = tokio::time::timeout(max_wait, connection.total().gates.admit_write(bytes)).await else { return Ok(None) };
+        let write = async move {
+            let _permit = permit;
+            Some(write.await)
+        };
+        tokio::spawn(write).await
+    })
+    .await?
+}
+
+/// Calls `start` when a slot is free, and awaits the future that it returns.
+pub async fn with_slot<F>(start: impl FnOnce(Slot) -> F + Send + 'static) -> Result<F::Output, JoinError>
+where
+    F: Future<Output: Send + 'static> + Send,
+{
+    let Some(connection) = current_connection() else { return Ok(start(Slot { _permits: [None, None] }).await) };
+    in_task(async move {
+        let own = connection.gates.slots.clone().acquire_owned().await.ok();
+        let shared = connection.total().gates.slots.clone().acquire_owned().await.ok();
+        start(Slot { _permits: [own, shared] }).await
+    })
+    .await
+}
+
+/// Runs `work` on the blocking pool when a slot is free.
+pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
+    with_slot(|slot| {
+        tokio::task::spawn_blocking(move || {
+            let _slot = slot;
+            work()
+        })
+    })
+    .await?
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+
+    use tokio::sync::oneshot;
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::MemoryAccount;
+
+    const LONG: Duration = Duration::from_secs(60);
+    const BRIEF: Duration = Duration::from_millis(5);
+
+    #[tokio::test]
+    async fn cancelled_calls_keep_their_slots_and_leave_other_connections_theirs() {
+        let account = MemoryAccount::new(1 << 20, || false);
+        let [busy, other] = [(); 2].map(|()| account.open(None).request(0));
+        let (started, mut releases) = (Arc::new(AtomicUsize::new(0)), Vec::new());
+        for _ in 0..*CONNECTION_SLOTS + 20 {
+            let (started, (release, released)) = (started.clone(), oneshot::channel::<()>());
+            releases.push(release);
+            let call = run_blocking(move || (started.fetch_add(1, SeqCst), released.blocking_recv()));
+            assert!(timeout(BRIEF, busy.scope(call)).await.is_err());
+        }
+        assert_eq!(other.scope(run_blocking(|| 7)).await.unwrap(), 7);
+        drop(releases);
+        // A queued call that was cancelled never starts.
+        busy.scope(run_blocking(|| ())).await.unwrap();
+        assert!(started.load(SeqCst) <= *CONNECTION_SLOTS);
+    }
+
+    #[tokio::test]
+    async fn cancelled_write_keeps_its_permit_until_it_ends() {
+        let request = MemoryAccount::new(1 << 20, || false).open(None).request(0);
+        let (release, released) = oneshot::channel::<()>();
+        assert!(timeout(BRIEF, request.scope(run_write(1 << 20, LONG, released))).await.is_err());
+        assert_eq!(request.scope(run_write(1 << 20, BRIEF, async {})).await.unwrap(), None);
+        drop(release);
+        assert_eq!(request.scope(run_write(1 << 20, LONG, async {})).await.unwrap(), Some(()));
+    }
+
+    #[tokio::test]
+    async fn handler_that_is_no_longer_polled_blocks_no_other_upload() {
+        let account = MemoryAccount::new(1 << 20, || false);
+        let mut suspended = Box::pin(account.open(None).request(0).scope(pace_upload(10 << 20)));
+        assert!(timeout(Duration::ZERO, suspended.as_mut()).await.is_err());
+        timeout(LONG, account.open(None).request(0).scope(pace_upload(1 << 20))).await.unwrap();
+    }
+}

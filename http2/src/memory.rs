@@ -1,0 +1,398 @@
+//! The memory account of a set of ports.
+//!
+//! Every buffer that a client can make the server hold has a [`Charge`], which counts towards its
+//! request, its connection and the account. A charge covers bytes that exist, never bytes that a
+//! client has only announced, and nothing ever waits for a charge to be released.
+//!
+//! | Charged | Effect |
+//! |---|---|
+//! | above half of the limit | Large uploads are paced, and lists are read while they are sent. |
+//! | above the limit | Requests that have stalled for [`STALL_TIMEOUT`] are rejected. |
+//! | above the limit, and the process is full | The heaviest connections lose requests at once. |
+//!
+//! The last rule also checks the size of the process, because watchers share their events and each
+//! of them is charged in full.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tonic::Status;
+
+use crate::admission::{ConnectionGates, SharedGates};
+
+/// A transfer has stalled if it moves less than [`MIN_PROGRESS`] bytes in this time.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+pub const MIN_PROGRESS: usize = 16 << 10;
+/// Smaller buffers are covered by the fixed charge of their request.
+const MIN_CHARGED_BYTES: usize = 4 << 10;
+/// Growth between two checks of the size of the process.
+const CHECK_INTERVAL_BYTES: usize = 1 << 20;
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+tokio::task_local! {
+    /// The request whose handler is being polled.
+    static CURRENT: Arc<RequestAccount>;
+}
+
+/// The memory of all connections.
+pub struct MemoryAccount {
+    limit: usize,
+    used: AtomicUsize,
+    growth: AtomicUsize,
+    is_process_full: Box<dyn Fn() -> bool + Send + Sync>,
+    /// By ID, so the oldest comes first.
+    connections: Mutex<BTreeMap<u64, Weak<ConnectionAccount>>>,
+    next_id: AtomicU64,
+    /// Counts the calls of [`MemoryAccount::shed`].
+    sheddings: AtomicU64,
+    rejections: AtomicU64,
+    last_warning: Mutex<Option<Instant>>,
+    pub(crate) gates: SharedGates,
+}
+
+impl MemoryAccount {
+    /// Creates an account of `limit` bytes. While the account is busy, it calls `is_process_full`
+    /// once for each MiB that is charged.
+    pub fn new(limit: usize, is_process_full: impl Fn() -> bool + Send + Sync + 'static) -> Arc<Self> {
+        Arc::new(Self {
+            limit,
+            used: AtomicUsize::new(0),
+            growth: AtomicUsize::new(0),
+            is_process_full: Box::new(is_process_full),
+            connections: Mutex::default(),
+            next_id: AtomicU64::new(0),
+            sheddings: AtomicU64::new(0),
+            rejections: AtomicU64::new(0),
+            last_warning: Mutex::default(),
+            gates: SharedGates::new(limit),
+        })
+    }
+
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    pub fn used(&self) -> usize {
+        self.used.load(Relaxed)
+    }
+
+    /// Returns the number of requests and connections that were rejected to free memory.
+    pub fn rejections(&self) -> u64 {
+        self.rejections.load(Relaxed)
+    }
+
+    pub fn is_under_pressure(&self) -> bool {
+        self.used() > self.limit / 2
+    }
+
+    pub fn is_exhausted(&self) -> bool {
+        self.used() > self.limit
+    }
+
+    /// Registers a connection. `remote` is only logged.
+    pub fn open(self: &Arc<Self>, remote: Option<SocketAddr>) -> Arc<ConnectionAccount> {
+        let connection = Arc::new(ConnectionAccount {
+            total: self.clone(),
+            id: self.next_id.fetch_add(1, Relaxed),
+            remote,
+            used: AtomicUsize::new(0),
+            excess: AtomicUsize::new(0),
+            waker: Mutex::default(),
+            gates: ConnectionGates::default(),
+        });
+        self.connections.lock().insert(connection.id, Arc::downgrade(&connection));
+        connection
+    }
+
+    fn add(&self, bytes: usize) {
+        let used = self.used.fetch_add(bytes, Relaxed) + bytes;
+        let is_check_due =
+            used > self.limit / 8 && self.growth.fetch_add(bytes, Relaxed) % CHECK_INTERVAL_BYTES + bytes >= CHECK_INTERVAL_BYTES;
+        if is_check_due && (self.is_process_full)() && used > self.limit {
+            // More than can be charged until the next check, so the total falls.
+            self.shed(bytes + 2 * CHECK_INTERVAL_BYTES + self.limit / 8);
+        }
+    }
+
+    /// Makes the heaviest connections free `bytes` together. Among equals, the oldest is first.
+    fn shed(&self, mut bytes: usize) {
+        // The lock is released first, because dropping a connection takes it.
+        let mut connections: Vec<_> = self.connections.lock().values().filter_map(Weak::upgrade).collect();
+        // Bytes that a connection must free already are not demanded again.
+        let retained = |connection: &ConnectionAccount| connection.used().saturating_sub(connection.excess.load(Relaxed));
+        connections.sort_by_cached_key(|connection| Reverse(retained(connection)));
+        self.sheddings.fetch_add(1, Relaxed);
+        for connection in connections {
+            let share = retained(&connection).min(bytes);
+            if share == 0 {
+                break;
+            }
+            bytes -= share;
+            connection.excess.fetch_add(share, Relaxed);
+            connection.waker.lock().iter().for_each(Waker::wake_by_ref);
+        }
+    }
+}
+
+/// The memory of one connection.
+pub struct ConnectionAccount {
+    total: Arc<MemoryAccount>,
+    id: u64,
+    remote: Option<SocketAddr>,
+    used: AtomicUsize,
+    /// Bytes that the connection must free. Set before `waker` is locked, so no wake-up is missed.
+    excess: AtomicUsize,
+    waker: Mutex<Option<Waker>>,
+    pub(crate) gates: ConnectionGates,
+}
+
+impl ConnectionAccount {
+    pub fn total(&self) -> &Arc<MemoryAccount> {
+        &self.total
+    }
+
+    pub fn used(&self) -> usize {
+        self.used.load(Relaxed)
+    }
+
+    /// Opens the account of a request and charges `overhead` bytes until that account is dropped.
+    pub fn request(self: &Arc<Self>, overhead: usize) -> Arc<RequestAccount> {
+        let request = Arc::new(RequestAccount { connection: self.clone(), used: AtomicUsize::new(0) });
+        request.add(overhead);
+        request
+    }
+
+    pub(crate) fn has_excess(&self) -> bool {
+        self.excess.load(Relaxed) > 0
+    }
+
+    /// Returns the bytes that the connection must free now, and clears the demand.
+    pub(crate) fn take_excess(&self) -> usize {
+        if self.has_excess() { self.excess.swap(0, Relaxed) } else { 0 }
+    }
+
+    pub(crate) fn wake_on_excess(&self, waker: &Waker) {
+        *self.waker.lock() = Some(waker.clone());
+    }
+
+    /// Completes when the connection must free memory.
+    pub fn poll_excess(&self, cx: &Context<'_>) -> Poll<()> {
+        self.wake_on_excess(cx.waker());
+        if self.take_excess() > 0 { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Runs the connection's `task`. After the account has demanded memory from other connections, the
+    /// task yields once, so that they free it before this one takes more.
+    pub async fn run<F: Future>(&self, task: F) -> F::Output {
+        let (mut task, mut seen) = (pin!(task), self.total.sheddings.load(Relaxed));
+        poll_fn(|cx| {
+            let sheddings = self.total.sheddings.load(Relaxed);
+            if std::mem::replace(&mut seen, sheddings) != sheddings && !self.has_excess() {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            task.as_mut().poll(cx)
+        })
+        .await
+    }
+
+    /// Counts and logs a rejection, and returns its status.
+    pub fn reject(&self) -> Status {
+        let rejections = self.total.rejections.fetch_add(1, Relaxed) + 1;
+        let mut last_warning = self.total.last_warning.lock();
+        if last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *last_warning = Some(Instant::now());
+            tracing::warn!(
+                "remote-addr" = self.remote.map(tracing::field::display),
+                connection_bytes = self.used(),
+                limit_bytes = self.total.limit,
+                rejections,
+                "request memory is exhausted; rejecting stalled and heavy clients. Raise --memory-limit if this load is expected"
+            );
+        }
+        Status::unavailable("the server is short of memory, and this client was stalled or among the heaviest; retry later")
+    }
+}
+
+impl Drop for ConnectionAccount {
+    fn drop(&mut self) {
+        self.total.connections.lock().remove(&self.id);
+    }
+}
+
+/// The memory of one HTTP/2 stream, or of the sequential requests of one HTTP/1 connection.
+pub struct RequestAccount {
+    connection: Arc<ConnectionAccount>,
+    used: AtomicUsize,
+}
+
+impl RequestAccount {
+    /// Returns the account of the calling handler. A task that a handler spawns has none.
+    pub fn current() -> Option<Arc<Self>> {
+        CURRENT.try_with(Arc::clone).ok()
+    }
+
+    /// Makes this account the current one while `handler` is polled.
+    pub fn scope<F: Future>(self: &Arc<Self>, handler: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), handler)
+    }
+
+    pub(crate) fn enter<T>(self: &Arc<Self>, poll: impl FnOnce() -> T) -> T {
+        CURRENT.sync_scope(self.clone(), poll)
+    }
+
+    pub fn connection(&self) -> &Arc<ConnectionAccount> {
+        &self.connection
+    }
+
+    pub(crate) fn used(&self) -> usize {
+        self.used.load(Relaxed)
+    }
+
+    /// Returns an empty charge.
+    pub fn charge(self: &Arc<Self>) -> Charge {
+        Charge { request: Some(self.clone()), bytes: 0 }
+    }
+
+    /// Charges `data` until its last slice is dropped.
+    pub fn charged(self: &Arc<Self>, data: Bytes) -> Bytes {
+        if data.len() < MIN_CHARGED_BYTES {
+            return data;
+        }
+        let mut charge = self.charge();
+        charge.set(data.len());
+        Bytes::from_owner(ChargedBytes { data, _charge: charge })
+    }
+
+    pub(crate) fn add(&self, bytes: usize) {
+        self.used.fetch_add(bytes, Relaxed);
+        self.connection.used.fetch_add(bytes, Relaxed);
+        self.connection.total.add(bytes);
+    }
+
+    fn release(&self, bytes: usize) {
+        self.used.fetch_sub(bytes, Relaxed);
+        self.connection.used.fetch_sub(bytes, Relaxed);
+        self.connection.total.used.fetch_sub(bytes, Relaxed);
+    }
+}
+
+impl Drop for RequestAccount {
+    fn drop(&mut self) {
+        self.release(self.used());
+    }
+}
+
+/// Bytes that are charged to a request until this value is dropped.
+pub struct Charge {
+    request: Option<Arc<RequestAccount>>,
+    bytes: usize,
+}
+
+impl Charge {
+    /// Returns an empty charge of the calling handler's request. Outside a handler, the charge counts
+    /// towards no account.
+    pub fn current() -> Self {
+        Self { request: RequestAccount::current(), bytes: 0 }
+    }
+
+    pub fn connection(&self) -> Option<&Arc<ConnectionAccount>> {
+        self.request.as_ref().map(|request| &request.connection)
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn set(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        match &self.request {
+            Some(request) if bytes > before => request.add(bytes - before),
+            Some(request) if bytes < before => request.release(before - bytes),
+            _ => {}
+        }
+    }
+
+    /// Adds `bytes` that the caller could do without. Returns false, and adds nothing, if they would
+    /// put the account under pressure.
+    pub fn try_add(&mut self, bytes: usize) -> bool {
+        let fits = self.connection().is_none_or(|connection| connection.total.used() + bytes <= connection.total.limit / 2);
+        if fits {
+            self.set(self.bytes + bytes);
+        }
+        fits
+    }
+
+    /// Leaves the bytes charged until the request's account is dropped.
+    pub fn keep(&mut self) {
+        self.bytes = 0;
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+struct ChargedBytes {
+    data: Bytes,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for ChargedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    #[test]
+    fn charges_are_released_with_their_last_owner() {
+        let account = MemoryAccount::new(8 * MIB, || false);
+        let request = account.open(None).request(100);
+        let slice = request.charged(vec![0; MIB].into()).slice(..1);
+        let (mut dropped, mut kept) = (request.charge(), request.charge());
+        dropped.set(50);
+        kept.set(7);
+        kept.keep();
+        assert_eq!(account.used(), MIB + 157);
+        drop((dropped, kept, request));
+        assert_eq!(account.used(), MIB + 107);
+        drop(slice);
+        assert_eq!(account.used(), 0);
+        assert!(account.connections.lock().is_empty());
+    }
+
+    #[test]
+    fn optional_bytes_may_fill_half_of_the_account() {
+        let account = MemoryAccount::new(100, || false);
+        let mut charge = account.open(None).request(10).charge();
+        assert!(charge.try_add(40) && !charge.try_add(1));
+        assert_eq!(account.used(), 50);
+    }
+
+    #[test]
+    fn heaviest_connection_must_free_memory_only_if_the_process_is_full() {
+        for is_full in [false, true] {
+            let account = MemoryAccount::new(16 * MIB, move || is_full);
+            let requests = [MIB, 14 * MIB, 2 * MIB].map(|bytes| account.open(None).request(bytes));
+            assert!(account.is_exhausted());
+            assert_eq!(requests.each_ref().map(|request| request.connection.take_excess() > 0), [false, is_full, false]);
+        }
+    }
+}
