@@ -51,6 +51,22 @@ impl KeyRange {
         Self { start: key.clone(), end }
     }
 
+    /// Returns a copy that owns its bounds. The bounds of a decoded request are slices that keep the
+    /// whole request in memory.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        let end = match &self.end {
+            RangeEnd::Before(end) => RangeEnd::Before(Bytes::copy_from_slice(end)),
+            other => other.clone(),
+        };
+        Self { start: Bytes::copy_from_slice(&self.start), end }
+    }
+
+    /// Returns the total size of the bounds in bytes.
+    pub fn bound_bytes(&self) -> usize {
+        self.start.len() + if let RangeEnd::Before(end) = &self.end { end.len() } else { 0 }
+    }
+
     /// The whole key space.
     pub fn all() -> Self {
         Self { start: Bytes::new(), end: RangeEnd::Unbounded }

@@ -5,10 +5,10 @@
 //! Cancelling a request removes it from the queue. Work that has started keeps its permit until it
 //! ends. Outside a handler, work starts at once.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -18,49 +18,7 @@ use crate::memory::{ConnectionAccount, RequestAccount};
 pub const MAX_SMALL_WRITE_BYTES: usize = 16 << 10;
 /// A large write fails if the writes before it take longer.
 pub const MAX_WRITE_WAIT: Duration = Duration::from_secs(30);
-/// Large writes in progress may total this fraction of the account. A write exists in about five
-/// copies on its way through the log.
-const WRITE_SHARE: usize = 12;
 const PACED_BYTES_PER_SECOND: f64 = 200e6;
-/// Blocking calls that one connection may run at a time. All connections may run four times as many.
-static CONNECTION_SLOTS: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(4, |n| n.get().max(4)));
-
-pub(crate) struct SharedGates {
-    uploads: Mutex<()>,
-    /// In KiB.
-    writes: Arc<Semaphore>,
-    max_write_permits: u32,
-    slots: Arc<Semaphore>,
-}
-
-/// Passed before the shared gates, so that one connection cannot fill their queues.
-pub(crate) struct ConnectionGates {
-    uploads: Mutex<()>,
-    slots: Arc<Semaphore>,
-}
-
-impl SharedGates {
-    pub(crate) fn new(account_bytes: usize) -> Self {
-        let max_write_permits = (account_bytes / WRITE_SHARE / 1024).clamp(1, 1 << 28) as u32;
-        Self {
-            uploads: Mutex::default(),
-            writes: Arc::new(Semaphore::new(max_write_permits as usize)),
-            max_write_permits,
-            slots: Arc::new(Semaphore::new(4 * *CONNECTION_SLOTS)),
-        }
-    }
-
-    async fn admit_write(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        let permits = u32::try_from(bytes / 1024).unwrap_or(u32::MAX).min(self.max_write_permits);
-        self.writes.clone().acquire_many_owned(permits).await.ok()
-    }
-}
-
-impl Default for ConnectionGates {
-    fn default() -> Self {
-        Self { uploads: Mutex::default(), slots: Arc::new(Semaphore::new(*CONNECTION_SLOTS)) }
-    }
-}
 
 /// Permission to run one blocking call.
 pub struct Slot {
@@ -142,6 +100,7 @@ mod tests {
 
     use super::*;
     use crate::MemoryAccount;
+    use crate::gates::CONNECTION_SLOTS;
 
     const LONG: Duration = Duration::from_secs(60);
     const BRIEF: Duration = Duration::from_millis(5);

@@ -19,6 +19,7 @@ mod body;
 mod buffer;
 mod connection;
 mod frame;
+mod gates;
 mod hpack;
 mod huffman;
 mod memory;

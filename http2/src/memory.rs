@@ -27,7 +27,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tonic::Status;
 
-use crate::admission::{ConnectionGates, SharedGates};
+use crate::gates::{ConnectionGates, SharedGates};
 
 /// A transfer has stalled if it moves less than [`MIN_PROGRESS`] bytes in this time.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -124,9 +124,12 @@ impl MemoryAccount {
     }
 
     /// Makes the heaviest connections free `bytes` together. Among equals, the oldest is first.
+    /// Skips connections within an equal share of the limit: together they cannot exhaust it.
     fn shed(&self, mut bytes: usize) {
         // The lock is released first, because dropping a connection takes it.
         let mut connections: Vec<_> = self.connections.lock().values().filter_map(Weak::upgrade).collect();
+        let equal_share = self.limit / connections.len().max(1);
+        connections.retain(|connection| connection.used() > equal_share);
         // Bytes that a connection must free already are not demanded again.
         let retained = |connection: &ConnectionAccount| connection.used().saturating_sub(connection.excess.load(Relaxed));
         connections.sort_by_cached_key(|connection| Reverse(retained(connection)));
@@ -384,6 +387,14 @@ mod tests {
         let mut charge = account.open(None).request(10).charge();
         assert!(charge.try_add(40) && !charge.try_add(1));
         assert_eq!(account.used(), 50);
+    }
+
+    #[test]
+    fn light_connection_is_spared_while_heavy_ones_have_not_freed_their_memory_yet() {
+        let account = MemoryAccount::new(16 * MIB, || true);
+        let light = account.open(None).request(MIB / 16);
+        let heavy: Vec<_> = (0..40).map(|_| account.open(None).request(MIB)).collect();
+        assert!(heavy[0].connection.has_excess() && !light.connection.has_excess());
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! Invariant: wherever another message holds a stored pair, the generated type holds a [`RawKv`], the pair as encoded bytes.
 //! A pair is encoded once, when it is written, and spliced into every answer after that.
 
+pub mod methods;
 mod raw_kv;
 pub mod segment;
 

@@ -34,27 +34,22 @@ const REVISION_COST: i64 = 4;
 /// History read at once, in bytes of KeyValues.
 const CHUNK: usize = 1 << 20;
 
-fn is_short(range: &KeyRange) -> bool {
-    let end = if let RangeEnd::Before(end) = &range.end { end.len() } else { 0 };
-    range.start.len() + end <= LONGEST
-}
-
 impl CountCache {
     fn keep_tail(&mut self, tail: KeyRange, at: i64, count: i64) {
-        if is_short(&tail) {
+        if tail.bound_bytes() <= LONGEST {
             if self.tails.len() >= MOST {
                 self.tails.clear();
             }
-            self.tails.insert((tail, at), count);
+            self.tails.insert((tail.detached(), at), count);
         }
     }
 
     fn keep(&mut self, range: &KeyRange, at: i64, count: i64) {
-        if is_short(range) {
+        if range.bound_bytes() <= LONGEST {
             if self.asked.len() >= MOST {
                 self.asked.clear();
             }
-            self.asked.insert(range.clone(), (at, count));
+            self.asked.insert(range.detached(), (at, count));
         }
     }
 }
@@ -228,6 +223,16 @@ mod tests {
     fn page(start: &[u8], limit: i64, revision: i64) -> entry::Range {
         let (key, range_end) = (Bytes::copy_from_slice(start), Bytes::from_static(b"\0"));
         entry::Range { key, range_end, limit, revision, ..Default::default() }
+    }
+
+    #[test]
+    fn cached_count_does_not_retain_the_request() {
+        let (store, request) = (store(1100), Bytes::from(b"az".to_vec()));
+        let query = entry::Range { key: request.slice(..1), range_end: request.slice(1..), limit: 1, ..Default::default() };
+        assert_eq!(store.range(&query).unwrap().count, 1100);
+        drop(query);
+        assert_eq!(store.with_rows(|rows| rows.counts.lock().asked.len()), 1);
+        assert!(request.is_unique());
     }
 
     #[test]

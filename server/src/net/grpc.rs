@@ -13,6 +13,7 @@ use flate2::read::MultiGzDecoder;
 use futures::{TryStreamExt, stream};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use quorate_proto::methods::{CLIENT_STREAMS, ENDLESS, TXN};
 use tonic::Status;
 
 use super::grpc_timeout;
@@ -25,27 +26,6 @@ const ENCODING: &str = "grpc-encoding";
 const MIN_COUNTED_BYTES: usize = 1 << 10;
 /// The nesting that prost decodes.
 const MAX_DEPTH: usize = 100;
-const TXN: &str = "/etcdserverpb.KV/Txn";
-
-/// Methods that take a stream of requests.
-const CLIENT_STREAMS: [&str; 4] = [
-    "/etcdserverpb.Watch/Watch",
-    "/etcdserverpb.Lease/LeaseKeepAlive",
-    "/quorate.migration.v1.Migration/Import",
-    "/quorate.peer.v1.Peer/Snapshot",
-];
-
-/// Methods that may never end by themselves.
-const ENDLESS: [&str; 8] = [
-    "/etcdserverpb.Watch/Watch",
-    "/etcdserverpb.Lease/LeaseKeepAlive",
-    "/grpc.health.v1.Health/Watch",
-    "/v3lockpb.Lock/Lock",
-    "/v3electionpb.Election/Campaign",
-    "/v3electionpb.Election/Observe",
-    "/quorate.backup.v1.Backup/Deltas",
-    "/quorate.insight.v1.Insight/Activity",
-];
 
 pub(super) fn is_endless(path: &str) -> bool {
     ENDLESS.contains(&path)

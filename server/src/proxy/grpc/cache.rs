@@ -22,6 +22,8 @@ const BYTES: usize = 64 << 20;
 const FRESH: Duration = Duration::from_secs(5);
 /// How many writes are remembered for answers that were under way meanwhile.
 const WRITES: usize = 1024;
+/// A write with longer bounds is remembered only by its revision.
+const MAX_WRITE_BOUND_BYTES: usize = 1 << 10;
 
 /// A read and who asks: what makes two of them the same.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -88,7 +90,7 @@ impl RangeCache {
     /// Keeps an answer, unless a write went over it.
     pub fn add(&mut self, question: Question, request: &RangeRequest, answer: &RangeResponse, now: Instant) {
         let range = KeyRange::from_request(&request.key, &request.range_end);
-        let (seen, bytes) = (revision(answer), question.request.len() + answer.encoded_len());
+        let (seen, bytes) = (revision(answer), question.asker.token_bytes() + question.request.len() + range.bound_bytes() + answer.encoded_len());
         let passed = request.revision == 0
             && (seen < self.forgotten || self.writes.iter().any(|(written, revision)| seen < *revision && meet(written, &range)));
         if passed || (request.revision != 0 && request.revision < self.compacted) || bytes > self.max_bytes / 8 {
@@ -103,7 +105,7 @@ impl RangeCache {
         }
         self.uses += 1;
         self.bytes += bytes;
-        let kept = Kept { answer: answer.clone(), range, pinned: request.revision, bytes, at: now, used: self.uses };
+        let kept = Kept { answer: answer.clone(), range: range.detached(), pinned: request.revision, bytes, at: now, used: self.uses };
         self.kept.insert(question, kept);
     }
 
@@ -111,7 +113,11 @@ impl RangeCache {
     pub fn wrote(&mut self, range: KeyRange, at: Option<i64>) {
         self.retain(|kept| kept.pinned != 0 || at.is_some_and(|at| revision(&kept.answer) >= at) || !meet(&kept.range, &range));
         let Some(at) = at else { return };
-        self.writes.push_back((range, at));
+        if range.bound_bytes() > MAX_WRITE_BOUND_BYTES {
+            self.forgotten = self.forgotten.max(at);
+            return;
+        }
+        self.writes.push_back((range.detached(), at));
         if self.writes.len() > WRITES
             && let Some((_, at)) = self.writes.pop_front()
         {
@@ -176,6 +182,24 @@ mod tests {
         assert!(cache.get(&ask(&read("b", "d")), now).is_some());
         cache.wrote(KeyRange::all(), None);
         assert_eq!(cache.len(), 0);
+    }
+
+    #[test]
+    fn cache_does_not_retain_requests() {
+        let (mut cache, message) = (RangeCache::new(BYTES), Bytes::from(b"az".to_vec()));
+        let request = RangeRequest { key: message.slice(..1), range_end: message.slice(1..), ..Default::default() };
+        cache.wrote(KeyRange::from_request(&request.key, &request.range_end), Some(5));
+        cache.add(ask(&request), &request, &seen(5), Instant::now());
+        drop(request);
+        assert!(cache.len() == 1 && message.is_unique());
+    }
+
+    #[test]
+    fn write_with_a_long_key_is_not_stored_but_rejects_older_responses() {
+        let (mut cache, request) = (RangeCache::new(BYTES), read(&"k".repeat(MAX_WRITE_BOUND_BYTES + 1), ""));
+        cache.wrote(KeyRange::from_request(&request.key, &Bytes::new()), Some(6));
+        cache.add(ask(&request), &request, &seen(5), Instant::now());
+        assert_eq!((cache.len(), cache.writes.len()), (0, 0));
     }
 
     /// An answer is young for a while only, but one of a past revision stays true until that is compacted.

@@ -19,6 +19,10 @@ impl Identity {
         self.0.is_none()
     }
 
+    pub fn token_bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, |(_, token)| token.len())
+    }
+
     /// A request of the proxy's own in this one's name.
     pub fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);

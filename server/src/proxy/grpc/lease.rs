@@ -29,6 +29,8 @@ const MAX_IN_FLIGHT: usize = 16_384;
 const RENEWAL_BYTES: usize = 2560;
 /// Renewals that are remembered.
 const REMEMBERED: usize = 16_384;
+/// Renewals with a longer token are not remembered.
+const MAX_REMEMBERED_TOKEN_BYTES: usize = 1 << 10;
 
 /// The service. Clones share all of it.
 #[derive(Clone)]
@@ -147,7 +149,7 @@ impl Lease {
         if newest.len() >= REMEMBERED {
             newest.retain(|_, (at, renewal)| standing(renewal, at.elapsed()).is_some());
         }
-        if newest.len() < REMEMBERED {
+        if newest.len() < REMEMBERED && key.0.token_bytes() <= MAX_REMEMBERED_TOKEN_BYTES {
             newest.insert(key, (at, renewal));
         }
     }
