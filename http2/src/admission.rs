@@ -1,4 +1,4 @@
-//! Bounds the expensive work that requests start: large uploads, large writes and blocking calls.
+//! Bounds the expensive work that requests start: large uploads, large writes, logins and blocking calls.
 //!
 //! A permit is never held while waiting for a client. A connection does not poll the handler of a
 //! client that has stopped reading, so every permit is acquired and released in a task of its own.
@@ -8,7 +8,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -19,11 +18,6 @@ pub const MAX_SMALL_WRITE_BYTES: usize = 16 << 10;
 /// A large write fails if the writes before it take longer.
 pub const MAX_WRITE_WAIT: Duration = Duration::from_secs(30);
 const PACED_BYTES_PER_SECOND: f64 = 200e6;
-
-/// Permission to run one blocking call.
-pub struct Slot {
-    _permits: [Option<OwnedSemaphorePermit>; 2],
-}
 
 fn current_connection() -> Option<Arc<ConnectionAccount>> {
     RequestAccount::current().map(|request| request.connection().clone())
@@ -66,27 +60,28 @@ pub async fn run_write<T: Send + 'static>(
     .await?
 }
 
-/// Calls `start` when a slot is free, and awaits the future that it returns.
-pub async fn with_slot<F>(start: impl FnOnce(Slot) -> F + Send + 'static) -> Result<F::Output, JoinError>
-where
-    F: Future<Output: Send + 'static> + Send,
-{
-    let Some(connection) = current_connection() else { return Ok(start(Slot { _permits: [None, None] }).await) };
+/// Runs `hashing` when few other logins of the connection are in progress, so that one connection cannot
+/// queue many hashes ahead of the others.
+pub async fn run_login<T: Send + 'static>(hashing: impl Future<Output = T> + Send + 'static) -> Result<T, JoinError> {
+    let Some(connection) = current_connection() else { return Ok(hashing.await) };
     in_task(async move {
-        let own = connection.gates.slots.clone().acquire_owned().await.ok();
-        let shared = connection.total().gates.slots.clone().acquire_owned().await.ok();
-        start(Slot { _permits: [own, shared] }).await
+        let _permit = connection.gates.logins.acquire().await;
+        hashing.await
     })
     .await
 }
 
 /// Runs `work` on the blocking pool when a slot is free.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
-    with_slot(|slot| {
+    let Some(connection) = current_connection() else { return tokio::task::spawn_blocking(work).await };
+    in_task(async move {
+        let own = connection.gates.slots.clone().acquire_owned().await;
+        let shared = connection.total().gates.slots.clone().acquire_owned().await;
         tokio::task::spawn_blocking(move || {
-            let _slot = slot;
+            let _permits = (own, shared);
             work()
         })
+        .await
     })
     .await?
 }
@@ -121,6 +116,16 @@ mod tests {
         // A queued call that was cancelled never starts.
         busy.scope(run_blocking(|| ())).await.unwrap();
         assert!(started.load(SeqCst) <= *CONNECTION_SLOTS);
+    }
+
+    #[tokio::test]
+    async fn waiting_logins_block_no_read() {
+        let account = MemoryAccount::new(1 << 20, || false);
+        let requests: Vec<_> = (0..5 * *CONNECTION_SLOTS).map(|_| account.open(None).request(0)).collect();
+        let login = |request: &Arc<RequestAccount>| tokio::spawn(request.scope(run_login(std::future::pending::<()>())));
+        let _logins: Vec<_> = requests.iter().cycle().take(requests.len() * *CONNECTION_SLOTS).map(login).collect();
+        tokio::time::sleep(BRIEF).await;
+        timeout(LONG, requests[0].scope(run_blocking(|| ()))).await.unwrap().unwrap();
     }
 
     #[tokio::test]

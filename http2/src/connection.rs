@@ -25,7 +25,7 @@ use super::output::Output;
 use super::ready::{PlaceWaker, ReadyQueue};
 use super::request::HeadReader;
 use super::stream::Streams;
-use super::{Answers, CONNECTION_WINDOW, FIRST_WINDOW, HEADER_LIST, Settings, UnaryCalls, buffer};
+use super::{Answers, CONNECTION_WINDOW, FIRST_WINDOW, HEADER_LIST, MIN_PROGRESS, Settings, UnaryCalls, buffer};
 
 /// With more than this to write, nothing is read and no body is asked for more.
 const FULL: usize = 256 << 10;
@@ -76,6 +76,8 @@ pub struct Connection<S, A, C> {
     /// The tick since which a header block has been incomplete.
     header_block_since: Option<u32>,
     ticks: u32,
+    /// The last tick at which the client had read another [`MIN_PROGRESS`] bytes, and the bytes since.
+    progress: (u32, usize),
     /// The highest stream so far.
     last: u32,
     /// The client has said its settings.
@@ -171,6 +173,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             block: None,
             header_block_since: None,
             ticks: 0,
+            progress: (0, 0),
             last: 0,
             is_begun: false,
             returned: 0,
@@ -233,8 +236,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             if self.phase == Phase::Last && self.streams.len() == 0 {
                 self.phase = Phase::Over;
             }
-            written += self.output.len();
-            if self.output.poll_flush(Pin::new(&mut self.io), cx)?.is_pending() {
+            let unwritten = self.output.len();
+            let flush = self.output.poll_flush(Pin::new(&mut self.io), cx)?;
+            written += unwritten;
+            self.progress.1 += unwritten - self.output.len();
+            if self.progress.1 >= MIN_PROGRESS {
+                self.progress = (self.ticks, 0);
+            }
+            if flush.is_pending() {
                 // With a full output it is the socket that wakes us.
                 if !self.due.is_empty() || (is_busy && self.output.len() <= FULL) {
                     break;

@@ -8,7 +8,8 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 /// copies on its way through the log.
 const WRITE_SHARE: usize = 12;
 /// Blocking calls that one connection may run at a time. All connections may run four times as many.
-pub(crate) static CONNECTION_SLOTS: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(4, |n| n.get().max(4)));
+pub(crate) static CONNECTION_SLOTS: LazyLock<usize> =
+    LazyLock::new(|| std::thread::available_parallelism().map_or(4, |n| n.get().max(4)));
 
 pub(crate) struct SharedGates {
     pub(crate) uploads: Mutex<()>,
@@ -20,6 +21,8 @@ pub(crate) struct SharedGates {
 
 /// Passed before the shared gates, so that one connection cannot fill their queues.
 pub(crate) struct ConnectionGates {
+    /// Logins pass no shared gate here, because hashing has its own limit.
+    pub(crate) logins: Semaphore,
     pub(crate) uploads: Mutex<()>,
     pub(crate) slots: Arc<Semaphore>,
 }
@@ -44,6 +47,10 @@ impl SharedGates {
 
 impl Default for ConnectionGates {
     fn default() -> Self {
-        Self { uploads: Mutex::default(), slots: Arc::new(Semaphore::new(*CONNECTION_SLOTS)) }
+        Self {
+            logins: Semaphore::new(*CONNECTION_SLOTS),
+            uploads: Mutex::default(),
+            slots: Arc::new(Semaphore::new(*CONNECTION_SLOTS)),
+        }
     }
 }

@@ -92,6 +92,11 @@ pub(super) struct Stream {
 }
 
 impl Stream {
+    /// Returns true if the response waits for the stream's own window.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.blocked_at.is_some()
+    }
+
     pub(super) fn charged_bytes(&self) -> usize {
         self.account.as_ref().map_or(0, |account| account.used())
     }

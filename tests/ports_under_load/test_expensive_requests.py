@@ -73,7 +73,19 @@ class ClientPortTest(AmplificationTests, OnClientPort, PortTest):
 
 
 class GrpcProxyTest(AmplificationTests, OnGrpcProxy, PortTest):
-    pass
+    def test_large_campaigns_block_no_write_and_can_be_cancelled(self):
+        def wait_for_candidates(count):
+            self.wait_for(lambda: self.server.count_keys(messages.get_prefix(b"election/")) == count, f"{count} candidates")
+
+        connection, campaigns = Connection(self.port), []
+        for lease in range(1, 6):
+            self.server.call(messages.LEASE_GRANT, messages.lease_grant(lease))
+            campaigns.append(connection.start_call(messages.CAMPAIGN, messages.acquire(b"election", lease) + field(3, bytes(900_000))))
+            wait_for_candidates(lease)
+        self.server.call(messages.PUT, messages.put(b"key", bytes(200_000)))
+        for stream in campaigns[1:]:
+            stream.cancel()
+        wait_for_candidates(1)
 
 
 class CancellationTest(PortTest):

@@ -1,5 +1,7 @@
 """Responses that are large, or that the client reads slowly or not at all."""
 
+import http.client
+import os
 import time
 
 import messages
@@ -11,6 +13,8 @@ from messages import OK, RANGE, envelope
 from raw_http2 import DEFAULT_WINDOW, Connection, grpc_headers
 
 UNREAD_CALLS = 200
+PREV_KV = messages.field(4, 1)
+ASCENDING_BY_VALUE = messages.field(5, 1) + messages.field(6, 4)
 
 
 class UnreadResponseTests:
@@ -94,8 +98,74 @@ class ClientPortTest(UnreadResponseTests, OnClientPort, PortTest):
             self.assertGreater(stream.received_bytes, 100_000_000)
 
 
+class LargeValuesTest(PortTest):
+    """Small requests whose responses, or the work for them, would not fit in memory."""
+
+    COUNT = 120
+
+    def setUp(self):
+        super().setUp()
+        self.member = self.start_member("--enable-v2")
+        self.start_bystander(self.member)
+
+    def fill(self):
+        return self.member.fill(b"large/", self.COUNT, 1_000_000)
+
+    def assert_returns_all_values(self, path, message):
+        stream = Connection(self.member.port).call(path, message)
+        self.assert_status(stream, OK)
+        self.assertGreater(stream.received_bytes, self.COUNT * 1_000_000)
+
+    def test_txn_that_writes_and_reads_single_keys(self):
+        gets = [messages.get(key) for key in self.fill()]
+        self.assert_returns_all_values(messages.TXN, messages.txn(gets, [messages.put(b"other")]))
+
+    def test_txn_that_returns_previous_values(self):
+        puts = [messages.put(key) + PREV_KV for key in self.fill()]
+        self.assert_returns_all_values(messages.TXN, messages.txn(puts=puts))
+
+    def test_nested_txn_that_reads_one_value_many_times(self):
+        # Only a value on disk is copied for each read.
+        key = self.member.fill(b"large/", 20, 1_000_000)[0]
+        nested = messages.field(2, messages.field(4, messages.txn([messages.get(key)] * 12))) * (self.COUNT // 12)
+        self.assert_returns_all_values(messages.TXN, nested)
+
+    def test_concurrent_puts_that_return_previous_values(self):
+        keys, connection = self.fill(), Connection(self.member.port, stream_window=DEFAULT_WINDOW)
+        streams = [connection.start_call(messages.PUT, messages.put(key) + PREV_KV) for key in keys]
+        self.sustain_load(lambda: all(stream.received_bytes or stream.is_ended for stream in streams))
+        self.assert_pending_or_unavailable(streams)
+
+    def test_list_of_small_values_followed_by_large_ones(self):
+        self.fill()
+        for batch in range(20):
+            self.member.call(messages.TXN, messages.txn(puts=[messages.put(b"large/.%d/%d" % (batch, n)) for n in range(100)]))
+        self.assert_returns_all_values(RANGE, messages.get_prefix(b"large/"))
+
+    def test_sort_by_value_is_rejected_unless_it_has_a_limit(self):
+        self.fill()
+        request = messages.get_prefix(b"large/") + ASCENDING_BY_VALUE
+        self.assert_status(Connection(self.member.port).call(RANGE, request), messages.RESOURCE_EXHAUSTED)
+        self.assertEqual(len(messages.read_fields(self.member.call(RANGE, request + messages.field(3, 3)), 2)), 3)
+
+    def test_v2_listing_is_rejected(self):
+        form = {"content-type": "application/x-www-form-urlencoded"}
+        client = http.client.HTTPConnection("127.0.0.1", self.member.port, timeout=http2.HANG_SECONDS)
+        self.addCleanup(client.close)
+        for index in range(self.COUNT // 2):
+            client.request("PUT", f"/v2/keys/large/{index}", "value=" + os.urandom(500_000).hex(), form)
+            self.assertIn(b'"action":"set"', client.getresponse().read())
+        client.request("GET", "/v2/keys/large")
+        self.assertIn(b"raise --memory-limit", client.getresponse().read())
+
+
 class GrpcProxyTest(UnreadResponseTests, OnGrpcProxy, PortTest):
-    pass
+    def test_list_is_served_up_to_the_size_of_the_account(self):
+        self.server.fill(b"list/a", 30, 1_000_000)
+        self.server.fill(b"list/b", 20, 1_000_000)
+        self.start_bystander(self.server)
+        for prefix, status in (b"list/a", OK), (b"list/", messages.RESOURCE_EXHAUSTED):
+            self.assert_status(Connection(self.port).call(RANGE, messages.get_prefix(prefix)), status)
 
 
 class MetricsPortTest(OnMetricsPort, PortTest):
@@ -126,6 +196,22 @@ class FairnessTest(PortTest):
         read_slowly_until(lambda: is_ping_answered() and get.is_ended)
         self.assert_status(get, OK)
         self.assertLess(connection.received_bytes - received_before, total_bytes // 4)
+
+    def test_watches_that_wait_behind_each_other_are_not_rejected(self):
+        member = self.start_member()
+        connection = Connection(member.port, has_small_buffers=True)
+        watches = [connection.start_call(messages.WATCH, messages.watch(messages.get(b"key")), end=False) for _ in range(100)]
+        self.wait_for(lambda: all(stream.received_bytes for stream in watches), "the watches to be created")
+        connection.set_reading(False)
+        member.call(messages.PUT, messages.put(b"key", os.urandom(500_000)))
+        started = time.monotonic()
+        # The client reads 1 MB/s, so each watch has its turn every 6 s.
+        while (elapsed := time.monotonic() - started) < 6:
+            connection.set_reading(connection.received_bytes < elapsed * 1e6)
+            sockets.run_for(0.001)
+        connection.set_reading(True)
+        self.wait_for(lambda: all(stream.received_bytes > 500_000 or stream.is_ended for stream in watches), "the events")
+        self.assertEqual([stream for stream in watches if stream.is_ended], [])
 
     def test_ping_and_small_get_overtake_8_slowly_read_lists(self):
         self.assert_small_get_overtakes_lists(8)

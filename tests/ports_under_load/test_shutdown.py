@@ -1,13 +1,14 @@
 """After SIGTERM, finite calls complete and endless calls end at once with Unavailable."""
 
 import signal
+import socket
 import time
 
 import messages
 import sockets
 from harness import MAX_WAIT_SECONDS, OnClientPort, OnGrpcProxy, PortTest
 from messages import OK, PUT, envelope
-from raw_http2 import DEFAULT_WINDOW, LARGE_WINDOW, Connection, grpc_headers
+from raw_http2 import DEFAULT_WINDOW, HANG_SECONDS, LARGE_WINDOW, Connection, grpc_headers
 
 REQUEST_TIMEOUT_SECONDS = 7
 
@@ -85,7 +86,15 @@ class ShutdownTests:
 
 
 class MemberTest(ShutdownTests, OnClientPort, PortTest):
-    pass
+    def test_json_keep_alive_ends_with_an_error(self):
+        self.server.call(messages.LEASE_GRANT, messages.lease_grant(1))
+        with socket.create_connection(("127.0.0.1", self.port), HANG_SECONDS) as client, client.makefile("rb") as lines:
+            head = b"POST /v3/lease/keepalive HTTP/1.1\r\nHost: 127.0.0.1\r\nTransfer-Encoding: chunked\r\n\r\n"
+            client.sendall(head + b'8\r\n{"ID":1}\r\n')
+            self.assertTrue(any(b'"TTL"' in line for line in lines))
+            self.server.terminate()
+            self.assertTrue(any(b"server stopped" in line for line in lines))
+        self.assert_exits_cleanly()
 
 
 class GrpcProxyTest(ShutdownTests, OnGrpcProxy, PortTest):

@@ -255,6 +255,10 @@ class PeerPortTest(OnPeerPort, UploadTest):
     def test_incomplete_messages_stay_within_the_memory_limit(self):
         self.send_incomplete_messages(self.port, messages.PEER_MEMBERS, LARGE_MESSAGE_BYTES)
 
+    def test_message_above_4_mib_is_accepted(self):
+        # A snapshot chunk is as large as its largest value, which --max-request-bytes decides.
+        self.assert_status(Connection(self.port).call(messages.PEER_MEMBERS, messages.field(15, bytes(5_000_000))), OK)
+
     def test_one_message_larger_than_the_memory_limit_is_not_buffered(self):
         for path in messages.PEER_MEMBERS, messages.PEER_SNAPSHOT:
             stream = Connection(self.port).open(grpc_headers(path)).send(envelope_header(2 * EXCESS_BYTES))

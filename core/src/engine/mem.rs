@@ -133,8 +133,13 @@ impl Engine for Arc<MemEngine> {
         self.as_ref().get(family, key)
     }
 
-    fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError> {
-        self.as_ref().get_many(family, keys)
+    fn get_many(
+        &self,
+        family: ColumnFamilyId,
+        keys: &[Bytes],
+        max_bytes: usize,
+    ) -> Result<Option<Vec<Option<Bytes>>>, EngineError> {
+        self.as_ref().get_many(family, keys, max_bytes)
     }
 
     fn cursor<'a>(
@@ -172,9 +177,15 @@ impl Engine for MemEngine {
         Ok(self.inner.read().families[family as usize].get(key).cloned())
     }
 
-    fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError> {
+    fn get_many(
+        &self,
+        family: ColumnFamilyId,
+        keys: &[Bytes],
+        max_bytes: usize,
+    ) -> Result<Option<Vec<Option<Bytes>>>, EngineError> {
         let inner = self.inner.read();
-        Ok(keys.iter().map(|k| inner.families[family as usize].get(k).cloned()).collect())
+        let rows: Vec<_> = keys.iter().map(|k| inner.families[family as usize].get(k).cloned()).collect();
+        Ok(Some(rows).filter(|rows| rows.iter().flatten().map(Bytes::len).sum::<usize>() <= max_bytes))
     }
 
     fn cursor<'a>(

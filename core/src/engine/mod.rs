@@ -141,8 +141,10 @@ pub struct EngineSizes {
 /// Sorted durable rows. One writer, many readers.
 pub trait Engine: Send + Sync + 'static {
     fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
-    /// Several point reads, answered in order; not all as of one moment.
-    fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError>;
+    /// Returns the rows of `keys` in order, not all as of one moment. Stops early and returns `None` if
+    /// they exceed `max_bytes` together.
+    fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes], max_bytes: usize)
+    -> Result<Option<Vec<Option<Bytes>>>, EngineError>;
     /// A cursor at the first row in `lower..upper` (no upper bound when `None`).
     fn cursor<'a>(
         &'a self,

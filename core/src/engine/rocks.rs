@@ -391,19 +391,29 @@ impl Engine for RocksEngine {
         Ok(found.map(|v| Bytes::copy_from_slice(&v)))
     }
 
-    fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError> {
+    fn get_many(
+        &self,
+        family: ColumnFamilyId,
+        keys: &[Bytes],
+        max_bytes: usize,
+    ) -> Result<Option<Vec<Option<Bytes>>>, EngineError> {
         // Neighbours share their blocks.
         let mut order: Vec<usize> = (0..keys.len()).collect();
         order.sort_unstable_by_key(|place| &keys[*place]);
-        let mut rows = vec![None; keys.len()];
+        let (mut rows, mut bytes) = (vec![None; keys.len()], 0);
         for places in order.chunks(AT_ONCE) {
             scheduling::give_way();
             let found = self.db.batched_multi_get_cf(self.cf(family), places.iter().map(|place| &keys[*place]), true);
             for (place, row) in places.iter().zip(found) {
-                rows[*place] = row.map_err(fail)?.map(|row| Bytes::copy_from_slice(&row));
+                let Some(row) = row.map_err(fail)? else { continue };
+                bytes += row.len();
+                if bytes > max_bytes {
+                    return Ok(None);
+                }
+                rows[*place] = Some(Bytes::copy_from_slice(&row));
             }
         }
-        Ok(rows)
+        Ok(Some(rows))
     }
 
     fn cursor<'a>(
@@ -518,7 +528,9 @@ mod tests {
         engine.flush().unwrap();
         for count in [0, 1, AT_ONCE as u32, 250] {
             let asked = (0..count).map(|n| n * 37 % 101);
-            let found = engine.get_many(ColumnFamilyId::Log, &asked.clone().map(key).collect::<Vec<_>>()).unwrap();
+            let get = |max_bytes| engine.get_many(ColumnFamilyId::Log, &asked.clone().map(key).collect::<Vec<_>>(), max_bytes);
+            assert_eq!(get(10).unwrap().is_none(), count > 1);
+            let found = get(usize::MAX).unwrap().unwrap();
             assert_eq!(found, asked.map(|n| row(n).filter(|_| n < 100)).collect::<Vec<_>>());
         }
     }

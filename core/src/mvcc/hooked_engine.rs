@@ -63,10 +63,15 @@ impl Engine for Arc<Hooked> {
         self.rows.get(family, key)
     }
 
-    fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError> {
+    fn get_many(
+        &self,
+        family: ColumnFamilyId,
+        keys: &[Bytes],
+        max_bytes: usize,
+    ) -> Result<Option<Vec<Option<Bytes>>>, EngineError> {
         self.asked.fetch_add(keys.len(), Ordering::SeqCst);
         self.meet(At::Values);
-        self.rows.get_many(family, keys)
+        self.rows.get_many(family, keys, max_bytes)
     }
 
     fn cursor<'a>(

@@ -78,6 +78,9 @@ pub enum ReadError {
     /// The revision is newer than the store.
     #[error("required revision is a future revision")]
     FutureRevision,
+    /// Selecting the pairs of a range needs more memory than [`Store::set_max_selection_bytes`] allows.
+    #[error("the range is too large to sort or filter in memory; request fewer keys, or raise --memory-limit")]
+    SelectionTooLarge,
     /// A row is missing or malformed: this member's data cannot be trusted.
     #[error("corrupt data: {0}")]
     Corrupt(String),
@@ -214,8 +217,7 @@ pub(crate) struct StoreVersion {
     /// Live keys of the durable rows, kept beside them.
     base_live: AtomicI64,
     frozen_changed: Condvar,
-    /// Held while a long list is sorted.
-    sorting: Mutex<()>,
+    selections: Arc<selection::SelectionLimit>,
     frozen_gate: Mutex<FreezeState>,
     counts: Mutex<counts::CountCache>,
     pairs: kv_cache::KvCache,
@@ -248,6 +250,7 @@ impl StoreVersion {
         policy: FlushPolicy,
         thresholds: Thresholds,
         stats: Arc<Stats>,
+        selections: Arc<selection::SelectionLimit>,
     ) -> Result<Self, EngineError> {
         let applied = base.get(ColumnFamilyId::Sys, &sys::single(sys::APPLIED))?;
         let revision = match applied {
@@ -288,7 +291,7 @@ impl StoreVersion {
             base_usage: AtomicI64::new(usage),
             base_live: AtomicI64::new(live),
             frozen_changed: Condvar::new(),
-            sorting: Mutex::default(),
+            selections,
             frozen_gate: Mutex::default(),
             counts: Mutex::default(),
             pairs: kv_cache::KvCache::new(2 * policy.freeze_bytes),

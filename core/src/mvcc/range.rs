@@ -107,7 +107,7 @@ impl StoreVersion {
         if q.count_only {
             return Ok(counted(self.count_at(range, at, None, caches)?));
         }
-        let Selection { mut versions, count, more } = self.select(q, range, at, caches)?;
+        let Selection { mut versions, count, more, .. } = self.select(q, range, at, caches)?;
         Ok(RangeResult { kvs: self.load_all(&versions.read(usize::MAX))?, more, ..counted(count) })
     }
 
@@ -160,11 +160,12 @@ impl StoreVersion {
         let mut page = Page { kvs: Vec::with_capacity(found.len()), next };
         let (mut bytes, mut loaded) = (0, 0);
         // Sizes are known only once values are in memory, so they are loaded in groups that grow while values are small.
-        let mut group = LOAD_FIRST;
+        let (mut group, max_load_bytes) = (LOAD_FIRST, max_bytes.saturating_mul(2));
         while loaded < found.len() {
             let upto = (loaded + group).min(found.len());
             let (keys, found) = (&keys[loaded..upto], &found[loaded..upto]);
-            let kvs = if keys_only { self.without_values(keys, found)? } else { self.load_all(found)? };
+            let kvs = if keys_only { self.without_values(keys, found)? } else { self.load_prefix(found, max_load_bytes)? };
+            let count = kvs.len();
             for (key, kv) in keys.iter().zip(kvs) {
                 bytes += kv.0.len();
                 if !page.kvs.is_empty() && bytes > max_bytes {
@@ -173,16 +174,16 @@ impl StoreVersion {
                 }
                 page.kvs.push(kv);
             }
-            loaded = upto;
+            loaded += count;
             let average = (bytes / loaded).max(1);
-            group = ((max_bytes.saturating_sub(bytes) / average) + 1).clamp(1, 8 * group);
+            group = ((max_bytes.saturating_sub(bytes) / average) + 1).clamp(1, 8 * count);
         }
         Ok(page)
     }
 }
 
 /// Values that a page loads first, before it knows how large they are.
-const LOAD_FIRST: usize = 16;
+const LOAD_FIRST: usize = 4;
 
 #[cfg(test)]
 mod tests {

@@ -113,8 +113,20 @@ impl StoreVersion {
 
     /// The KeyValues of several versions, in order.
     pub(super) fn load_all(&self, found: &[VersionRef]) -> Result<Vec<RawKv>, EngineError> {
-        let wanted: Vec<Bytes> = found.iter().filter(|f| f.kv.is_none()).map(|f| log::key(f.rev, f.tombstone)).collect();
-        let mut rows = self.base.get_many(ColumnFamilyId::Log, &wanted)?.into_iter();
+        self.load_prefix(found, usize::MAX)
+    }
+
+    /// Returns the key-values of the first versions, at least one. Returns fewer than all if that would
+    /// read more than `max_bytes`, because the size of a value is unknown until it is read.
+    pub(super) fn load_prefix(&self, mut found: &[VersionRef], max_bytes: usize) -> Result<Vec<RawKv>, EngineError> {
+        let mut rows = loop {
+            let wanted: Vec<Bytes> = found.iter().filter(|f| f.kv.is_none()).map(|f| log::key(f.rev, f.tombstone)).collect();
+            let max_bytes = if found.len() > 1 { max_bytes } else { usize::MAX };
+            match self.base.get_many(ColumnFamilyId::Log, &wanted, max_bytes)? {
+                Some(rows) => break rows.into_iter(),
+                None => found = &found[..found.len().div_ceil(8)],
+            }
+        };
         let mut next = |f: &VersionRef| match &f.kv {
             Some(kv) => Ok(RawKv(kv.clone())),
             None => rows.next().flatten().map(RawKv).ok_or_else(|| missing(f.rev)),

@@ -8,10 +8,44 @@ use super::versions::Versions;
 use super::{Caches, ReadError, StoreVersion, VersionRef, counts, encode};
 use crate::types::{KeyRange, Revision};
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use quorate_proto::entry::{Range, SortOrder, SortTarget};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Rankings of more versions take turns, so that their memory does not add up.
-const LONG_RANKING: usize = 16_384;
+/// Larger selections take turns, so that their memory does not add up.
+const MAX_CONCURRENT_BYTES: usize = 1 << 20;
+/// The memory of a selected version beside its key and value, including the space to sort it.
+const VERSION_BYTES: usize = 64;
+
+/// Bounds the memory of the selections of one store.
+pub(crate) struct SelectionLimit {
+    turn: Mutex<()>,
+    pub max_bytes: AtomicUsize,
+}
+
+impl Default for SelectionLimit {
+    fn default() -> Self {
+        Self { turn: Mutex::default(), max_bytes: AtomicUsize::new(usize::MAX) }
+    }
+}
+
+impl SelectionLimit {
+    /// Lets a selection grow to `bytes`. A large selection first waits for its `turn`.
+    fn admit<'a>(&'a self, bytes: usize, turn: &mut Option<MutexGuard<'a, ()>>) -> Result<(), ReadError> {
+        if bytes > self.max_bytes.load(Ordering::Relaxed) {
+            return Err(ReadError::SelectionTooLarge);
+        }
+        if bytes > MAX_CONCURRENT_BYTES {
+            turn.get_or_insert_with(|| self.turn.lock());
+        }
+        Ok(())
+    }
+}
+
+/// Returns the memory of a pair that a selection for `q` has built.
+fn built_bytes(q: &Range, kv: Option<&Bytes>) -> usize {
+    kv.filter(|_| q.keys_only).map_or(0, |kv| VERSION_BYTES + kv.len())
+}
 
 /// What a range answers with, before values are read.
 pub(super) struct Selection {
@@ -20,6 +54,8 @@ pub(super) struct Selection {
     pub count: i64,
     /// The limit cut something off.
     pub more: bool,
+    /// The memory of the pairs without values in `versions`.
+    pub bytes: usize,
 }
 
 fn limit(q: &Range) -> usize {
@@ -40,16 +76,39 @@ pub(super) fn selects_all(q: &Range) -> bool {
 }
 
 /// The first `limit` versions by a rank; those of one rank stay in the order in which they came, as in etcd.
-struct Ranking<R> {
+struct Ranking<'a, R> {
     /// With the pair where it is in memory; most are not.
     best: Vec<(R, Revision, Option<Box<Bytes>>)>,
+    /// The memory of `best`.
+    bytes: usize,
+    query: &'a Range,
     limit: usize,
     descends: bool,
     more: bool,
 }
 
-impl<R: Ord> Ranking<R> {
+/// The value by which a version is sorted.
+trait Rank: Ord {
+    fn heap_bytes(&self) -> usize {
+        0
+    }
+}
+
+impl Rank for i64 {}
+impl Rank for u64 {}
+impl Rank for Bytes {
+    fn heap_bytes(&self) -> usize {
+        self.len()
+    }
+}
+
+impl<R: Rank> Ranking<'_, R> {
+    fn entry_bytes(&self, rank: &R, kv: Option<&Bytes>) -> usize {
+        VERSION_BYTES + rank.heap_bytes() + built_bytes(self.query, kv)
+    }
+
     fn push(&mut self, rank: R, found: VersionRef) {
+        self.bytes += self.entry_bytes(&rank, found.kv.as_ref());
         self.best.push((rank, found.rev, found.kv.map(Box::new)));
         if self.best.len() / 2 >= self.limit {
             self.cut();
@@ -61,6 +120,7 @@ impl<R: Ord> Ranking<R> {
         self.best.sort_by(|(a, ..), (b, ..)| if descends { b.cmp(a) } else { a.cmp(b) });
         self.more |= self.best.len() > self.limit;
         self.best.truncate(self.limit);
+        self.bytes = self.best.iter().map(|(rank, _, kv)| self.entry_bytes(rank, kv.as_deref())).sum();
     }
 }
 
@@ -76,24 +136,28 @@ impl StoreVersion {
             SortTarget::Mod => self.select_ranked(q, range, at, caches, |found| Ok(found.rev.main)),
             SortTarget::Create => self.select_ranked(q, range, at, caches, |found| Ok(self.numbers(found)?.0)),
             SortTarget::Version => self.select_ranked(q, range, at, caches, |found| Ok(self.numbers(found)?.1)),
-            SortTarget::Value => self.select_ranked(q, range, at, caches, |found| Ok(self.load_decoded(found)?.value)),
+            SortTarget::Value => self.select_ranked(q, range, at, caches, |found| {
+                // A slice would keep the key in memory as well.
+                Ok(Bytes::copy_from_slice(&self.load_decoded(found)?.value))
+            }),
         }
     }
 
     fn select_first(&self, q: &Range, range: &KeyRange, at: i64, caches: Caches) -> Result<Selection, ReadError> {
-        let (mut versions, mut more) = (Versions::default(), false);
+        let (mut versions, mut more, mut bytes, mut turn) = (Versions::default(), false, 0, None);
         let count = self.walk_filtered(q, range, at, caches, limit(q).saturating_add(1), |key, found| {
             more = versions.len() == limit(q);
             if !more {
                 let found = self.as_shown(q, key, found)?;
+                bytes += built_bytes(q, found.kv.as_ref());
                 versions.push(found.rev, found.kv);
             }
-            Ok(())
+            self.selections.admit(bytes, &mut turn)
         })?;
-        Ok(Selection { versions, count, more })
+        Ok(Selection { versions, count, more, bytes })
     }
 
-    fn select_ranked<R: Ord>(
+    fn select_ranked<R: Rank>(
         &self,
         q: &Range,
         range: &KeyRange,
@@ -103,20 +167,18 @@ impl StoreVersion {
     ) -> Result<Selection, ReadError> {
         // Given a target but neither an order nor a filter, etcd sorts the first keys alone: one more than the limit.
         let most = if q.sort_order() == SortOrder::None && !is_filtered(q) { limit(q).saturating_add(1) } else { usize::MAX };
-        let mut ranking =
-            Ranking { best: Vec::new(), limit: limit(q), descends: q.sort_order() == SortOrder::Descend, more: false };
+        let descends = q.sort_order() == SortOrder::Descend;
+        let mut ranking = Ranking { best: Vec::new(), bytes: 0, query: q, limit: limit(q), descends, more: false };
         let mut turn = None;
         let count = self.walk_filtered(q, range, at, caches, most, |key, found| {
-            if ranking.best.len() >= LONG_RANKING {
-                turn.get_or_insert_with(|| self.sorting.lock());
-            }
             ranking.push(rank(&found)?, self.as_shown(q, key, found)?);
-            Ok(())
+            self.selections.admit(ranking.bytes, &mut turn)
         })?;
         ranking.cut();
+        let bytes = ranking.best.iter().map(|(.., kv)| built_bytes(q, kv.as_deref())).sum();
         let mut versions = Versions::default();
         ranking.best.into_iter().for_each(|(_, rev, kv)| versions.push(rev, kv.map(|kv| *kv)));
-        Ok(Selection { versions, count, more: ranking.more })
+        Ok(Selection { versions, count, more: ranking.more, bytes })
     }
 
     /// Gives the first `most` versions that pass the filters to `take`, in the order of their keys, and counts all keys.
@@ -178,7 +240,6 @@ mod tests {
     use proptest::prelude::*;
     use quorate_proto::mvccpb::KeyValue;
     use std::sync::Arc;
-    use std::sync::atomic::Ordering;
 
     fn open() -> (Arc<Hooked>, Store) {
         let base = Arc::<Hooked>::default();
@@ -303,7 +364,8 @@ mod tests {
     /// However many come, twice the limit are held.
     #[test]
     fn a_ranking_holds_few() {
-        let mut ranking = Ranking { best: Vec::new(), limit: 3, descends: true, more: false };
+        let query = &Range::default();
+        let mut ranking = Ranking { best: Vec::new(), bytes: 0, query, limit: 3, descends: true, more: false };
         for main in 0..1000 {
             ranking.push(main, VersionRef { rev: Revision::new(main, 0), tombstone: false, numbers: None, kv: None });
             assert!(ranking.best.len() < 6);

@@ -46,7 +46,7 @@ impl Store {
     /// Opens the store like [`Store::open`], with other thresholds than the defaults.
     pub fn open_with(base: Arc<dyn Engine>, policy: FlushPolicy, thresholds: Thresholds) -> Result<Self, EngineError> {
         let stats = Arc::<Stats>::default();
-        let rows = StoreVersion::open(base, policy, thresholds, stats.clone())?;
+        let rows = StoreVersion::open(base, policy, thresholds, stats.clone(), Arc::default())?;
         // A sweep of an earlier life may have ended half way.
         let holds = GcHolds::new(rows.compact_revision());
         Ok(Self {
@@ -65,7 +65,8 @@ impl Store {
     /// Puts other durable rows in place of all there is, memory included. Only the thread that writes the durable rows may call
     /// this, while the machine stands still. The old rows' files go when their last reader is done.
     pub fn replace(&self, base: Arc<dyn Engine>) -> Result<(), EngineError> {
-        let new = StoreVersion::open(base, self.policy, self.thresholds, self.stats.clone())?;
+        let selections = self.rows.load().selections.clone();
+        let new = StoreVersion::open(base, self.policy, self.thresholds, self.stats.clone(), selections)?;
         self.holds.swept(new.compact_revision());
         self.rows.swap(Arc::new(new)).retire();
         if self.is_closing() {
@@ -305,6 +306,11 @@ impl Store {
     /// Sets the quota in bytes. Sweeps stop waiting for readers before the usage reaches it.
     pub fn set_quota(&self, bytes: u64) {
         self.quota.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Limits the memory in which a range is sorted, or filtered without values. The default is no limit.
+    pub fn set_max_selection_bytes(&self, bytes: usize) {
+        self.rows.load().selections.max_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Returns false while a sweep to `target` must wait for responses and watchers in transit.

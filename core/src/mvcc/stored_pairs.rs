@@ -30,6 +30,7 @@ pub struct StoredPairs {
     /// Released once the pairs are buffered.
     hold: Option<ReadHold>,
     pairs: Listed,
+    selected_bytes: usize,
     /// How many are read together.
     group: usize,
     /// Of the pairs that were measured so far.
@@ -45,10 +46,14 @@ enum Listed {
     KeysOnly(KeyRange, Option<Bytes>),
     /// The unread pairs, in memory.
     Buffered(VecDeque<RawKv>),
+    /// The list could not be selected.
+    Failed(ReadError),
 }
 
 /// Bytes read together while pairs are counted.
 const GROUP: usize = 256 << 10;
+/// A read may load this multiple of the bytes that it was asked for.
+const MAX_OVERSHOOT: usize = 4;
 /// Bytes that a pair takes beside its own.
 const BESIDE: usize = 64;
 
@@ -72,12 +77,23 @@ impl PartialEq for StoredPairs {
 impl StoredPairs {
     fn new(store: &Arc<StoreVersion>, at: i64, pairs: Listed) -> Box<Self> {
         let (hold, group) = (Some(store.read_holds.hold(at)), store.thresholds.first_read_pairs);
-        Box::new(Self { store: store.clone(), at, hold, pairs, group, encoded_len: 0, is_measured: false })
+        Box::new(Self { store: store.clone(), at, hold, pairs, selected_bytes: 0, group, encoded_len: 0, is_measured: false })
     }
 
     /// None yet, of those that are alive at revision `at`.
     pub(super) fn empty(store: &Arc<StoreVersion>, at: i64) -> Box<Self> {
         Self::new(store, at, Listed::Selected(Versions::default()))
+    }
+
+    /// Makes every read of this list return `error`.
+    pub(crate) fn fail(&mut self, error: ReadError) {
+        self.pairs = Listed::Failed(error);
+    }
+
+    /// Returns the memory of the selected pairs without values, which exist only in this list.
+    #[must_use]
+    pub fn selected_bytes(&self) -> usize {
+        self.selected_bytes
     }
 
     /// Adds a version to those that began [`StoredPairs::empty`].
@@ -97,9 +113,12 @@ impl StoredPairs {
                 paths::hit(Path::ResponseReadAfterCompaction);
             }
         }
-        let read = match &mut self.pairs {
+        let read: Result<Vec<RawKv>, ReadError> = match &mut self.pairs {
             Listed::Buffered(pairs) => Ok(pairs.drain(..self.group.min(pairs.len())).collect()),
-            Listed::Selected(versions) => self.store.load_all(&versions.read(self.group)).map_err(ReadError::from),
+            Listed::Selected(versions) => {
+                versions.load(self.group, |found| Ok(self.store.load_prefix(found, bytes.saturating_mul(MAX_OVERSHOOT))?))
+            }
+            Listed::Failed(error) => return Err(error.clone()),
             Listed::KeysOnly(range, next) => next.take().map_or(Ok(Vec::new()), |start| {
                 let rest = KeyRange { start, ..range.clone() };
                 let page = self.store.page_at(&rest, self.at, self.group, usize::MAX, true)?;
@@ -114,8 +133,22 @@ impl StoredPairs {
         let out = read?;
         let read: usize = out.iter().map(|kv| kv.0.len()).sum();
         let average = (read / out.len().max(1)).max(1);
-        self.group = (bytes / average).clamp(1, 4 * self.group);
+        self.group = (bytes / average).clamp(1, 4 * out.len().max(1));
         Ok(out)
+    }
+
+    /// Returns all unread pairs.
+    ///
+    /// # Errors
+    /// As [`StoredPairs::read`].
+    pub fn read_all(&mut self) -> Result<Vec<RawKv>, ReadError> {
+        let mut all = Vec::new();
+        loop {
+            match self.read(GROUP)? {
+                pairs if pairs.is_empty() => return Ok(all),
+                pairs => all.extend(pairs),
+            }
+        }
     }
 
     /// Reads those whose size is not known yet, and goes back to the first.
@@ -169,6 +202,7 @@ impl StoredPairs {
             Listed::Selected(versions) => versions.rewind(),
             Listed::KeysOnly(range, next) => *next = Some(range.start.clone()),
             Listed::Buffered(_) => unreachable!("buffered pairs are read once"),
+            Listed::Failed(_) => {}
         }
     }
 
@@ -224,13 +258,14 @@ impl StoreVersion {
         let range = KeyRange::from_request(&q.key, &q.range_end);
         // A transaction that has written sees a revision that is not over: later it is another.
         let published = at.min(self.revision());
-        let (pairs, count, more) = if q.keys_only && selects_all(q) && at == published {
-            (Listed::KeysOnly(range.clone(), Some(range.start.clone())), None, false)
+        let (pairs, count, more, selected_bytes) = if q.keys_only && selects_all(q) && at == published {
+            (Listed::KeysOnly(range.clone(), Some(range.start.clone())), None, false, 0)
         } else {
-            let Selection { versions, count, more } = self.select(q, &range, at, caches)?;
-            (Listed::Selected(versions), Some(count), more)
+            let Selection { versions, count, more, bytes } = self.select(q, &range, at, caches)?;
+            (Listed::Selected(versions), Some(count), more, bytes)
         };
         let mut stored = StoredPairs::new(self, published, pairs);
+        stored.selected_bytes = selected_bytes;
         let kvs = stored.load(keep)?;
         if kvs.is_none() {
             paths::hit(if count.is_some() { Path::ListStored } else { Path::KeysOnlyListStored });

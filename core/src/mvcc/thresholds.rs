@@ -12,7 +12,7 @@ pub struct Thresholds {
     pub max_buffered_events: usize,
     /// A lease with more keys is revoked in bounded memory.
     pub max_small_lease_keys: usize,
-    /// Bytes of key-values that apply loads for one operation's response. The rest is read later.
+    /// Bytes of key-values that apply loads for one entry's responses. The rest is read later.
     pub max_applied_response_bytes: usize,
     /// Key-values in the first read of a stored list, when their size is still unknown.
     pub first_read_pairs: usize,
@@ -28,7 +28,7 @@ impl Thresholds {
         max_buffered_events: 16_384,
         max_small_lease_keys: 1000,
         max_applied_response_bytes: 1 << 20,
-        first_read_pairs: 16,
+        first_read_pairs: 4,
         interval_keys: 2048,
         min_cached_count: 1000,
         holds: HoldLimits::DEFAULT,

@@ -47,6 +47,18 @@ impl Versions {
         out
     }
 
+    /// Passes the next `most` versions to `load`, and consumes as many as it returns.
+    pub fn load<T, E>(&mut self, most: usize, load: impl FnOnce(&[VersionRef]) -> Result<Vec<T>, E>) -> Result<Vec<T>, E> {
+        let start = self.next.clone();
+        let versions = self.read(most);
+        let loaded = load(&versions)?;
+        if loaded.len() < versions.len() {
+            self.next = start;
+            self.read(loaded.len());
+        }
+        Ok(loaded)
+    }
+
     pub fn rewind(&mut self) {
         self.next = Place::default();
     }

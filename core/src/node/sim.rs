@@ -566,7 +566,7 @@ mod tests {
                 assert!(waiting.poll().is_none(), "not answered before its sync");
                 step_all(&mut node, true);
                 let Some(Answered::Applied(answer)) = waiting.poll() else { panic!("no answer") };
-                assert_eq!(answer.result, Ok(ApplyResult::Put { prev: None }));
+                assert_eq!(answer.result, Ok(ApplyResult::Put { prev: None, stored: None }));
                 written += 1;
                 assert_eq!(answer.revision, written as i64 + 1);
             }

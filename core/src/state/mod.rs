@@ -14,6 +14,7 @@ pub mod fences;
 mod host;
 mod members;
 mod outcome;
+mod response_budget;
 mod shared;
 mod state_machine;
 #[cfg(test)]

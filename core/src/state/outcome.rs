@@ -28,6 +28,8 @@ pub struct AlarmEntry {
 pub enum ApplyResult {
     Put {
         prev: Option<RawKv>,
+        /// Holds the previous pair if the response had no room for it in `prev`.
+        stored: Option<Box<StoredPairs>>,
     },
     DeleteRange(Deleted),
     Range(RangeResult),
@@ -68,7 +70,12 @@ pub struct TxnOutcome {
 #[derive(Clone, Debug, PartialEq)]
 pub enum TxnOpOutcome {
     Range(RangeResult),
-    Put { prev: Option<RawKv>, revision: i64 },
+    /// The previous pair is in `stored` if the response had no room for it in `prev`.
+    Put {
+        prev: Option<RawKv>,
+        stored: Option<Box<StoredPairs>>,
+        revision: i64,
+    },
     DeleteRange(Deleted, i64),
     Txn(TxnOutcome, i64),
 }
@@ -163,6 +170,7 @@ impl From<ReadError> for ApplyError {
             ReadError::Compacted => ApplyError::Compacted,
             ReadError::FutureRevision => ApplyError::FutureRevision,
             ReadError::Corrupt(text) | ReadError::Io(text) => ApplyError::Internal(text),
+            ReadError::SelectionTooLarge => ApplyError::Internal(e.to_string()),
         }
     }
 }
@@ -192,6 +200,8 @@ impl From<ReadError> for ApplyFailure {
             ReadError::FutureRevision => ApplyFailure::Refused(ApplyError::FutureRevision),
             ReadError::Corrupt(text) => ApplyFailure::Fatal(EngineError::Corrupt(text)),
             ReadError::Io(text) => ApplyFailure::Fatal(EngineError::Io(text)),
+            // Members have different limits, so this error must never reject a command.
+            ReadError::SelectionTooLarge => ApplyFailure::Fatal(EngineError::Io(e.to_string())),
         }
     }
 }

@@ -10,6 +10,7 @@ use super::fences::{self, Fence};
 use super::host::ApplyHost;
 use super::members::Members;
 use super::outcome::{AlarmEntry, ApplyError, ApplyFailure, ApplyResponse, ApplyResult, op_name};
+use super::response_budget::ResponseBudget;
 use super::shared::Shared;
 use super::{feature_level, txn};
 use crate::auth::{AuthTable, Identity};
@@ -102,7 +103,6 @@ pub struct HistoryHashRequest {
 struct Requester<'a> {
     /// The member that was asked; 0: the leader by itself, who may do everything.
     origin: u64,
-    sequence: u64,
     user: &'a str,
     auth_revision: u64,
     /// Of the leader that made the entry.
@@ -230,15 +230,17 @@ impl StateMachine {
         if mutation::is(Mutation::ApplyTwice) && index.is_multiple_of(61) {
             proposals.extend(proposals.clone());
         }
+        let mut response = ResponseBudget::new(&self.store, host);
         for proposal in proposals {
             let op = proposal.command.and_then(|c| c.op);
             let name = op.as_ref().map_or("", op_name);
             let (origin, sequence) = (proposal.origin, proposal.sequence);
-            let asked = Requester { origin, sequence, user: &proposal.user, auth_revision: proposal.auth_revision, term };
+            response.begin_command(origin, sequence);
+            let asked = Requester { origin, user: &proposal.user, auth_revision: proposal.auth_revision, term };
             let result = match op {
                 // Passed over it would be done on the members that know it and not on this one.
                 None => return Err(feature_level::unknown_command(index)),
-                Some(op) => match self.run(index, op, asked, host, &mut applied) {
+                Some(op) => match self.run(index, op, asked, &mut response, host, &mut applied) {
                     Ok(outcome) => Ok(outcome),
                     Err(ApplyFailure::Refused(e)) => Err(e),
                     Err(ApplyFailure::Fatal(e)) => return Err(e),
@@ -260,6 +262,7 @@ impl StateMachine {
         index: u64,
         op: Op,
         asked: Requester<'_>,
+        response: &mut ResponseBudget,
         host: &dyn ApplyHost,
         applied: &mut Applied,
     ) -> Result<ApplyResult, ApplyFailure> {
@@ -267,12 +270,11 @@ impl StateMachine {
         if self.shared.auth.is_on() && asked.origin != 0 {
             self.allow(&Identity { user: asked.user.into(), revision: asked.auth_revision }, &op)?;
         }
-        let awaited = || host.awaits(asked.origin, asked.sequence);
         match op {
-            Op::Put(put) => self.put(&put, &awaited, applied),
-            Op::DeleteRange(d) => self.delete(&d, &awaited, host, applied),
-            Op::Txn(t) => self.txn(&t, &awaited, host, applied),
-            Op::Range(_) if !awaited() => Ok(ApplyResult::Range(RangeResult::default())),
+            Op::Put(put) => self.put(&put, response, applied),
+            Op::DeleteRange(d) => self.delete(&d, response, host, applied),
+            Op::Txn(t) => self.txn(&t, response, host, applied),
+            Op::Range(_) if !response.is_awaited() => Ok(ApplyResult::Range(RangeResult::default())),
             Op::Range(q) => Ok(ApplyResult::Range(self.store.range_at(&q, self.store.revision(), &mut |_| true)?)),
             Op::Compact(c) => {
                 self.store.compact(c.revision)?;
@@ -341,25 +343,25 @@ impl StateMachine {
         }
     }
 
-    fn put(&mut self, put: &entry::Put, awaited: &dyn Fn() -> bool, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
+    fn put(&mut self, put: &entry::Put, response: &mut ResponseBudget, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
         txn::check_put(&self.store, &self.shared.leases.read(), put, self.store.revision())?;
         let store = self.store.clone();
         let mut write = store.write();
-        let prev = txn::run_put(&mut write, put, awaited)?;
+        let (prev, stored) = txn::run_put(&mut write, put, response)?;
         txn::count(&self.store, &[txn::put_steps(put)]);
         self.finish(write, applied);
-        Ok(ApplyResult::Put { prev })
+        Ok(ApplyResult::Put { prev, stored })
     }
 
     fn delete(
         &mut self,
         d: &entry::DeleteRange,
-        awaited: &dyn Fn() -> bool,
+        response: &mut ResponseBudget,
         host: &dyn ApplyHost,
         applied: &mut Applied,
     ) -> Result<ApplyResult, ApplyFailure> {
         let mut write = LongWrite::begin(&self.store, host, self.position.digest);
-        let deleted = txn::run_delete(&mut write, d, awaited)?;
+        let deleted = txn::run_delete(&mut write, d, response)?;
         txn::count(&self.store, &[txn::delete_steps(d)]);
         self.position.digest = write.finish(applied);
         Ok(ApplyResult::DeleteRange(deleted))
@@ -368,7 +370,7 @@ impl StateMachine {
     fn txn(
         &mut self,
         t: &entry::Txn,
-        awaited: &dyn Fn() -> bool,
+        response: &mut ResponseBudget,
         host: &dyn ApplyHost,
         applied: &mut Applied,
     ) -> Result<ApplyResult, ApplyFailure> {
@@ -377,11 +379,11 @@ impl StateMachine {
         if txn::is_long(t, &path) {
             paths::hit(Path::LargeTransaction);
             let mut write = LongWrite::begin(&self.store, host, self.position.digest);
-            outcome = txn::run_branch(&self.store, &mut write, t, &path, awaited)?;
+            outcome = txn::run_branch(&self.store, &mut write, t, &path, response)?;
             self.position.digest = write.finish(applied);
         } else {
             let mut write = self.store.write();
-            outcome = txn::run_branch(&self.store, &mut write, t, &path, awaited)?;
+            outcome = txn::run_branch(&self.store, &mut write, t, &path, response)?;
             self.finish(write, applied);
         }
         let (compares, steps) = txn::walked(t, &outcome);

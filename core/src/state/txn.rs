@@ -4,11 +4,12 @@
 //! taken before the first write: a transaction happens whole or not at all.
 
 use super::outcome::{ApplyError, ApplyFailure, Deleted, TxnOpOutcome, TxnOutcome};
+use super::response_budget::ResponseBudget;
 use crate::engine::EngineError;
 use crate::env::mutation::{self, Mutation};
 use crate::env::paths;
 use crate::lease::LeaseTable;
-use crate::mvcc::{Keep, RangeResult, ReadError, Store, WriteTxn};
+use crate::mvcc::{Keep, ReadError, Store, StoredPairs, WriteTxn};
 use crate::types::KeyRange;
 use bytes::Bytes;
 use quorate_proto::RawKv;
@@ -242,8 +243,13 @@ fn check_branch(store: &Store, leases: &LeaseTable, txn: &entry::Txn, path: &Pat
     Ok(())
 }
 
-/// Executes a put that was checked. Here and below, what only an answer shows is read if it is `awaited`.
-pub(super) fn run_put(write: &mut WriteTxn, put: &entry::Put, awaited: &dyn Fn() -> bool) -> Result<Option<RawKv>, EngineError> {
+/// Executes a put that was checked. Returns the replaced pair if the response needs it: in memory, or
+/// in the store.
+pub(super) fn run_put(
+    write: &mut WriteTxn,
+    put: &entry::Put,
+    response: &mut ResponseBudget,
+) -> Result<(Option<RawKv>, Option<Box<StoredPairs>>), EngineError> {
     let mut old = KeyValue::default();
     if put.ignore_value || put.ignore_lease {
         let found = write.current(&put.key)?.ok_or_else(|| EngineError::Corrupt("a checked key is gone".into()))?;
@@ -251,7 +257,9 @@ pub(super) fn run_put(write: &mut WriteTxn, put: &entry::Put, awaited: &dyn Fn()
     }
     let value = if put.ignore_value { &old.value } else { &put.value };
     let replaced = write.put(&put.key, value, if put.ignore_lease { old.lease } else { put.lease })?;
-    replaced.filter(|_| put.prev_kv && awaited()).map(|found| write.load(&found)).transpose()
+    let Some(replaced) = replaced.filter(|_| put.prev_kv && response.is_awaited()) else { return Ok((None, None)) };
+    let mut stored = None;
+    Ok((response.load_previous(write, replaced, &mut stored)?, stored))
 }
 
 /// Where a command's changes go.
@@ -271,25 +279,18 @@ impl Changes for WriteTxn {
 pub(super) fn run_delete(
     write: &mut impl Changes,
     delete: &entry::DeleteRange,
-    awaited: &dyn Fn() -> bool,
+    response: &mut ResponseBudget,
 ) -> Result<Deleted, EngineError> {
     let range = KeyRange::from_request(&delete.key, &delete.range_end);
-    let returns_previous = delete.prev_kv && awaited();
-    let (mut deleted, mut held) = (Deleted::default(), 0);
+    let returns_previous = delete.prev_kv && response.is_awaited();
+    let mut deleted = Deleted::default();
     let mut from = range.start.clone();
     loop {
         let txn = write.txn();
         let (part, next) = txn.delete_some(&range, &from)?;
         deleted.count += part.len() as i64;
         for found in part.into_iter().filter(|_| returns_previous) {
-            if held < txn.thresholds().max_applied_response_bytes {
-                let pair = txn.load(&found)?;
-                held += size_of::<RawKv>() + pair.0.len();
-                deleted.prev.push(pair);
-            } else {
-                paths::hit(paths::Path::PreviousPairsStored);
-                deleted.stored.get_or_insert_with(|| txn.stored_pairs()).push(found);
-            }
+            deleted.prev.extend(response.load_previous(txn, found, &mut deleted.stored)?);
         }
         let Some(next) = next else { return Ok(deleted) };
         from = next;
@@ -330,29 +331,21 @@ pub(super) fn run_branch(
     write: &mut impl Changes,
     txn: &entry::Txn,
     path: &Path,
-    awaited: &dyn Fn() -> bool,
+    response: &mut ResponseBudget,
 ) -> Result<TxnOutcome, ApplyFailure> {
     let mut nested = path.nested.iter();
     let mut ops = Vec::new();
     for op in branch(txn, path.succeeded) {
         ops.push(match &op.op {
-            Some(Op::Range(_)) if !awaited() => TxnOpOutcome::Range(RangeResult::default()),
-            Some(Op::Range(q)) => {
-                let mut held = 0;
-                let mut keep = |bytes| {
-                    held += bytes;
-                    held <= store.thresholds().max_applied_response_bytes
-                };
-                TxnOpOutcome::Range(store.range_at(q, write.txn().revision(), &mut keep)?)
-            }
+            Some(Op::Range(q)) => TxnOpOutcome::Range(response.read_range(store, write.txn(), q)?),
             Some(Op::Put(put)) => {
-                let prev = run_put(write.txn(), put, awaited)?;
-                TxnOpOutcome::Put { prev, revision: write.txn().revision() }
+                let (prev, stored) = run_put(write.txn(), put, response)?;
+                TxnOpOutcome::Put { prev, stored, revision: write.txn().revision() }
             }
-            Some(Op::DeleteRange(d)) => TxnOpOutcome::DeleteRange(run_delete(write, d, awaited)?, write.txn().revision()),
+            Some(Op::DeleteRange(d)) => TxnOpOutcome::DeleteRange(run_delete(write, d, response)?, write.txn().revision()),
             Some(Op::Txn(inner)) => {
                 let path = nested.next().expect("a path for each nested transaction");
-                let outcome = run_branch(store, write, inner, path, awaited)?;
+                let outcome = run_branch(store, write, inner, path, response)?;
                 TxnOpOutcome::Txn(outcome, write.txn().revision())
             }
             None => continue,

@@ -16,6 +16,8 @@ use crate::{Answers, STALL_TIMEOUT};
 
 /// Deadlines are counted in ticks. The timer runs only while the connection waits for its client.
 pub(super) const TICK: Duration = Duration::from_millis(500);
+/// An endless stream with a larger charge holds messages or many watches.
+const MAX_IDLE_STREAM_BYTES: usize = 32 << 10;
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(10);
 const HEADER_BLOCK_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -66,7 +68,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             self.stop_accepting_streams();
         }
         if self.memory.total().is_exhausted() {
-            let is_stalled = |stream: &Stream| stream.waiting_since.is_some_and(|since| self.has_elapsed(since, STALL_TIMEOUT));
+            // A stream that only waits behind the others of its connection has not stalled.
+            let is_connection_stalled = self.has_elapsed(self.progress.0, STALL_TIMEOUT);
+            let is_stalled = |stream: &Stream| {
+                (is_connection_stalled || stream.is_blocked())
+                    && stream.waiting_since.is_some_and(|since| self.has_elapsed(since, STALL_TIMEOUT))
+            };
             for place in self.heaviest_streams(is_stalled) {
                 if !self.memory.total().is_exhausted() {
                     break;
@@ -97,13 +104,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
         Ok(())
     }
 
-    /// Returns the places of the matching streams, heaviest first. Calls that are running come last,
+    /// Returns the places of the matching streams, heaviest first. Calls that are running come later,
     /// because they free their memory without the client's help, and a write may still be applied.
+    /// Idle watches and keep-alives come last, because they free little.
     fn heaviest_streams(&self, matches: impl Fn(&Stream) -> bool) -> Vec<usize> {
         let mut streams: Vec<_> = self.streams.iter().filter(|stream| matches(stream)).collect();
         streams.sort_by_cached_key(|stream| {
             let is_running = stream.all_received && matches!(stream.work, Work::Unary(_) | Work::Routed(_));
-            (is_running, Reverse(stream.charged_bytes()))
+            (stream.is_endless && stream.charged_bytes() <= MAX_IDLE_STREAM_BYTES, is_running, Reverse(stream.charged_bytes()))
         });
         streams.into_iter().map(|stream| stream.place).collect()
     }

@@ -197,17 +197,12 @@ async fn hashed(ctx: &ApiContext, caller: &Caller, password: String) -> Result<B
         ctx.require_root(caller).await?;
     }
     let sign_in = ctx.context.sign_in.clone();
-    Ok(in_slot(async move { sign_in.hash(password).await }).await?.map_err(ApiError::from)?)
+    Ok(in_turn(async move { sign_in.hash(password).await }).await?.map_err(ApiError::from)?)
 }
 
-/// Runs password hashing in one of the connection's slots, so that one connection cannot queue many
-/// hashes ahead of the others.
-async fn in_slot<T: Send + 'static>(hashing: impl Future<Output = T> + Send + 'static) -> Result<T, ApiError> {
-    let start = |slot| async move {
-        let _slot = slot;
-        hashing.await
-    };
-    quorate_http2::admission::with_slot(start).await.map_err(|_| ApiError::Stopped)
+/// Runs password hashing in the connection's queue of logins.
+async fn in_turn<T: Send + 'static>(hashing: impl Future<Output = T> + Send + 'static) -> Result<T, ApiError> {
+    quorate_http2::admission::run_login(hashing).await.map_err(|_| ApiError::Stopped)
 }
 
 /// Has a change carried out.
@@ -248,7 +243,7 @@ async fn sign_in(ctx: &ApiContext, request: pb::AuthenticateRequest) -> Result<p
         let user = table.user(&request.name).ok_or(ApiError::AuthFailed)?;
         let hash = user.password_hash().ok_or(ApiError::NoPasswordUser)?.clone();
         let (hasher, password) = (sign_in.clone(), request.password.clone());
-        if !in_slot(async move { hasher.matches(password, hash).await }).await? {
+        if !in_turn(async move { hasher.matches(password, hash).await }).await? {
             tracing::warn!(user = request.name, "a user gave a wrong password");
             return Err(ApiError::AuthFailed.into());
         }

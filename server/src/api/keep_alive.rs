@@ -36,6 +36,13 @@ pub(super) async fn keep_alive(
     mut requests: Streaming<LeaseKeepAliveRequest>,
     out: CountingSender<LeaseKeepAliveResponse>,
 ) -> Result<(), Status> {
+    // The HTTP/2 layer ends gRPC streams at shutdown, but it cannot recognize a JSON stream.
+    let mut serving = ctx.context.serving.clone();
+    let mut shutdown = std::pin::pin!(async move {
+        if serving.wait_for(|is_serving| !is_serving).await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    });
     let mut stream = KeepAliveStream { ctx, caller, out, pending: BTreeMap::new(), retry_at: Instant::now() };
     let (mut ids, mut is_open) = (Vec::new(), true);
     while is_open || !stream.pending.is_empty() {
@@ -49,6 +56,7 @@ pub(super) async fn keep_alive(
                 is_open = read?;
             }
             () = async { sleep_until(retry_at).await }, if !stream.pending.is_empty() => stream.retry_pending().await?,
+            () = &mut shutdown => return Err(super::status::ApiError::Stopped.into()),
         }
     }
     Ok(())

@@ -48,9 +48,27 @@ impl<R: Lists> KeyAnswer<R> {
         self.stored.iter().all(Option::is_none)
     }
 
-    /// The answer to a request that has no list of more than one pair.
-    pub fn whole(self) -> Result<R, Status> {
-        if self.is_whole() { Ok(self.message) } else { Err(Status::internal("an answer has more pairs than were asked for")) }
+    /// Returns the message with all its pairs in memory.
+    pub async fn whole(mut self, ctx: &ApiContext) -> Result<R, Status> {
+        if self.is_whole() {
+            return Ok(self.message);
+        }
+        let mut encoded = Vec::new();
+        for part in self.message.into_parts(&mut self.stored).parts {
+            let (field, pairs) = match part {
+                Part::Encoded(bytes) => {
+                    encoded.extend(bytes);
+                    continue;
+                }
+                Part::Held(field, pairs) => (field, pairs),
+                Part::Stored(field, mut stored) => (field, ctx.read(false, move |_| stored.read_all()).await?),
+            };
+            for RawKv(pair) in pairs {
+                put_field_head(field, pair.len() as u64, &mut encoded);
+                encoded.extend(pair);
+            }
+        }
+        R::decode(Bytes::from(encoded)).map_err(|error| Status::internal(error.to_string()))
     }
 
     /// The length of the message, if it is all of the answer and leaves at once.
@@ -88,7 +106,8 @@ impl<R: Lists> KeyAnswer<R> {
         }
         let (ctx, mut memory) = (ctx.clone(), self.memory.unwrap_or_else(Charge::current));
         // Single pairs and previous pairs are not charged yet.
-        memory.set(memory.bytes().max(self.message.encoded_len()));
+        let selected: usize = self.stored.iter().flatten().map(|pairs| pairs.selected_bytes()).sum();
+        memory.set(memory.bytes().max(self.message.encoded_len()) + selected);
         let Parts { parts, length } = self.message.into_parts(&mut self.stored);
         let rest = generate(|out| async move {
             let _memory = memory;
@@ -168,8 +187,9 @@ pub trait Lists: Message + Default + 'static {
 }
 
 impl Lists for pb::PutResponse {
-    fn into_parts(self, _: &mut Stored) -> Parts {
-        Parts::of(&self)
+    fn into_parts(mut self, stored: &mut Stored) -> Parts {
+        let held = self.prev_kv.take().into_iter().collect();
+        Parts::of(&self).list(2, held, stored)
     }
 }
 

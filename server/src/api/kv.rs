@@ -152,9 +152,9 @@ impl pb::kv_server::Kv for Kv {
     }
 }
 
-/// Answers a range of one pair at most.
+/// Returns the whole response to a small range, for the services that are built on KV.
 pub async fn range(ctx: &ApiContext, caller: Caller, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
-    list(ctx, caller, request).await?.whole()
+    list(ctx, caller, request).await?.whole(ctx).await
 }
 
 /// Answers a range; its pairs are in memory only if there is room for them.
@@ -183,7 +183,11 @@ fn range_response(result: RangeResult, header: pb::ResponseHeader) -> pb::RangeR
 async fn put(ctx: &ApiContext, caller: Caller, request: pb::PutRequest) -> Answered<pb::PutResponse> {
     ctx.check_quota(quota::put_cost(&request)).await?;
     match ctx.propose(&caller, entry::command::Op::Put(decode::put(request)?)).await? {
-        (ApplyResult::Put { prev }, header) => Ok(pb::PutResponse { header: Some(header), prev_kv: prev }.into()),
+        (ApplyResult::Put { prev, stored: None }, header) => Ok(pb::PutResponse { header: Some(header), prev_kv: prev }.into()),
+        (ApplyResult::Put { stored, .. }, header) => {
+            let message = pb::PutResponse { header: Some(header), prev_kv: None };
+            Box::pin(KeyAnswer { message, stored: [stored].into(), memory: None }.measured(ctx)).await
+        }
         _ => Err(mismatched(Method::Put)),
     }
 }
@@ -204,9 +208,9 @@ fn delete_response(deleted: Deleted, header: pb::ResponseHeader, stored: &mut St
     pb::DeleteRangeResponse { header: Some(header), deleted: deleted.count, prev_kvs: deleted.prev }
 }
 
-/// Answers a transaction whose operations read one pair each at most.
+/// Returns the whole response to a small transaction, for the services that are built on KV.
 pub async fn txn(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
-    txn_with_lists(ctx, caller, request).await?.whole()
+    txn_with_lists(ctx, caller, request).await?.whole(ctx).await
 }
 
 async fn txn_with_lists(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> Answered<pb::TxnResponse> {
@@ -281,7 +285,8 @@ fn op_response(outcome: TxnOpOutcome, stored: &mut Stored) -> pb::response_op::R
             let header = inner_header(result.revision);
             R::ResponseRange(range_response(result, header))
         }
-        TxnOpOutcome::Put { prev, revision } => {
+        TxnOpOutcome::Put { prev, stored: stored_prev, revision } => {
+            stored.push_back(stored_prev);
             R::ResponsePut(pb::PutResponse { header: Some(inner_header(revision)), prev_kv: prev })
         }
         TxnOpOutcome::DeleteRange(deleted, revision) => {

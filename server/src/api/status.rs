@@ -192,6 +192,7 @@ pub fn read_status(error: ReadError) -> Status {
         ReadError::FutureRevision => ApiError::FutureRevision.into(),
         ReadError::Corrupt(_) => ApiError::Corrupt.into(),
         ReadError::Io(text) => Status::unknown(text),
+        ReadError::SelectionTooLarge => Status::resource_exhausted(error.to_string()),
     }
 }
 

@@ -65,7 +65,7 @@ use tokio_util::sync::CancellationToken;
 use unlisted::UnlistedPeers;
 
 /// Largest message either side takes, in bytes: an entry may be as large as the largest request, which is configurable.
-const MAX_MESSAGE: usize = 512 << 20;
+pub(crate) const MAX_MESSAGE: usize = 512 << 20;
 
 /// What the transport is told.
 pub struct PeerSettings {

@@ -28,6 +28,7 @@ pub(super) fn for_peers(member: &Member, tls: Option<Arc<ServerTls>>, limits: &C
         tls,
         grpc: Some(Routes::new(member.peers.service()).prepare().into_axum_router()),
         http: Some(pages.merge(member.peers.lines())),
+        max_message_bytes: crate::peer::MAX_MESSAGE,
         ..ListenerConfig::new("peer", limits.peers.clone(), limits.peer_memory.clone())
     }
 }

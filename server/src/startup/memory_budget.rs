@@ -60,10 +60,14 @@ pub(super) fn keeps_freed_for(config: &Config) -> Duration {
 /// What a member takes whatever its limit: the program's pages and the least of its caches.
 const FIXED: u64 = 32 * MIB;
 
-/// Returns the account of the client ports, given the value of `--memory-limit`.
+/// Returns the size of the clients' account, given the value of `--memory-limit`.
+pub(super) fn client_bytes(flag: Option<u64>) -> usize {
+    usize::try_from(limit_or_available(flag).saturating_sub(FIXED).max(FIXED) / 3).unwrap_or(usize::MAX)
+}
+
+/// Returns the account of the client ports.
 pub(crate) fn client_account(flag: Option<u64>) -> Arc<MemoryAccount> {
-    let limit = limit_or_available(flag);
-    account(limit.saturating_sub(FIXED).max(FIXED) / 3, limit)
+    account(client_bytes(flag) as u64, limit_or_available(flag))
 }
 
 /// Returns the account of the peer ports. It is separate, so that clients cannot displace peers.

@@ -7,8 +7,11 @@ use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::Router;
+use axum::body::{Body, Bytes};
 use http::Method;
+use http_body_util::BodyExt;
 use quorate_client::prefix_end;
+use quorate_http2::Charge;
 use quorate_proto::RawKv;
 use quorate_proto::etcdserverpb::{
     self as pb, compare::CompareResult, compare::CompareTarget, compare::TargetUnion, kv_client::KvClient,
@@ -16,6 +19,7 @@ use quorate_proto::etcdserverpb::{
 };
 use serde::{Deserialize, Serialize};
 use tonic::{Code, Request, Status};
+use tower::util::MapResponse;
 
 use super::error::{Error, ErrorCode};
 use super::node::{CHANGE, Event, Node, NodePath, Stored};
@@ -52,6 +56,16 @@ pub fn now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
 }
 
+/// Charges a v3 response while it is received. Its nodes are decoded, arranged and encoded as JSON.
+fn charged(body: Body) -> Body {
+    const COPIES: usize = 4;
+    let mut charge = Charge::current();
+    Body::new(body.map_frame(move |frame| {
+        charge.set(charge.bytes() + COPIES * frame.data_ref().map_or(0, Bytes::len));
+        frame
+    }))
+}
+
 impl Store {
     /// A call in the caller's name.
     pub fn call<T>(&self, message: T) -> Request<T> {
@@ -62,8 +76,10 @@ impl Store {
         request
     }
 
-    async fn txn(&self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
-        let mut kv = KvClient::new(self.router.clone()).max_decoding_message_size(usize::MAX);
+    /// Runs `txn`. Returns `OutOfRange` if the response is larger than `max_bytes`.
+    async fn txn(&self, txn: pb::TxnRequest, max_bytes: usize) -> Result<pb::TxnResponse, Status> {
+        let router = MapResponse::new(self.router.clone(), |response: axum::response::Response| response.map(charged));
+        let mut kv = KvClient::new(router).max_decoding_message_size(max_bytes);
         Ok(kv.txn(self.call(txn)).await?.into_inner())
     }
 
@@ -77,7 +93,16 @@ impl Store {
         };
         let mut success: Vec<_> = way.iter().map(|node| range(node.key(), Vec::new(), 0)).collect();
         success.push(range(prefix.clone(), prefix_end(prefix.as_bytes()), limit));
-        let answer = self.txn(pb::TxnRequest { success, ..Default::default() }).await?;
+        // A listing has no limit on its nodes, and is held in memory as a whole.
+        let account_bytes = Charge::current().connection().map(|connection| connection.total().limit());
+        let max_bytes = account_bytes.filter(|_| limit == 0).map_or(usize::MAX, |bytes| bytes / 2);
+        let answer = match self.txn(pb::TxnRequest { success, ..Default::default() }, max_bytes).await {
+            Err(status) if status.code() == Code::OutOfRange => {
+                let cause = format!("the listing is larger than {max_bytes} bytes; list a subdirectory, or raise --memory-limit");
+                return Err(Error::of_request(ErrorCode::RaftInternal, cause));
+            }
+            answer => answer?,
+        };
         let mut nodes = answer.responses.into_iter().map(|response| match response.response {
             Some(response_op::Response::ResponseRange(range)) => range.kvs.iter().filter_map(stored).collect(),
             _ => Vec::new(),
@@ -155,7 +180,7 @@ impl Store {
         let holds_all = is_dir && !request.recursive;
         let still = holds_all.then(|| compare(below, below_end, CompareResult::Less, found.index + 1));
         let compare = way.chain(moved).chain(still).collect();
-        match self.txn(pb::TxnRequest { compare, success, failure: Vec::new() }).await {
+        match self.txn(pb::TxnRequest { compare, success, failure: Vec::new() }, usize::MAX).await {
             Ok(answer) => Ok(answer.header.filter(|_| answer.succeeded).map(|header| header.revision)),
             // That of a directory whose time is over.
             Err(status) if status.code() == Code::NotFound => Ok(None),

@@ -19,8 +19,13 @@ impl Engine for ScheduledEngine {
         self.scheduled().get(family, key)
     }
 
-    fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError> {
-        self.scheduled().get_many(family, keys)
+    fn get_many(
+        &self,
+        family: ColumnFamilyId,
+        keys: &[Bytes],
+        max_bytes: usize,
+    ) -> Result<Option<Vec<Option<Bytes>>>, EngineError> {
+        self.scheduled().get_many(family, keys, max_bytes)
     }
 
     fn cursor<'a>(

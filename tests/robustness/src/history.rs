@@ -226,7 +226,10 @@ mod tests {
     }
 
     fn acknowledge(book: &Book, number: usize, revision: i64) {
-        book.end(number, Response::Answer(ApplyResponse { revision, term: 0, result: Ok(ApplyResult::Put { prev: None }) }));
+        book.end(
+            number,
+            Response::Answer(ApplyResponse { revision, term: 0, result: Ok(ApplyResult::Put { prev: None, stored: None }) }),
+        );
     }
 
     fn pair(number: usize, revision: i64, version: i64) -> KeyValue {

@@ -94,7 +94,7 @@ pub fn collapse_response(operation: &Op, point_read: PointRead, response: Respon
         }),
         (_, Response::Answer(ApplyResponse { revision, term, result: Ok(mut result) })) => {
             match (operation, &mut result) {
-                (Op::Put(_), _) => result = ApplyResult::Put { prev: None },
+                (Op::Put(_), _) => result = ApplyResult::Put { prev: None, stored: None },
                 (_, ApplyResult::DeleteRange(deleted)) => collapse_deleted(deleted)?,
                 (_, ApplyResult::Txn(txn)) => {
                     for outcome in &mut txn.ops {

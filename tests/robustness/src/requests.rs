@@ -93,7 +93,9 @@ fn parts(answer: pb::TxnResponse) -> TxnOutcome {
     use pb::response_op::Response;
     let one = |r: pb::ResponseOp| match r.response {
         Some(Response::ResponseRange(a)) => TxnOpOutcome::Range(read(a)),
-        Some(Response::ResponsePut(a)) => TxnOpOutcome::Put { revision: revision(a.header.as_ref()), prev: a.prev_kv },
+        Some(Response::ResponsePut(a)) => {
+            TxnOpOutcome::Put { revision: revision(a.header.as_ref()), prev: a.prev_kv, stored: None }
+        }
         Some(Response::ResponseDeleteRange(a)) => {
             let at = revision(a.header.as_ref());
             TxnOpOutcome::DeleteRange(deleted(a), at)
@@ -115,7 +117,7 @@ pub async fn ask(client: &Client, op: &Op) -> Response {
 /// The same, with reads sent as serializable when they are to be `stale`: the check must then find some that are.
 pub async fn ask_as(client: &Client, op: &Op, stale: bool) -> Response {
     let asked = match op {
-        Op::Put(p) => client.put(put(p)).await.map(|a| done(a.header.as_ref(), ApplyResult::Put { prev: a.prev_kv })),
+        Op::Put(p) => client.put(put(p)).await.map(|a| done(a.header.as_ref(), ApplyResult::Put { prev: a.prev_kv, stored: None })),
         Op::DeleteRange(d) => client.delete_range(delete(d)).await.map(|a| {
             let header = a.header;
             done(header.as_ref(), ApplyResult::DeleteRange(deleted(a)))

@@ -93,7 +93,7 @@ fn txn_at(history: &History, txn: &Txn, state: i64) -> Effect {
         match &part.op {
             Some(op::Op::Put(put)) => {
                 changes.push((put.key.clone(), Some((put.value.clone(), put.lease))));
-                ops.push(Shown::Put { prev: None });
+                ops.push(Shown::Put { prev: history.get(&put.key, state).filter(|_| put.prev_kv).cloned() });
             }
             Some(op::Op::DeleteRange(d)) => {
                 let (more, shown) = delete_at(history, &d.key, &d.range_end, d.prev_kv, state);
@@ -137,7 +137,7 @@ pub(crate) fn pair(raw: &quorate_proto::RawKv) -> KeyValue {
 fn shown(outcome: &ApplyResult) -> Shown {
     let deletion = |d: &quorate::state::Deleted| Shown::Delete { deleted: d.count, prev: d.prev.iter().map(pair).collect() };
     match outcome {
-        ApplyResult::Put { prev } => Shown::Put { prev: prev.as_ref().map(pair) },
+        ApplyResult::Put { prev, .. } => Shown::Put { prev: prev.as_ref().map(pair) },
         ApplyResult::DeleteRange(deleted) => deletion(deleted),
         ApplyResult::Txn(txn) => {
             let op = |o: &TxnOpOutcome| match o {

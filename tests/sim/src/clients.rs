@@ -192,7 +192,8 @@ impl Simulation {
         compare.set_target(target);
         compare.set_result(result);
         let wrap = |op| TxnOp { op: Some(op) };
-        let put = |k: Bytes| wrap(op::Op::Put(Put { key: k, value: value_of(operation).into(), ..Default::default() }));
+        let prev_kv = operation.is_multiple_of(3);
+        let put = |k: Bytes| wrap(op::Op::Put(Put { key: k, value: value_of(operation).into(), prev_kv, ..Default::default() }));
         let get = |k: Bytes| wrap(op::Op::Range(Range { key: k, ..Default::default() }));
         // No key is written twice: the API layer refuses that.
         let (second, third) = (key((first + 1) % KEYS), key((first + 2) % KEYS));

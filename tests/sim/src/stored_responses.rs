@@ -20,22 +20,30 @@ pub struct Transit {
     unread_bytes: Option<u64>,
 }
 
-/// The pairs of a list that are in memory, and those that follow them.
-type List<'a> = (&'a mut Vec<RawKv>, &'a mut Option<Box<StoredPairs>>);
+/// A function that appends to the pairs of a list that are in memory, and the pairs that follow them.
+type List<'a> = (Box<dyn FnMut(Vec<RawKv>) + 'a>, &'a mut Option<Box<StoredPairs>>);
 
 /// Returns the lists of `response` that have unread pairs.
 fn stored_lists(response: &mut Response) -> Vec<List<'_>> {
+    fn list<'a>(held: &'a mut Vec<RawKv>, stored: &'a mut Option<Box<StoredPairs>>) -> List<'a> {
+        (Box::new(|pairs| held.extend(pairs)), stored)
+    }
+    fn single<'a>(held: &'a mut Option<RawKv>, stored: &'a mut Option<Box<StoredPairs>>) -> List<'a> {
+        (Box::new(|mut pairs| *held = pairs.pop().or(held.take())), stored)
+    }
     fn of_op(op: &mut TxnOpOutcome) -> Option<List<'_>> {
         match op {
-            TxnOpOutcome::Range(range) => Some((&mut range.kvs, &mut range.stored)),
-            TxnOpOutcome::DeleteRange(deleted, _) => Some((&mut deleted.prev, &mut deleted.stored)),
-            _ => None,
+            TxnOpOutcome::Range(range) => Some(list(&mut range.kvs, &mut range.stored)),
+            TxnOpOutcome::Put { prev, stored, .. } => Some(single(prev, stored)),
+            TxnOpOutcome::DeleteRange(deleted, _) => Some(list(&mut deleted.prev, &mut deleted.stored)),
+            TxnOpOutcome::Txn(..) => None,
         }
     }
     let mut lists = match response {
-        Response::Read(Ok(range)) => vec![(&mut range.kvs, &mut range.stored)],
+        Response::Read(Ok(range)) => vec![list(&mut range.kvs, &mut range.stored)],
         Response::Answer(ApplyResponse { result: Ok(result), .. }) => match result {
-            ApplyResult::DeleteRange(deleted) => vec![(&mut deleted.prev, &mut deleted.stored)],
+            ApplyResult::Put { prev, stored } => vec![single(prev, stored)],
+            ApplyResult::DeleteRange(deleted) => vec![list(&mut deleted.prev, &mut deleted.stored)],
             ApplyResult::Txn(txn) => txn.ops.iter_mut().filter_map(of_op).collect(),
             _ => Vec::new(),
         },
@@ -61,13 +69,13 @@ impl Transit {
             self.unread_bytes = Some(total);
             return Ok(());
         };
-        let (pairs, stored) = lists.remove(0);
+        let (mut append, stored) = lists.remove(0);
         let next = stored.as_mut().expect("stored_lists returns only stored lists").read(40)?;
         *unread_bytes = unread_bytes.wrapping_sub(repeated_len(&next));
         if next.is_empty() {
             *stored = None;
         }
-        pairs.extend(next);
+        append(next);
         Ok(())
     }
 }

@@ -58,8 +58,13 @@ impl Engine for SlowReads {
         row
     }
 
-    fn get_many(&self, family: ColumnFamilyId, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, EngineError> {
-        self.0.get_many(family, keys)
+    fn get_many(
+        &self,
+        family: ColumnFamilyId,
+        keys: &[Bytes],
+        max_bytes: usize,
+    ) -> Result<Option<Vec<Option<Bytes>>>, EngineError> {
+        self.0.get_many(family, keys, max_bytes)
     }
 
     fn cursor<'a>(

@@ -152,6 +152,49 @@ async fn lists_of_writes() {
     world.stop().await;
 }
 
+#[tokio::test]
+async fn transaction_returns_single_and_previous_pairs_beyond_its_budget() {
+    for memory in [8 << 20, 0] {
+        let mut world = World::alone().await;
+        world.leave_room(memory);
+        let pairs = fill(&world, 3, 4, 400_000).await;
+        let gets = || ["k0000", "k0001", "k0002", "missing"].map(|key| Ask::RequestRange(get(key)));
+        let replace = Ask::RequestPut(pb::PutRequest { prev_kv: true, ..put("k0001", "new") });
+        let request = txn(gets().into_iter().chain([replace]).chain(gets()));
+        let response = if memory == 0 {
+            let caller = crate::api::authz::Caller::default();
+            crate::api::kv::txn(&world.ctx, caller, request).await.unwrap()
+        } else {
+            directly(&world, "Txn", &request).await
+        };
+        assert!(matches!(&response.responses[4].response, Some(Told::ResponsePut(put)) if put.prev_kv.as_ref() == Some(&pairs[1])));
+        let lists = lists(response);
+        assert!(lists[..5] == [&pairs[..1], &pairs[1..2], &pairs[2..], &[], &pairs[..1]]);
+        assert_eq!(value(&lists[5][0]), "new");
+        assert!(lists[6..] == [&pairs[2..], &[]]);
+        world.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn oversized_selection_fails_only_the_response_of_a_write() {
+    let world = World::alone().await;
+    fill(&world, 100, 4, 1000).await;
+    world.node.handle().store().set_max_selection_bytes(5000);
+    let by_value = pb::RangeRequest { sort_target: pb::range_request::SortTarget::Value.into(), ..all() };
+    for query in [by_value.clone(), pb::RangeRequest { keys_only: true, limit: 90, ..all() }] {
+        assert_eq!(kv(&world).range(query).await.unwrap_err().code(), Code::ResourceExhausted);
+    }
+    for query in [all(), pb::RangeRequest { keys_only: true, ..all() }, pb::RangeRequest { limit: 2, ..by_value.clone() }] {
+        assert_eq!(kv(&world).range(query).await.unwrap().into_inner().count, 100);
+    }
+    let ops = [Ask::RequestPut(put("a", "1")), Ask::RequestRange(by_value), Ask::RequestPut(put("b", "2"))];
+    let error = kv(&world).txn(txn(ops)).await.unwrap_err();
+    assert!(error.message().contains("was applied") && error.message().contains("too large to sort"), "{error}");
+    assert_eq!(kv(&world).range(get("b")).await.unwrap().into_inner().count, 1);
+    world.stop().await;
+}
+
 async fn compact_physically(world: &World) {
     let revision = world.node.handle().store().revision();
     kv(world).compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();

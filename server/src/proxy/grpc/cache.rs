@@ -90,7 +90,8 @@ impl RangeCache {
     /// Keeps an answer, unless a write went over it.
     pub fn add(&mut self, question: Question, request: &RangeRequest, answer: &RangeResponse, now: Instant) {
         let range = KeyRange::from_request(&request.key, &request.range_end);
-        let (seen, bytes) = (revision(answer), question.asker.token_bytes() + question.request.len() + range.bound_bytes() + answer.encoded_len());
+        let (seen, bytes) =
+            (revision(answer), question.asker.token_bytes() + question.request.len() + range.bound_bytes() + answer.encoded_len());
         let passed = request.revision == 0
             && (seen < self.forgotten || self.writes.iter().any(|(written, revision)| seen < *revision && meet(written, &range)));
         if passed || (request.revision != 0 && request.revision < self.compacted) || bytes > self.max_bytes / 8 {
@@ -105,7 +106,8 @@ impl RangeCache {
         }
         self.uses += 1;
         self.bytes += bytes;
-        let kept = Kept { answer: answer.clone(), range: range.detached(), pinned: request.revision, bytes, at: now, used: self.uses };
+        let kept =
+            Kept { answer: answer.clone(), range: range.detached(), pinned: request.revision, bytes, at: now, used: self.uses };
         self.kept.insert(question, kept);
     }
 

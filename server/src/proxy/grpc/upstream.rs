@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use quorate_http2::Charge;
 use quorate_http2::admission::{self, MAX_SMALL_WRITE_BYTES, MAX_WRITE_WAIT};
 use quorate_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
+use quorate_proto::methods::ENDLESS;
 use tokio::runtime::Handle;
 use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
@@ -148,8 +149,8 @@ impl Upstream {
         let authority = url.split_once("://").map_or("", |(_, rest)| rest).split('/').next().filter(|_| !url.starts_with("unix"));
         let named = Endpoint::from_shared(format!("http://{}", authority.unwrap_or("localhost")))
             .map_err(|e| format!("{endpoint}: {e}"))?;
-        // Stalled streams exhaust the account, and are rejected, before they use up the connection's window.
-        let connection_window = (self.memory_limit() / 4 * 5).min(i32::MAX as usize) as u32;
+        // The account bounds the buffered responses. A smaller window would let slow clients use it up.
+        let connection_window = i32::MAX.unsigned_abs();
         let named = named
             .initial_stream_window_size(self.stream_window())
             .initial_connection_window_size(connection_window)
@@ -200,21 +201,25 @@ impl Upstream {
         charge.set(message.len());
         let is_streamed = STREAMED.contains(&parts.uri.path());
         let window = self.stream_window() as usize;
-        let response = if message.len() <= MAX_SMALL_WRITE_BYTES {
+        let max_response_bytes = self.memory_limit();
+        // An endless call waits for other clients, so it must hold no permit and stay cancellable.
+        let response = if message.len() <= MAX_SMALL_WRITE_BYTES || ENDLESS.contains(&parts.uri.path()) {
             self.send_message(parts, message).await?
         } else {
             let sent = admission::run_write(message.len(), MAX_WRITE_WAIT, self.send_message(parts, message)).await;
             sent.ok().flatten().ok_or_else(|| Status::unavailable("etcdserver: request timed out"))??
         };
-        // A stream buffers its window while the client does not read. Any other response is decoded whole.
+        // A stream buffers its window while the client does not read. Any other response is decoded
+        // whole and encoded again.
         charge.set(if is_streamed { window } else { 0 });
         let charge_data = move |frame: http_body::Frame<bytes::Bytes>| {
             if let Some(data) = frame.data_ref().filter(|_| !is_streamed) {
-                charge.set(charge.bytes() + data.len());
+                charge.set(charge.bytes() + 2 * data.len());
             }
             frame
         };
-        Ok(response.map(|body| Body::new(body.map_frame(charge_data))))
+        let limit = if is_streamed { usize::MAX } else { max_response_bytes };
+        Ok(response.map(|body| Body::new(Limited::new(body, limit).map_frame(charge_data).map_err(move |e| unreceived(e, limit)))))
     }
 
     async fn send_message(self, parts: http::request::Parts, message: bytes::Bytes) -> Result<http::Response<Body>, Status> {
@@ -281,6 +286,16 @@ fn unread(e: &(dyn Error + 'static), limit: usize) -> Status {
         true => Status::resource_exhausted(format!("trying to send message larger than max ({limit})")),
         false => chain(e).find_map(|e| e.downcast_ref::<Status>()).cloned().unwrap_or_else(|| Status::cancelled(e.to_string())),
     }
+}
+
+/// Returns the status for a response that failed or exceeded `limit`.
+fn unreceived(error: Box<dyn Error + Send + Sync>, limit: usize) -> Status {
+    if !error.is::<LengthLimitError>() {
+        return Status::from_error(error);
+    }
+    Status::resource_exhausted(format!(
+        "the request was executed, but its response is larger than {limit} bytes; request fewer keys, or raise the proxy's --memory-limit"
+    ))
 }
 
 /// Marks failures that come before anything is sent.
