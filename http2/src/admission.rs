@@ -18,6 +18,8 @@ pub const MAX_SMALL_WRITE_BYTES: usize = 16 << 10;
 /// A large write fails if the writes before it take longer.
 pub const MAX_WRITE_WAIT: Duration = Duration::from_secs(30);
 const PACED_BYTES_PER_SECOND: f64 = 200e6;
+/// The pace while the account is exhausted: the earlier uploads are still arriving.
+const EXHAUSTED_BYTES_PER_SECOND: f64 = 25e6;
 
 fn current_connection() -> Option<Arc<ConnectionAccount>> {
     RequestAccount::current().map(|request| request.connection().clone())
@@ -35,7 +37,8 @@ pub async fn pace_upload(bytes: usize) {
         let shared = &connection.total().gates;
         let _turns = (connection.gates.uploads.lock().await, shared.uploads.lock().await);
         drop(shared.admit_write(bytes).await);
-        tokio::time::sleep(Duration::from_secs_f64(bytes as f64 / PACED_BYTES_PER_SECOND)).await;
+        let rate = if connection.total().is_exhausted() { EXHAUSTED_BYTES_PER_SECOND } else { PACED_BYTES_PER_SECOND };
+        tokio::time::sleep(Duration::from_secs_f64(bytes as f64 / rate)).await;
     };
     // The task fails only if the runtime stops.
     let _ = in_task(turn).await;

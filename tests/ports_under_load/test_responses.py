@@ -146,7 +146,8 @@ class LargeValuesTest(PortTest):
         self.fill()
         request = messages.get_prefix(b"large/") + ASCENDING_BY_VALUE
         self.assert_status(Connection(self.member.port).call(RANGE, request), messages.RESOURCE_EXHAUSTED)
-        self.assertEqual(len(messages.read_fields(self.member.call(RANGE, request + messages.field(3, 3)), 2)), 3)
+        limit, keys_only = messages.field(3, 3), messages.field(8, 1)
+        self.assertEqual(len(messages.read_fields(self.member.call(RANGE, request + limit + keys_only), 2)), 3)
 
     def test_v2_listing_is_rejected(self):
         form = {"content-type": "application/x-www-form-urlencoded"}

@@ -360,8 +360,8 @@ struct PinnedRocks<'a> {
     snapshot: rocksdb::Snapshot<'a>,
 }
 
-/// Rows that RocksDB looks up together.
-const AT_ONCE: usize = 32;
+/// Rows that RocksDB looks up together. It holds all of them in memory, however large they are.
+const AT_ONCE: usize = 8;
 
 /// Bytes read ahead of a long walk.
 const READ_AHEAD: usize = 2 << 20;
