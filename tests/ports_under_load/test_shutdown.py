@@ -8,7 +8,13 @@ import messages
 import sockets
 from harness import MAX_WAIT_SECONDS, OnClientPort, OnGrpcProxy, PortTest
 from messages import OK, PUT, envelope
-from raw_http2 import DEFAULT_WINDOW, HANG_SECONDS, LARGE_WINDOW, Connection, grpc_headers
+from raw_http2 import (
+    DEFAULT_WINDOW,
+    HANG_SECONDS,
+    LARGE_WINDOW,
+    Connection,
+    grpc_headers,
+)
 
 REQUEST_TIMEOUT_SECONDS = 7
 
