@@ -54,7 +54,9 @@ fn read(data: &[u8], sizes: &[usize], encoding: Encoding) -> Outcome {
 fn expected(mut data: &[u8], encoding: Encoding) -> Outcome {
     let mut messages = Vec::new();
     let error = loop {
-        let Some((&[flag, length @ ..], rest)) = data.split_first_chunk::<5>() else { break (!data.is_empty()).then_some(Code::Internal) };
+        let Some((&[flag, length @ ..], rest)) = data.split_first_chunk::<5>() else {
+            break (!data.is_empty()).then_some(Code::Internal);
+        };
         let length = u32::from_be_bytes(length) as usize;
         if length > MAX_MESSAGE_BYTES {
             break Some(Code::ResourceExhausted);
@@ -63,7 +65,8 @@ fn expected(mut data: &[u8], encoding: Encoding) -> Outcome {
         let mut message = Vec::new();
         match (flag, encoding) {
             (0, _) => message.extend(payload),
-            (1, Encoding::Gzip) if MultiGzDecoder::new(payload).take(MAX_MESSAGE_BYTES as u64 + 1).read_to_end(&mut message).is_ok() => {}
+            (1, Encoding::Gzip)
+                if MultiGzDecoder::new(payload).take(MAX_MESSAGE_BYTES as u64 + 1).read_to_end(&mut message).is_ok() => {}
             _ => break Some(Code::Internal),
         }
         if message.len() > MAX_MESSAGE_BYTES {

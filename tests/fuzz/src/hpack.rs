@@ -67,7 +67,8 @@ fn has_own_rules(headers: &HeaderMap) -> bool {
 async fn decode(frames: &[u8]) -> Vec<HeaderMap> {
     let (requests, account) = (Recorder::default(), MemoryAccount::new(1 << 30, || false).open(None));
     let (io, settings) = (tokio::io::join(Cursor::new(frames), tokio::io::sink()), Settings::default());
-    let connection = Connection::new(io, BytesMut::new(), requests.clone(), None, Arc::new(()), &settings, account, CancellationToken::new());
+    let connection =
+        Connection::new(io, BytesMut::new(), requests.clone(), None, Arc::new(()), &settings, account, CancellationToken::new());
     // The connection fails at the end of its input.
     let _ = connection.serve().await;
     std::mem::take(&mut requests.0.lock().unwrap())

@@ -172,7 +172,8 @@ impl Client {
 
     async fn open(&mut self, argument: u8, extra_fields: &[u8]) {
         let path = PATHS[usize::from(argument & 0x7f) % PATHS.len()];
-        let block = [&[0x83, 0x86, 0x04, path.len() as u8], path.as_bytes(), b"\x0f\x10\x10application/grpc", extra_fields].concat();
+        let block =
+            [&[0x83, 0x86, 0x04, path.len() as u8], path.as_bytes(), b"\x0f\x10\x10application/grpc", extra_fields].concat();
         self.streams += 1;
         self.send(HEADERS, END_HEADERS | argument >> 7, 2 * self.streams - 1, &block).await;
     }
@@ -273,7 +274,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let (open_unary, read) = (record([0, 0, 0, 0], &[]), record([8, 20, 0, 0], &[]));
     let conversations = [
         // A whole call, and an echo.
-        vec![open_unary.clone(), record([1, 0, 0, 1], b"\0\0\0\0\x02ab"), record([0, 0, 0, 1], &[]), record([1, 9, 0, 0], b"x"), read.clone()],
+        vec![
+            open_unary.clone(),
+            record([1, 0, 0, 1], b"\0\0\0\0\x02ab"),
+            record([0, 0, 0, 1], &[]),
+            record([1, 9, 0, 0], b"x"),
+            read.clone(),
+        ],
         // A message that goes on after its announced length.
         vec![open_unary, record([1, 0, 0, 0], b"\0\0\0\0\x0a"), record([2, 150, 0, 255], &[])],
         // Incomplete messages on many streams.
@@ -282,9 +289,21 @@ pub fn seeds() -> Vec<Vec<u8>> {
         vec![record([0, 100, 0, 0], &[]), record([6, 255, 1, 3], &[])],
         vec![record([6, 0, 0, 0], &[]), record([0, 40, 0, 0x83], &[]), record([6, 255, 1, 1], &[]), record([5, 200, 0, 0], &[])],
         // Unread responses, then windows, resets and pings.
-        vec![record([0, 80, 0, 0x82], &[]), record([5, 0, 0, 20], &[]), record([4, 40, 1, 16], &[]), read, record([3, 80, 1, 0], &[])],
+        vec![
+            record([0, 80, 0, 0x82], &[]),
+            record([5, 0, 0, 20], &[]),
+            record([4, 40, 1, 16], &[]),
+            read,
+            record([3, 80, 1, 0], &[]),
+        ],
         // Unread request bodies in tiny frames, and a header block with continuations.
-        vec![record([0, 9, 0, 4], &[]), record([1, 200, 1, 0], b"x"), record([7, 99, 0, 0], &[]), record([10, 0, 1, 1], b"\x40\x01a"), record([10, 0, 4, 9], b"\x01b")],
+        vec![
+            record([0, 9, 0, 4], &[]),
+            record([1, 200, 1, 0], b"x"),
+            record([7, 99, 0, 0], &[]),
+            record([10, 0, 1, 1], b"\x40\x01a"),
+            record([10, 0, 4, 9], b"\x01b"),
+        ],
     ];
     conversations.iter().map(|records| input::join(&[], records)).collect()
 }

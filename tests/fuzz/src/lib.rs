@@ -11,6 +11,9 @@
 pub mod bbolt;
 pub mod etcd_snapshot;
 pub mod etcd_wal;
+pub mod grpc_framing;
+pub mod hpack;
+pub mod http2_connection;
 pub mod incremental_file;
 pub mod json_request;
 pub mod json_response;

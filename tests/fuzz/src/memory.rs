@@ -45,6 +45,11 @@ unsafe impl GlobalAlloc for CountingAllocator {
     }
 }
 
+/// Returns the bytes that this thread has allocated minus those that it has freed.
+pub fn live_bytes() -> isize {
+    LIVE_BYTES.get()
+}
+
 /// Runs `work` and panics if this thread's heap use grew by more than `max_bytes` at any time.
 #[track_caller]
 pub fn bounded<T>(max_bytes: usize, work: impl FnOnce() -> T) -> T {
