@@ -71,7 +71,8 @@ impl Answers {
                 None => None,
             };
             let failure = trailers.as_ref().and_then(Status::from_header_map).filter(|status| status.code() != Code::Ok);
-            return failure.or_else(|| self.is_midway().then(|| Status::internal("the answer is not whole"))).map(Err);
+            let is_truncated = self.is_midway || !self.translator.as_ref()?.buffer.is_empty();
+            return failure.or_else(|| is_truncated.then(|| Status::internal("the answer is not whole"))).map(Err);
         }
     }
 

@@ -77,8 +77,7 @@ pub fn run(mut data: &[u8]) {
     };
     if truncate_by == 0 {
         assert!(translate(route.path, split(&frames)) == Some(expected), "the JSON differs from that of the whole message");
-    } else if message.encoded_len() > LONG_MESSAGE_BYTES + usize::from(truncate_by) {
-        // The start of a long message has already been sent, so the client must be told of the error.
+    } else if usize::from(truncate_by) < message.encoded_len() {
         let text = translate(route.path, split(&frames[..frames.len() - usize::from(truncate_by)]));
         let is_error = text.is_none_or(|text| text.lines().last().is_some_and(|line| line.starts_with("{\"error\":")));
         assert!(is_error, "a truncated response was not reported");
@@ -117,4 +116,14 @@ pub fn seeds() -> Vec<Vec<u8>> {
 #[test]
 fn long_responses_are_translated_like_short_ones() {
     crate::mutation::check(run, &seeds(), 100);
+}
+
+#[test]
+fn short_response_that_is_cut_off_is_an_error_despite_the_status_ok() {
+    let frame = gateway::grpc_frame(&pb::WatchResponse { watch_id: 1, ..Default::default() }.encode_to_vec());
+    for length in 1..frame.len() {
+        let chunks = vec![Bytes::from(frame.clone()), Bytes::copy_from_slice(&frame[..length])];
+        let text = translate("/v3/watch", chunks).unwrap();
+        assert!(text.lines().nth(1).is_some_and(|line| line.starts_with("{\"error\":")), "after {length} bytes: {text}");
+    }
 }
