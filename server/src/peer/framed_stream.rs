@@ -5,6 +5,7 @@
 //! opens it; its first message says who it is, and what comes back are acknowledgements, the first of which takes the line or
 //! refuses it.
 
+use super::decode::{decode_frame, invalid};
 use super::dial::{Dial, PeerStream};
 use super::{MAX_MESSAGE, Service};
 use axum::Router;
@@ -57,10 +58,6 @@ pub struct FramedStream {
     written: BytesMut,
     /// Largest message that is taken.
     limit: usize,
-}
-
-fn invalid(text: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
 impl FramedStream {
@@ -117,7 +114,7 @@ impl FramedStream {
     pub async fn next<M: Message + Default>(&mut self) -> io::Result<Option<M>> {
         loop {
             if let Some(bytes) = self.frame()? {
-                return M::decode(bytes).map(Some).map_err(invalid);
+                return decode_frame(bytes).map(Some);
             }
             if !self.fill().await? {
                 return if self.read.is_empty() { Ok(None) } else { Err(io::ErrorKind::UnexpectedEof.into()) };

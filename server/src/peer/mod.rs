@@ -17,6 +17,7 @@
 
 mod change;
 mod counts;
+mod decode;
 mod dial;
 mod framed_stream;
 mod hash;
@@ -34,6 +35,7 @@ mod usage;
 
 pub use change::{ChangeFuture, MemberChangeHandler, NoAnswer};
 pub use counts::{PeerCount, PeerCounts};
+pub use decode::decode_raft_messages;
 pub use dial::{Dial, Dialing, PeerStream, PlainDial};
 pub use framed_stream::{ChannelKind, FramedStream};
 pub use hash::ask_hash;

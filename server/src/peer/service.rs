@@ -4,6 +4,7 @@
 //! the order of their stream. A caller of another cluster, or one that means another member, is refused with the reason.
 
 use super::counts::PeerCount;
+use super::decode::decode_raft_messages;
 use super::framed_stream::ChannelKind;
 use super::framed_stream::FramedStream;
 use super::refusal::{LEFT_BEHIND, REMOVED, Refusal, ack_of};
@@ -14,14 +15,13 @@ use crate::node::{NodeHandle, ProposeError};
 use crate::types::MemberId;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use prost::Message as _;
 use quorate_http2::ConnectionAccount;
 use quorate_proto::peer::peer_server::Peer;
 use quorate_proto::peer::{
     Ack, ChangeRequest, ChangeResponse, Envelope, HashRequest, HashResponse, LeaseRenewRequest, LeaseRenewResponse,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, MembersRequest, MembersResponse, SnapshotChunk, SnapshotReceipt,
 };
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::MessageType;
 use std::collections::HashMap;
 use std::io;
 use std::pin::Pin;
@@ -214,19 +214,16 @@ impl Reader {
     /// older line comes after a newer one's first message.
     fn deliver(&self, messages: Vec<Bytes>) -> bool {
         self.count.received(messages.iter().map(Bytes::len).sum());
-        let mut decoded = Vec::with_capacity(messages.len());
-        for bytes in messages {
-            match Message::decode(bytes) {
-                // The line's own name counts: a message cannot speak for another member.
-                Ok(message) if message.from == self.from => decoded.push(message),
-                Ok(_) => self.count.failed_receive(),
-                Err(e) => {
-                    self.count.failed_receive();
-                    tracing::warn!(peer = format!("{:016x}", self.from), error = %e, "cannot decode a message of a peer");
-                    return false;
-                }
+        let mut decoded = match decode_raft_messages(messages) {
+            Ok(decoded) => decoded,
+            Err(e) => {
+                self.count.failed_receive();
+                tracing::warn!(peer = format!("{:016x}", self.from), error = %e, "cannot decode a message of a peer");
+                return false;
             }
-        }
+        };
+        // The line's own name counts: a message cannot speak for another member.
+        decoded.extract_if(.., |message| message.from != self.from).for_each(|_| self.count.failed_receive());
         if self.node.shared().is_removed(self.from) {
             // Its next line is told why.
             return false;
@@ -260,7 +257,7 @@ impl Peer for Service {
         self.check_caller(offer.cluster, offer.from)?;
         self.check_to(offer.to)?;
         let unreadable = |e| Status::invalid_argument(format!("cannot decode the announcing message: {e}"));
-        let message = Message::decode(offer.message).map_err(unreadable)?;
+        let message = decode_raft_messages(vec![offer.message]).map_err(unreadable)?.remove(0);
         if message.from != offer.from || message.get_msg_type() != MessageType::MsgSnapshot {
             return Err(Status::invalid_argument("the announcing message names another sender"));
         }

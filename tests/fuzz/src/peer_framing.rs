@@ -5,7 +5,7 @@
 use crate::{block_on, input, memory};
 use bytes::Bytes;
 use prost::Message;
-use quorate::peer::{ChannelKind, Dial, Dialing, FramedStream, PeerStream};
+use quorate::peer::{ChannelKind, Dial, Dialing, FramedStream, PeerStream, decode_raft_messages};
 use quorate_proto::peer::{Ack, Envelope};
 use raft::eraftpb::{self, ConfChangeV2, ConfState, Entry, MessageType, Snapshot, SnapshotMetadata};
 use std::collections::VecDeque;
@@ -47,9 +47,10 @@ pub fn run(mut data: &[u8]) {
         assert_eq!(whole, expected(frames));
         assert_eq!(receive::<Ack>(data, &sizes), expected(frames));
     }
-    for bytes in whole.0.into_iter().flat_map(|envelope| envelope.messages) {
-        let Some(message) = round_trip::<eraftpb::Message>(bytes) else { continue };
-        for entry in message.entries {
+    for envelope in whole.0 {
+        let messages: Option<Vec<eraftpb::Message>> = envelope.messages.iter().cloned().map(round_trip).collect();
+        assert_eq!(decode_raft_messages(envelope.messages).ok(), messages);
+        for entry in messages.into_iter().flatten().flat_map(|message| message.entries) {
             round_trip::<ConfChangeV2>(entry.data);
         }
     }
@@ -119,7 +120,51 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ]
 }
 
-#[test]
-fn frames_match_the_reference_decoder_however_they_are_split() {
-    crate::mutation::check(run, &seeds(), 3000);
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_match_the_reference_decoder_however_they_are_split() {
+        crate::mutation::check(run, &seeds(), 3000);
+    }
+
+    /// Returns the message that a stream yields for `body` after the greeting.
+    fn receive_large<M: Message + Default>(body: &[u8]) -> Option<M> {
+        let data = [UPGRADE_RESPONSE, &[0; 4], &(body.len() as u32).to_le_bytes(), body].concat();
+        receive(&data, &[data.len()]).0.into_iter().nth(1)
+    }
+
+    #[test]
+    fn frame_with_more_fields_than_a_member_sends_is_rejected() {
+        for tag in [5, 7, 8] {
+            assert!(receive_large::<Envelope>(&input::bytes_field(tag, []).repeat(1 << 20)).is_none(), "field {tag}");
+        }
+        assert!(receive_large::<Ack>(&input::bytes_field(4, []).repeat(1 << 20)).is_none());
+    }
+
+    #[test]
+    fn too_many_raft_messages_entries_or_members_are_rejected_before_they_are_decoded() {
+        let entries = Bytes::from(input::bytes_field(7, []).repeat(1 << 10));
+        let voters = [1, 1, 2, 9].into_iter().fold(vec![1; 1 << 20], |inner, tag| input::bytes_field(tag, inner));
+        for messages in [vec![Bytes::new(); 1 << 15], vec![entries; 1 << 10], vec![voters.into()]] {
+            assert!(memory::bounded(1024, || decode_raft_messages(messages)).is_err());
+        }
+    }
+
+    #[test]
+    fn largest_batches_of_a_member_are_accepted() {
+        // A full outbox, and 1 MiB each of the smallest entries and proposals.
+        let entries = vec![Entry { term: 1, index: 1, ..Default::default() }; 1 << 18];
+        let append = eraftpb::Message { from: 1, to: 2, term: 1, index: 1, commit: 1, ..Default::default() };
+        let mut messages = vec![append.clone(); 4095];
+        messages.push(eraftpb::Message { entries, ..append });
+        let sent = Envelope {
+            messages: messages.iter().map(|message| message.encode_to_vec().into()).collect(),
+            proposals: vec![Bytes::from_static(b"\x1a\x02\x0a\x00"); 1 << 18],
+            ..Default::default()
+        };
+        let received = receive_large::<Envelope>(&sent.encode_to_vec()).unwrap();
+        assert!(received == sent && decode_raft_messages(received.messages).unwrap() == messages);
+    }
 }
