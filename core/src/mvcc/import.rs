@@ -33,13 +33,19 @@ pub struct HistoryImport<'a> {
     /// Only what came before is looked up among the rows.
     seen: SeenKeys,
     usage: i64,
+    max_swept: i64,
 }
 
 impl<'a> HistoryImport<'a> {
     /// Begins with rows that hold no history.
     pub fn new(base: &'a dyn Engine) -> Self {
         let (newest, recent) = (BTreeMap::new(), HashMap::new());
-        Self { base, batch: Batch::default(), newest, recent, seen: SeenKeys::new(), usage: 0 }
+        Self { base, batch: Batch::default(), newest, recent, seen: SeenKeys::new(), usage: 0, max_swept: i64::MAX }
+    }
+
+    /// Returns the highest revision at which a compaction would remove none of the rows so far.
+    pub fn max_swept(&self) -> i64 {
+        self.max_swept
     }
 
     /// Takes the next row; `found` is what its bytes say.
@@ -52,6 +58,8 @@ impl<'a> HistoryImport<'a> {
             self.before(&found.key)?.map(|latest| (latest.rev, latest.tombstone)).or(tombstone.then_some((UNKNOWN, false)));
         if let Some((rev, was_tombstone)) = before {
             self.batch.put(ColumnFamilyId::Hist, hist::key(&found.key, rev), hist::value(was_tombstone, revision));
+            // A compaction at this revision removes the previous version, but keeps a deletion.
+            self.max_swept = self.max_swept.min(if rev == UNKNOWN { revision.main } else { revision.main - 1 });
         }
         let numbers = if tombstone { (0, 0, 0) } else { (found.create_revision, found.version, found.lease) };
         let (create, version, lease) = numbers;

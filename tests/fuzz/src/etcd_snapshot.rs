@@ -66,12 +66,7 @@ pub fn run(data: &[u8]) {
     store::load_auth(&store).unwrap();
     snapshot::save_for_etcd(&store, &copy, false).unwrap();
     let again = store::open(store::restore(&copy).unwrap()).unwrap();
-    assert_eq!(again.revision(), store.revision(), "after export and import");
-    // The import trusts `finishedCompactRev`. If the file still has rows that this compaction
-    // removes, the export can drop a deletion and keep the version before it.
-    if store.swept_revision() < store.compact_revision().max(1) {
-        assert_eq!(again.live_keys(), store.live_keys(), "after export and import");
-    }
+    assert_eq!((again.revision(), again.live_keys()), (store.revision(), store.live_keys()), "after export and import");
     store::read_and_write(&store).unwrap();
 }
 
@@ -122,6 +117,8 @@ pub(crate) fn sample_engine() -> Arc<dyn Engine> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_core::mvcc::Store;
+    use quorate_core::snapshot::{RestoreOptions, SnapshotError};
 
     #[test]
     fn mutated_buckets_are_rejected_or_give_a_usable_store() {
@@ -131,6 +128,53 @@ mod tests {
     fn put(revision: i64, key: &'static str, version: i64) -> Vec<u8> {
         let kv = KeyValue { key: key.into(), create_revision: revision, mod_revision: revision, version, ..Default::default() };
         row("key", &log::key(Revision::new(revision, 0), false), &kv.encode_to_vec())
+    }
+
+    fn deletion(revision: i64, key: &'static str) -> Vec<u8> {
+        let kv = KeyValue { key: key.into(), ..Default::default() };
+        row("key", &log::key(Revision::new(revision, 0), true), &kv.encode_to_vec())
+    }
+
+    fn finished_compaction(revision: i64) -> Vec<u8> {
+        row("meta", b"finishedCompactRev", &log::key(Revision::new(revision, 0), false))
+    }
+
+    fn import(rows: &[Vec<u8>], bump_revision: u64) -> Result<Store, SnapshotError> {
+        let dir = temp_dir();
+        let path = dir.path().join("snapshot");
+        std::fs::write(&path, snapshot_file(&input::join(&[], rows))).unwrap();
+        let restoring = store::begin_restore(&path)?;
+        let engine = restoring.base.clone();
+        restoring.end(&RestoreOptions { bump_revision, ..Default::default() })?;
+        Ok(store::open(engine).unwrap())
+    }
+
+    #[test]
+    fn compaction_is_unfinished_if_the_file_has_rows_that_it_removes() {
+        let cases = [
+            (vec![put(2, "a", 1), deletion(3, "a"), put(4, "b", 1)], false),
+            (vec![put(2, "a", 1), put(4, "a", 2)], false),
+            (vec![deletion(3, "a"), put(4, "b", 1)], false),
+            // etcd keeps a deletion at the compaction revision, and a version that is replaced later.
+            (vec![put(2, "b", 1), deletion(4, "a"), put(5, "b", 2)], true),
+        ];
+        for (mut rows, is_finished) in cases {
+            rows.push(finished_compaction(4));
+            let store = import(&rows, 0).unwrap();
+            assert_eq!((store.compact_revision(), store.swept_revision() == 4), (4, is_finished));
+            run(&input::join(&[], &rows));
+        }
+    }
+
+    #[test]
+    fn every_revision_with_a_successor_is_restored() {
+        for revision in [1 << 62, i64::MAX - (1 << 47), i64::MAX - 1] {
+            let rows = [put(revision, "a", 1), finished_compaction(revision - 1)];
+            assert_eq!(import(&rows, 0).unwrap().revision(), revision);
+            assert_eq!(import(&[put(2, "a", 1)], revision.unsigned_abs() - 2).unwrap().revision(), revision);
+            run(&input::join(&[], &rows));
+        }
+        assert!(import(&[put(i64::MAX, "a", 1)], 0).is_err() && import(&[put(i64::MAX - 1, "a", 1)], 1).is_err());
     }
 
     #[test]

@@ -45,6 +45,8 @@ pub fn load(source: &Source, base: &dyn Engine, without_auth: bool) -> Result<Ap
         let found = history_row::decode(&row).map_err(|why| wrong(&why))?;
         Ok(rows.row(row, &found)?)
     })?;
+    // If the file still has rows that its finished compaction removes, the store runs that compaction again.
+    let swept = swept.min(rows.max_swept());
     rows.end(compacted, swept, &leases)?;
     Ok(Applied { revision, ..Applied::default() })
 }
