@@ -33,6 +33,12 @@ impl Answers for Recorder {
 }
 
 pub fn run(data: &[u8]) {
+    compare(data);
+}
+
+/// Returns the number of blocks that both decoders accept.
+fn compare(data: &[u8]) -> usize {
+    let mut accepted = 0;
     // An empty SETTINGS frame.
     let mut frames = vec![0, 0, 0, 4, 0, 0, 0, 0, 0];
     for (number, mut record) in input::records(data).into_iter().take(MAX_BLOCKS).enumerate() {
@@ -50,12 +56,15 @@ pub fn run(data: &[u8]) {
         match (ours.get(number), theirs.get(number)) {
             (Some(ours), Some(theirs)) => assert_eq!(ours, theirs),
             // The decoders may treat the rest of the connection differently.
-            (None, None) => return,
+            (None, None) => break,
             (Some(headers), None) | (None, Some(headers)) => {
-                return assert!(has_own_rules(headers), "only one accepts {headers:?}; ours: {}", ours.len() > number);
+                assert!(has_own_rules(headers), "only one accepts {headers:?}; ours: {}", ours.len() > number);
+                break;
             }
         }
+        accepted += 1;
     }
+    accepted
 }
 
 /// Returns true for the fields that the two servers validate differently on purpose.
@@ -98,6 +107,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
         input::join(&[], &[cache_control, custom, b"\x02\x3f\x20\xbe".to_vec(), b"\0\xbf".to_vec()]),
         input::join(&[], &[large.clone(), large, b"\0\xbe\x90".to_vec()]),
     ]
+}
+
+#[test]
+fn seed_blocks_are_accepted_unless_they_use_an_evicted_entry() {
+    assert_eq!(seeds().iter().map(|seed| compare(seed)).collect::<Vec<_>>(), [3, 3, 3]);
 }
 
 #[test]

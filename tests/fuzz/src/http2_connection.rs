@@ -210,6 +210,11 @@ impl Client {
 }
 
 pub fn run(data: &[u8]) {
+    check(data);
+}
+
+/// Checks the properties, and returns the number of requests that were rejected to free memory.
+fn check(data: &[u8]) -> u64 {
     let checks = Arc::new(AtomicU64::new(0));
     let counted = checks.clone();
     let account = MemoryAccount::new(ACCOUNT_BYTES, move || {
@@ -219,6 +224,7 @@ pub fn run(data: &[u8]) {
     let records = input::records(data);
     memory::bounded(MAX_HEAP_BYTES, || block_on(converse(&records, &account, &checks)));
     assert_eq!(account.used(), 0, "a charge outlived its connection");
+    account.rejections()
 }
 
 async fn converse(records: &[&[u8]], account: &Arc<MemoryAccount>, checks: &AtomicU64) {
@@ -304,8 +310,16 @@ pub fn seeds() -> Vec<Vec<u8>> {
             record([10, 0, 1, 1], b"\x40\x01a"),
             record([10, 0, 4, 9], b"\x01b"),
         ],
+        // Header blocks in which each byte is a field, for direct calls and for routed requests.
+        vec![record([0, 0, 0, 0], b"\x40\x01a\x00"), record([0, 25, 0, 0], &[0xbe; 1000]), record([0, 25, 0, 4], &[0xbe; 1000])],
     ];
     conversations.iter().map(|records| input::join(&[], records)).collect()
+}
+
+#[test]
+fn seeds_include_loads_within_and_beyond_the_account() {
+    let rejections: Vec<_> = seeds().iter().map(|seed| check(seed)).collect();
+    assert!(rejections[0] == 0 && rejections.iter().filter(|count| **count > 0).count() >= 3, "{rejections:?}");
 }
 
 #[test]
