@@ -310,8 +310,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
             record([10, 0, 1, 1], b"\x40\x01a"),
             record([10, 0, 4, 9], b"\x01b"),
         ],
+        // Large request bodies that no handler reads.
+        vec![record([0, 12, 0, 4], &[]), record([2, 90, 1, 255], &[])],
         // Header blocks in which each byte is a field, for direct calls and for routed requests.
-        vec![record([0, 0, 0, 0], b"\x40\x01a\x00"), record([0, 25, 0, 0], &[0xbe; 1000]), record([0, 25, 0, 4], &[0xbe; 1000])],
+        vec![record([0, 0, 0, 0], b"\x40\x01a\x00"), record([0, 40, 0, 0], &[0xbe; 1000])],
+        vec![record([0, 0, 0, 4], b"\x40\x01a\x00"), record([0, 40, 0, 4], &[0xbe; 1000])],
     ];
     conversations.iter().map(|records| input::join(&[], records)).collect()
 }
