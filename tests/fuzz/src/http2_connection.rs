@@ -172,7 +172,8 @@ impl Client {
 
     async fn open(&mut self, argument: u8, extra_fields: &[u8]) {
         let path = PATHS[usize::from(argument & 0x7f) % PATHS.len()];
-        let block = [&[0x83, 0x86, 0x04, path.len() as u8], path.as_bytes(), b"\x0f\x10\x10application/grpc", extra_fields].concat();
+        let block =
+            [&[0x83, 0x86, 0x04, path.len() as u8], path.as_bytes(), b"\x0f\x10\x10application/grpc", extra_fields].concat();
         self.streams += 1;
         self.send(HEADERS, END_HEADERS | argument >> 7, 2 * self.streams - 1, &block).await;
     }
@@ -209,6 +210,11 @@ impl Client {
 }
 
 pub fn run(data: &[u8]) {
+    check(data);
+}
+
+/// Checks the properties, and returns the number of requests that were rejected to free memory.
+fn check(data: &[u8]) -> u64 {
     let checks = Arc::new(AtomicU64::new(0));
     let counted = checks.clone();
     let account = MemoryAccount::new(ACCOUNT_BYTES, move || {
@@ -218,6 +224,7 @@ pub fn run(data: &[u8]) {
     let records = input::records(data);
     memory::bounded(MAX_HEAP_BYTES, || block_on(converse(&records, &account, &checks)));
     assert_eq!(account.used(), 0, "a charge outlived its connection");
+    account.rejections()
 }
 
 async fn converse(records: &[&[u8]], account: &Arc<MemoryAccount>, checks: &AtomicU64) {
@@ -273,7 +280,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let (open_unary, read) = (record([0, 0, 0, 0], &[]), record([8, 20, 0, 0], &[]));
     let conversations = [
         // A whole call, and an echo.
-        vec![open_unary.clone(), record([1, 0, 0, 1], b"\0\0\0\0\x02ab"), record([0, 0, 0, 1], &[]), record([1, 9, 0, 0], b"x"), read.clone()],
+        vec![
+            open_unary.clone(),
+            record([1, 0, 0, 1], b"\0\0\0\0\x02ab"),
+            record([0, 0, 0, 1], &[]),
+            record([1, 9, 0, 0], b"x"),
+            read.clone(),
+        ],
         // A message that goes on after its announced length.
         vec![open_unary, record([1, 0, 0, 0], b"\0\0\0\0\x0a"), record([2, 150, 0, 255], &[])],
         // Incomplete messages on many streams.
@@ -282,11 +295,34 @@ pub fn seeds() -> Vec<Vec<u8>> {
         vec![record([0, 100, 0, 0], &[]), record([6, 255, 1, 3], &[])],
         vec![record([6, 0, 0, 0], &[]), record([0, 40, 0, 0x83], &[]), record([6, 255, 1, 1], &[]), record([5, 200, 0, 0], &[])],
         // Unread responses, then windows, resets and pings.
-        vec![record([0, 80, 0, 0x82], &[]), record([5, 0, 0, 20], &[]), record([4, 40, 1, 16], &[]), read, record([3, 80, 1, 0], &[])],
+        vec![
+            record([0, 80, 0, 0x82], &[]),
+            record([5, 0, 0, 20], &[]),
+            record([4, 40, 1, 16], &[]),
+            read,
+            record([3, 80, 1, 0], &[]),
+        ],
         // Unread request bodies in tiny frames, and a header block with continuations.
-        vec![record([0, 9, 0, 4], &[]), record([1, 200, 1, 0], b"x"), record([7, 99, 0, 0], &[]), record([10, 0, 1, 1], b"\x40\x01a"), record([10, 0, 4, 9], b"\x01b")],
+        vec![
+            record([0, 9, 0, 4], &[]),
+            record([1, 200, 1, 0], b"x"),
+            record([7, 99, 0, 0], &[]),
+            record([10, 0, 1, 1], b"\x40\x01a"),
+            record([10, 0, 4, 9], b"\x01b"),
+        ],
+        // Large request bodies that no handler reads.
+        vec![record([0, 12, 0, 4], &[]), record([2, 90, 1, 255], &[])],
+        // Header blocks in which each byte is a field, for direct calls and for routed requests.
+        vec![record([0, 0, 0, 0], b"\x40\x01a\x00"), record([0, 40, 0, 0], &[0xbe; 1000])],
+        vec![record([0, 0, 0, 4], b"\x40\x01a\x00"), record([0, 40, 0, 4], &[0xbe; 1000])],
     ];
     conversations.iter().map(|records| input::join(&[], records)).collect()
+}
+
+#[test]
+fn seeds_include_loads_within_and_beyond_the_account() {
+    let rejections: Vec<_> = seeds().iter().map(|seed| check(seed)).collect();
+    assert!(rejections[0] == 0 && rejections.iter().filter(|count| **count > 0).count() >= 3, "{rejections:?}");
 }
 
 #[test]
