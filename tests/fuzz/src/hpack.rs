@@ -7,23 +7,23 @@ use crate::{block_on, input};
 use axum::body::Body;
 use bytes::{BufMut, BytesMut};
 use futures::FutureExt;
-use http::{HeaderMap, Request, Response, header};
+use http::{Method, Request, Response, header};
 use quorate_http2::{Answering, Answers, Connection, MemoryAccount, PREFACE, Settings};
 use std::io::Cursor;
 use std::sync::{Arc, Mutex};
 use tokio_util::sync::CancellationToken;
 
-/// `:method GET`, `:scheme http` and `:path /` from the static table.
-const PSEUDO_HEADERS: [u8; 3] = [0x82, 0x86, 0x84];
+/// `GET http://a/`, encoded without the dynamic table.
+const PSEUDO_HEADERS: [u8; 6] = [0x82, 0x86, 0x84, 0x01, 0x01, b'a'];
 const MAX_HEADER_LIST: u32 = 64 << 10;
 const MAX_BLOCKS: usize = 8;
 
 #[derive(Clone, Default)]
-struct Recorder(Arc<Mutex<Vec<HeaderMap>>>);
+struct Recorder(Arc<Mutex<Vec<Request<()>>>>);
 
 impl Answers for Recorder {
     fn answer(&self, request: Request<Body>) -> Answering {
-        self.0.lock().unwrap().push(request.headers().clone());
+        self.0.lock().unwrap().push(request.map(drop));
         Box::pin(std::future::ready(Response::default()))
     }
 
@@ -54,11 +54,16 @@ fn compare(data: &[u8]) -> usize {
 
         let (ours, theirs) = block_on(async { (decode(&frames).await, decode_with_h2(&frames).await) });
         match (ours.get(number), theirs.get(number)) {
-            (Some(ours), Some(theirs)) => assert_eq!(ours, theirs),
+            (Some(ours), Some(theirs)) => {
+                assert_eq!(
+                    (ours.method(), ours.uri().path(), ours.headers()),
+                    (theirs.method(), theirs.uri().path(), theirs.headers())
+                );
+            }
             // The decoders may treat the rest of the connection differently.
             (None, None) => break,
-            (Some(headers), None) | (None, Some(headers)) => {
-                assert!(has_own_rules(headers), "only one accepts {headers:?}; ours: {}", ours.len() > number);
+            (Some(request), None) | (None, Some(request)) => {
+                assert!(has_own_rules(request), "only one accepts {request:?}; ours: {}", ours.len() > number);
                 break;
             }
         }
@@ -67,13 +72,19 @@ fn compare(data: &[u8]) -> usize {
     accepted
 }
 
-/// Returns true for the fields that the two servers validate differently on purpose.
-fn has_own_rules(headers: &HeaderMap) -> bool {
+/// Returns true for the requests that the two servers validate differently on purpose.
+fn has_own_rules(request: &Request<()>) -> bool {
+    // A literal in the prefix can consume the fixed pseudo-headers. Ours is more lenient with others:
+    // it accepts an empty `:authority`, for example.
+    if request.method() != Method::GET || request.uri() != "http://a/" {
+        return true;
+    }
+    let headers = request.headers();
     let is_grpc = |value: &http::HeaderValue| quorate_http2::is_grpc_content_type(value.as_bytes());
     headers.contains_key(header::CONTENT_LENGTH) || headers.get_all(header::CONTENT_TYPE).iter().any(is_grpc)
 }
 
-async fn decode(frames: &[u8]) -> Vec<HeaderMap> {
+async fn decode(frames: &[u8]) -> Vec<Request<()>> {
     let (requests, account) = (Recorder::default(), MemoryAccount::new(1 << 30, || false).open(None));
     let (io, settings) = (tokio::io::join(Cursor::new(frames), tokio::io::sink()), Settings::default());
     let connection =
@@ -83,7 +94,7 @@ async fn decode(frames: &[u8]) -> Vec<HeaderMap> {
     std::mem::take(&mut requests.0.lock().unwrap())
 }
 
-async fn decode_with_h2(frames: &[u8]) -> Vec<HeaderMap> {
+async fn decode_with_h2(frames: &[u8]) -> Vec<Request<()>> {
     // The pipe stays open, because `h2` drops its pending requests at the end of the input.
     let (mut client, server) = tokio::io::duplex(1 << 20);
     tokio::io::AsyncWriteExt::write_all(&mut client, &[PREFACE, frames].concat()).await.unwrap();
@@ -93,7 +104,7 @@ async fn decode_with_h2(frames: &[u8]) -> Vec<HeaderMap> {
     while let Some(Some(Ok(request))) = tokio::task::unconstrained(connection.accept()).now_or_never() {
         requests.push(request);
     }
-    requests.into_iter().map(|(request, _)| request.headers().clone()).collect()
+    requests.into_iter().map(|(request, _)| request.map(drop)).collect()
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
@@ -117,4 +128,9 @@ fn seed_blocks_are_accepted_unless_they_use_an_evicted_entry() {
 #[test]
 fn header_blocks_decode_as_in_h2() {
     crate::mutation::check(run, &seeds(), 1500);
+}
+
+#[test]
+fn empty_authority_is_not_reported_as_a_difference() {
+    assert_eq!(compare(b"\0\x01\x00"), 0);
 }
