@@ -70,7 +70,7 @@ impl StoreVersion {
         if at > self.revision() {
             return Ok(read + self.walk(&rest, at)?);
         }
-        if caches == Caches::Bypass {
+        if caches != Caches::Use {
             return self.count_anew(range, None, &rest, read, at);
         }
         let (asked, tail) = {

@@ -79,7 +79,7 @@ pub enum ReadError {
     #[error("required revision is a future revision")]
     FutureRevision,
     /// Selecting the pairs of a range needs more memory than [`Store::set_max_selection_bytes`] allows.
-    #[error("the range is too large to sort or filter in memory; request fewer keys, or raise --memory-limit")]
+    #[error("the range is too large to select in memory; request fewer keys, or raise --memory-limit")]
     SelectionTooLarge,
     /// A row is missing or malformed: this member's data cannot be trusted.
     #[error("corrupt data: {0}")]
@@ -118,6 +118,8 @@ pub struct VersionRef {
 enum Caches {
     Use,
     Bypass,
+    /// As `Bypass`, for a read inside a write. It also never waits for the selections of readers.
+    Apply,
 }
 
 /// What a row of the history counts for in the quota, in bytes.

@@ -30,12 +30,12 @@ impl Default for SelectionLimit {
 }
 
 impl SelectionLimit {
-    /// Lets a selection grow to `bytes`. A large selection first waits for its `turn`.
-    fn admit<'a>(&'a self, bytes: usize, turn: &mut Option<MutexGuard<'a, ()>>) -> Result<(), ReadError> {
+    /// Lets a selection grow to `bytes`. A reader's large selection first waits for its `turn`.
+    fn admit<'a>(&'a self, bytes: usize, caches: Caches, turn: &mut Option<MutexGuard<'a, ()>>) -> Result<(), ReadError> {
         if bytes > self.max_bytes.load(Ordering::Relaxed) {
             return Err(ReadError::SelectionTooLarge);
         }
-        if bytes > MAX_CONCURRENT_BYTES {
+        if bytes > MAX_CONCURRENT_BYTES && caches != Caches::Apply {
             turn.get_or_insert_with(|| self.turn.lock());
         }
         Ok(())
@@ -152,7 +152,7 @@ impl StoreVersion {
                 bytes += built_bytes(q, found.kv.as_ref());
                 versions.push(found.rev, found.kv);
             }
-            self.selections.admit(bytes, &mut turn)
+            self.selections.admit(bytes, caches, &mut turn)
         })?;
         Ok(Selection { versions, count, more, bytes })
     }
@@ -172,7 +172,7 @@ impl StoreVersion {
         let mut turn = None;
         let count = self.walk_filtered(q, range, at, caches, most, |key, found| {
             ranking.push(rank(&found)?, self.as_shown(q, key, found)?);
-            self.selections.admit(ranking.bytes, &mut turn)
+            self.selections.admit(ranking.bytes, caches, &mut turn)
         })?;
         ranking.cut();
         let bytes = ranking.best.iter().map(|(.., kv)| built_bytes(q, kv.as_deref())).sum();
@@ -359,6 +359,20 @@ mod tests {
                 assert_eq!((base.asked.load(Ordering::SeqCst), found.count), (values, 1000), "{q:?}");
             }
         }
+    }
+
+    #[test]
+    fn write_selects_while_a_reader_has_the_turn() {
+        let (_, store) = open();
+        let mut write = store.write();
+        for key in [b"a", b"b"] {
+            write.put(key, &vec![0; MAX_CONCURRENT_BYTES], 0).unwrap();
+        }
+        let by_value = Range { key: "a".into(), range_end: "c".into(), sort_target: SortTarget::Value.into(), ..Range::default() };
+        let selections = store.with_rows(|rows| rows.selections.clone());
+        let _turn = selections.turn.lock();
+        assert_eq!(write.range(&by_value, &mut |_| true).unwrap().kvs.len(), 2);
+        write.finish();
     }
 
     /// However many come, twice the limit are held.

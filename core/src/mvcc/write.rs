@@ -4,12 +4,15 @@ use super::encode::{self, Deletion};
 use super::key_hash::Hashed;
 use super::memtable::{Memtable, Row};
 use super::scan::Scan;
-use super::{Event, MAX_FROZEN, RevisionEvents, StoreVersion, StoredPairs, Thresholds, VersionRef};
+use super::{
+    Caches, Event, Keep, MAX_FROZEN, RangeResult, ReadError, RevisionEvents, StoreVersion, StoredPairs, Thresholds, VersionRef,
+};
 use crate::engine::EngineError;
 use crate::env::paths::{self, Path};
 use crate::types::{KeyRange, LeaseId, Revision};
 use bytes::Bytes;
 use quorate_proto::RawKv;
+use quorate_proto::entry::Range;
 use quorate_proto::mvccpb::KeyValue;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -158,6 +161,17 @@ impl WriteTxn {
     /// An empty list, for versions that this transaction supersedes.
     pub fn stored_pairs(&self) -> Box<StoredPairs> {
         StoredPairs::empty(&self.store, self.main - 1)
+    }
+
+    /// Executes a range that sees this transaction's writes. The pairs of a list that `keep` has no room
+    /// for stay in the store, and are not measured yet.
+    pub fn range(&self, query: &Range, keep: Keep) -> Result<RangeResult, ReadError> {
+        self.store.range_sparing_at(query, self.revision(), keep, Caches::Apply)
+    }
+
+    /// As [`WriteTxn::range`], but leaves all pairs in the store, even a single one.
+    pub fn range_stored(&self, query: &Range) -> Result<RangeResult, ReadError> {
+        self.store.list_at(query, self.revision(), &mut |_| false, Caches::Apply)
     }
 
     /// Writes `key`; returns the version it replaced, if one was alive.

@@ -54,15 +54,15 @@ impl<'a> ResponseBudget<'a> {
     }
 
     /// Executes a range inside `write`. Returns an empty result if no client waits for it.
-    pub fn read_range(&mut self, store: &Store, write: &WriteTxn, query: &entry::Range) -> Result<RangeResult, ReadError> {
+    pub fn read_range(&mut self, write: &WriteTxn, query: &entry::Range) -> Result<RangeResult, ReadError> {
         if !self.is_awaited() {
             return Ok(RangeResult::default());
         }
         let result = if self.remaining_bytes == 0 && !query.count_only {
-            store.range_stored_at(query, write.revision())
+            write.range_stored(query)
         } else {
             let mut loaded = 0;
-            store.range_at(query, write.revision(), &mut |bytes| {
+            write.range(query, &mut |bytes| {
                 loaded += bytes;
                 loaded <= self.remaining_bytes
             })

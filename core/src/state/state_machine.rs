@@ -379,11 +379,11 @@ impl StateMachine {
         if txn::is_long(t, &path) {
             paths::hit(Path::LargeTransaction);
             let mut write = LongWrite::begin(&self.store, host, self.position.digest);
-            outcome = txn::run_branch(&self.store, &mut write, t, &path, response)?;
+            outcome = txn::run_branch(&mut write, t, &path, response)?;
             self.position.digest = write.finish(applied);
         } else {
             let mut write = self.store.write();
-            outcome = txn::run_branch(&self.store, &mut write, t, &path, response)?;
+            outcome = txn::run_branch(&mut write, t, &path, response)?;
             self.finish(write, applied);
         }
         let (compares, steps) = txn::walked(t, &outcome);

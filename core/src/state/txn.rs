@@ -327,7 +327,6 @@ pub(super) fn is_long(txn: &entry::Txn, path: &Path) -> bool {
 
 /// Executes the operations of a transaction that was prepared.
 pub(super) fn run_branch(
-    store: &Store,
     write: &mut impl Changes,
     txn: &entry::Txn,
     path: &Path,
@@ -337,7 +336,7 @@ pub(super) fn run_branch(
     let mut ops = Vec::new();
     for op in branch(txn, path.succeeded) {
         ops.push(match &op.op {
-            Some(Op::Range(q)) => TxnOpOutcome::Range(response.read_range(store, write.txn(), q)?),
+            Some(Op::Range(q)) => TxnOpOutcome::Range(response.read_range(write.txn(), q)?),
             Some(Op::Put(put)) => {
                 let (prev, stored) = run_put(write.txn(), put, response)?;
                 TxnOpOutcome::Put { prev, stored, revision: write.txn().revision() }
@@ -345,7 +344,7 @@ pub(super) fn run_branch(
             Some(Op::DeleteRange(d)) => TxnOpOutcome::DeleteRange(run_delete(write, d, response)?, write.txn().revision()),
             Some(Op::Txn(inner)) => {
                 let path = nested.next().expect("a path for each nested transaction");
-                let outcome = run_branch(store, write, inner, path, response)?;
+                let outcome = run_branch(write, inner, path, response)?;
                 TxnOpOutcome::Txn(outcome, write.txn().revision())
             }
             None => continue,

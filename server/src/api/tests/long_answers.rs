@@ -190,7 +190,7 @@ async fn oversized_selection_fails_only_the_response_of_a_write() {
     }
     let ops = [Ask::RequestPut(put("a", "1")), Ask::RequestRange(by_value), Ask::RequestPut(put("b", "2"))];
     let error = kv(&world).txn(txn(ops)).await.unwrap_err();
-    assert!(error.message().contains("was applied") && error.message().contains("too large to sort"), "{error}");
+    assert!(error.message().contains("was applied") && error.message().contains("too large to select"), "{error}");
     assert_eq!(kv(&world).range(get("b")).await.unwrap().into_inner().count, 1);
     world.stop().await;
 }
