@@ -286,7 +286,7 @@ fn reads(restore: &QuorateRestore, now: Timestamp) -> bool {
     }
 }
 
-/// Objects of the same schedule that this backup makes superfluous, once it succeeds.
+/// Returns the objects of the same schedule and cluster that `backup` supersedes once it succeeds.
 async fn outdated(
     context: &ReconcileContext,
     backup: &QuorateBackup,
@@ -296,10 +296,12 @@ async fn outdated(
     let Some((schedule, keep)) = schedule.and_then(|known| Some((known.name_any(), Keep::of(&known.spec, now().0)?))) else {
         return Ok(Vec::new());
     };
+    let clusters: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
+    let Some(cluster) = clusters.get_opt(&backup.spec.cluster_ref.name).await? else { return Ok(Vec::new()) };
     let api: Api<QuorateBackup> = Api::namespaced(context.client.clone(), namespace);
     let all = api.list(&ListParams::default().labels(&format!("{SCHEDULE_LABEL}={schedule}"))).await?;
     // This one will be among those that are kept.
-    let old = retention::superseded(&all.items, &keep.beside_one(), &backup.spec.store_ref.name);
+    let old = retention::superseded(&all.items, &keep.beside_one(), &backup.spec.store_ref.name, &cluster);
     Ok(old.into_iter().filter_map(|old| old.status.as_ref()?.location.clone()).collect())
 }
 

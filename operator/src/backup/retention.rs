@@ -7,8 +7,8 @@ use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 
 use crate::cluster::maintenance::duration;
-use crate::crd::QuorateBackup;
 use crate::crd::backup::QuorateBackupScheduleSpec;
+use crate::crd::{QuorateBackup, QuorateCluster};
 use crate::names::Phase;
 
 /// After a backup that failed, the deltas wait so long for the next one, seconds.
@@ -123,10 +123,28 @@ fn newest_first<'a>(backups: impl Iterator<Item = &'a QuorateBackup>) -> Vec<&'a
     sorted
 }
 
-/// The successful backups in this store that are not kept, newest first. The newest one that was verified
-/// is never among them. One that was refuted does not count as kept; it goes when enough newer ones are there.
-pub fn superseded<'a>(backups: &'a [QuorateBackup], keep: &Keep, store: &str) -> Vec<&'a QuorateBackup> {
-    let good = newest_first(backups.iter().filter(|backup| succeeded(backup) && backup.spec.store_ref.name == store));
+/// Returns true if `backup` was taken of `cluster`, and not of an earlier cluster with the same name.
+/// Returns false if that is unknown.
+pub fn is_of(backup: &QuorateBackup, cluster: &QuorateCluster) -> bool {
+    let Some(status) = backup.status.as_ref().filter(|_| backup.spec.cluster_ref.name == cluster.name_any()) else { return false };
+    match status.location.as_deref().and_then(|location| location.rsplit('/').nth(1)) {
+        Some(folder) => cluster.metadata.uid.as_deref() == Some(folder),
+        // A volume snapshot has no folder. The backup's own creation time is not enough, because a tool
+        // that restores Kubernetes objects resets it.
+        None => cluster.creation_timestamp().is_some_and(|created| {
+            [&backup.metadata.creation_timestamp, &status.started_at]
+                .iter()
+                .all(|time| time.as_ref().is_some_and(|t| t.0 >= created.0))
+        }),
+    }
+}
+
+/// Returns the successful backups of `cluster` in `store` that are not kept, newest first. The newest
+/// verified backup is always kept. A backup that failed verification does not count as kept, and is
+/// superseded once enough newer ones exist.
+pub fn superseded<'a>(backups: &'a [QuorateBackup], keep: &Keep, store: &str, cluster: &QuorateCluster) -> Vec<&'a QuorateBackup> {
+    let is_candidate = |backup: &&QuorateBackup| succeeded(backup) && backup.spec.store_ref.name == store && is_of(backup, cluster);
+    let good = newest_first(backups.iter().filter(is_candidate));
     let proved = good.iter().find(|backup| verdict(backup) == Some(true)).map(|backup| backup.name_any());
     let sound: Vec<_> = good.iter().copied().filter(|backup| verdict(backup) != Some(false)).collect();
     let thinned = keep.thinned(&sound);
@@ -180,6 +198,7 @@ mod tests {
         let one = |(at, kind): (usize, char)| {
             let store = if kind.is_lowercase() { "there" } else { "here" };
             let spec = QuorateBackupSpec {
+                cluster_ref: NameReference { name: "kv".into() },
                 store_ref: NameReference { name: store.into() },
                 verify: "VR".contains(kind),
                 ..Default::default()
@@ -193,6 +212,7 @@ mod tests {
                 _ => "Succeeded",
             };
             status.phase = Some(phase.into());
+            status.location = Some(format!("prefix/ns/kv/uid/{at}.snapshot"));
             if "VR".contains(kind) {
                 let now = Time(Timestamp::UNIX_EPOCH);
                 crate::conditions::set_condition(&mut status.conditions, "Verified", kind == 'V', "x", "", None, now);
@@ -203,11 +223,47 @@ mod tests {
         kinds.chars().enumerate().map(one).collect()
     }
 
+    fn cluster(uid: &str, created: i64) -> QuorateCluster {
+        let mut cluster = crate::cluster::validate::tests::sample();
+        cluster.metadata.uid = Some(uid.into());
+        cluster.metadata.creation_timestamp = Some(Time(Timestamp::from_second(created).unwrap()));
+        cluster
+    }
+
+    /// Returns the names of the backups of `cluster` that `keepLast: 1` supersedes.
+    fn superseded_by_the_last(backups: &[QuorateBackup], cluster: &QuorateCluster) -> String {
+        let keep = Keep { last: 1, since: None, thinned: [(Period::Day, 0); 3], zone: TimeZone::UTC };
+        superseded(backups, &keep, "here", cluster).iter().map(|backup| backup.name_any()).collect()
+    }
+
+    #[test]
+    fn backups_of_a_deleted_cluster_are_kept() {
+        let mut all = backups("SSSSS");
+        for backup in &mut all[2..] {
+            backup.status.as_mut().unwrap().location = Some("ns/kv/recreated/name.snapshot".into());
+        }
+        assert_eq!(superseded_by_the_last(&all, &cluster("recreated", 0)), "32");
+    }
+
+    #[test]
+    fn volume_snapshots_of_another_cluster_are_kept() {
+        let mut all = backups("SSSSSS");
+        for backup in &mut all {
+            let status = backup.status.as_mut().unwrap();
+            (status.location, status.started_at) = (Some("snapshot".into()), backup.metadata.creation_timestamp.clone());
+        }
+        // The object of backup 1 was restored later, and backup 3 was taken with another clusterRef.
+        all[1].metadata.creation_timestamp = all[4].metadata.creation_timestamp.clone();
+        all[3].spec.cluster_ref.name = "other".into();
+        assert_eq!(superseded_by_the_last(&all, &cluster("uid", 1500)), "42");
+    }
+
     #[track_caller]
     fn check(kinds: &str, keep: usize, gone: &str) {
         let backups = backups(kinds);
         let keep = Keep { last: keep, since: None, thinned: [(Period::Day, 0); 3], zone: TimeZone::UTC };
-        let found: String = superseded(&backups, &keep, "here").iter().map(|backup| backup.name_any()).collect();
+        let found: String =
+            superseded(&backups, &keep, "here", &cluster("uid", 0)).iter().map(|backup| backup.name_any()).collect();
         assert_eq!(found, gone, "{kinds}, {keep:?}");
     }
 
@@ -235,7 +291,12 @@ mod tests {
             // A backup each thousand seconds, the last one a moment ago.
             let now = Timestamp::from_second((kinds.len() as i64 - 1) * 1000 + 1).unwrap();
             let keep = Keep::of(&serde_json::from_value(spec).unwrap(), now)?;
-            Some(superseded(&backups(kinds), &keep, "here").iter().map(|backup| backup.name_any()).collect::<String>())
+            Some(
+                superseded(&backups(kinds), &keep, "here", &cluster("uid", 0))
+                    .iter()
+                    .map(|backup| backup.name_any())
+                    .collect::<String>(),
+            )
         };
         assert_eq!(gone("SSSSS", json!({})), None);
         assert_eq!(gone("SSSSS", json!({"keepFor": "40m"})).as_deref(), Some("10"));
@@ -255,7 +316,7 @@ mod tests {
                 backup.metadata.creation_timestamp = Some(Time(format!("{time}:00Z").parse().unwrap()));
             }
             let keep = Keep::of(&serde_json::from_value(spec).unwrap(), Timestamp::UNIX_EPOCH).unwrap();
-            let gone: Vec<_> = superseded(&all, &keep, "here").iter().map(|backup| backup.name_any()).collect();
+            let gone: Vec<_> = superseded(&all, &keep, "here", &cluster("uid", 0)).iter().map(|backup| backup.name_any()).collect();
             (0..times.len()).map(|at| at.to_string()).filter(|name| !gone.contains(name)).collect::<Vec<_>>().join(" ")
         };
         // Tuesday, Wednesday twice, Sunday, Monday, and the month after.

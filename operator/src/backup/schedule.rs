@@ -14,7 +14,7 @@ use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostPa
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use super::retention::{Keep, failures, lacks_full, proves_next, succeeded, superseded, under_way};
+use super::retention::{Keep, failures, is_of, lacks_full, proves_next, succeeded, superseded, under_way};
 use super::{SCHEDULE_LABEL, incremental, record, verify};
 use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::{self, set_condition, set_condition_to};
@@ -74,12 +74,13 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         status.last_success_at = newest.status.as_ref().and_then(|status| status.finished_at.clone());
     }
     tell_proofs(&schedule, &all, &mut status);
-    if let Some(why) = tell_pruned(&schedule, newest, &mut status) {
-        record(context, &schedule, true, "DeletionRefused", &why).await;
-    }
     let cluster =
         Api::<QuorateCluster>::namespaced(context.client.clone(), namespace).get_opt(&schedule.spec.cluster_ref.name).await?;
-    let asleep = cluster.is_some_and(|cluster| cluster.spec.replicas == 0);
+    let is_foreign = |backup: &&QuorateBackup| succeeded(backup) && cluster.as_ref().is_none_or(|cluster| !is_of(backup, cluster));
+    if let Some(why) = tell_pruned(&schedule, newest, all.iter().filter(is_foreign).count(), &mut status) {
+        record(context, &schedule, true, "DeletionRefused", &why).await;
+    }
+    let asleep = cluster.as_ref().is_some_and(|cluster| cluster.spec.replicas == 0);
     context.metrics.backup_due(namespace, name, wanting(&schedule, newest).filter(|_| !asleep));
     let report = incremental::advance(context, &schedule, &mut status).await?;
     if let Some(report) = report.filter(|report| !report.cluster_id.is_empty()) {
@@ -88,12 +89,12 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
             make(&backups, &schedule, now, &all).await?;
         }
     }
-    if let Some(keep) = Keep::of(&schedule.spec, now) {
+    if let Some((keep, cluster)) = Keep::of(&schedule.spec, now).zip(cluster) {
         let gone: BTreeSet<&String> = all.iter().filter_map(|backup| backup.status.as_ref()).flat_map(|s| &s.deleted).collect();
         // A backup whose object could not be deleted is still one.
         let gone =
             |backup: &&QuorateBackup| backup.status.as_ref().and_then(|s| s.location.as_ref()).is_some_and(|l| gone.contains(l));
-        for old in superseded(&all, &keep, &schedule.spec.store_ref.name).into_iter().filter(gone) {
+        for old in superseded(&all, &keep, &schedule.spec.store_ref.name, &cluster).into_iter().filter(gone) {
             forget(&backups, old).await?;
         }
     }
@@ -188,8 +189,14 @@ fn tell_proofs(schedule: &QuorateBackupSchedule, all: &[QuorateBackup], status: 
     }
 }
 
-/// Whether the newest backup could delete what it superseded; returns why not, when that is news.
-fn tell_pruned(schedule: &QuorateBackupSchedule, newest: Option<&QuorateBackup>, status: &mut ScheduleStatus) -> Option<String> {
+/// Sets the condition `Pruned`. `foreign` counts the schedule's backups of other clusters. Returns why
+/// the newest backup could not delete the superseded ones, if that is new.
+fn tell_pruned(
+    schedule: &QuorateBackupSchedule,
+    newest: Option<&QuorateBackup>,
+    foreign: usize,
+    status: &mut ScheduleStatus,
+) -> Option<String> {
     let Some(newest) = newest.filter(|_| Keep::of(&schedule.spec, now().0).is_some() || schedule.spec.incremental().is_some())
     else {
         status.conditions.retain(|condition| condition.type_ != "Pruned");
@@ -198,6 +205,9 @@ fn tell_pruned(schedule: &QuorateBackupSchedule, newest: Option<&QuorateBackup>,
     let left = newest.status.as_ref().and_then(|status| status.not_deleted.clone());
     let (reason, message) = match &left {
         Some(why) => ("DeletionRefused", format!("old backups cannot be deleted, so the store keeps growing: {why}")),
+        None if foreign > 0 => {
+            ("Deleted", format!("old backups are deleted as configured; backups of earlier clusters are kept ({foreign})"))
+        }
         None => ("Deleted", "old backups are deleted as configured".to_string()),
     };
     let generation = schedule.metadata.generation;
