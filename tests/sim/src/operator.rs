@@ -210,12 +210,6 @@ impl Simulation {
         {
             going[0] = leader;
         }
-        // The server's leader hands over before it is removed, and this operator does not. With two
-        // voters that matters: if the leader's last message is lost, the other voter never learns of
-        // the commit and cannot win an election alone.
-        if voters.len() == 2 && self.leader() == Some(going[0]) {
-            going[0] = if voters[0] == going[0] { voters[1] } else { voters[0] };
-        }
         if voters.len() >= 5 && self.chance.chance(30) {
             going.extend(voters.iter().copied().find(|at| *at != going[0]));
         }

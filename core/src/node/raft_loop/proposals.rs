@@ -186,8 +186,10 @@ impl RaftLoop {
             self.refuse_change(change, e);
             return true;
         }
-        // The other voters on the list may have no vote yet.
-        if change.kind() == MemberChangeKind::Remove && self.driver.conf_state().voters == [id] {
+        // A leader removes itself only if two voters remain. They can elect a leader even if they miss
+        // the commit of the removal; a single voter would wait forever for this member's vote.
+        let removes_leader = change.kind() == MemberChangeKind::Remove && id == self.inner.member_id;
+        if removes_leader && self.driver.conf_state().voters.len() <= 2 {
             self.refuse_change(change, ApplyError::Unhealthy);
             return true;
         }

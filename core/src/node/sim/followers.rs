@@ -197,6 +197,8 @@ fn a_new_voter_votes_once_it_has_caught_up() {
     drop(world.beat(true));
     drop(world.beat(true));
     assert_eq!(world.node.configuration(), (vec![7, 9], vec![]));
+    // The leader of two voters must hand over before it is removed.
+    assert_eq!(ask(&mut world, change(MemberChangeKind::Remove, 7)), Err(crate::state::ApplyError::Unhealthy));
 }
 
 /// Old log that cannot be read costs a follower that needs it a snapshot, and the leader nothing. The next checkpoint gives it up.
