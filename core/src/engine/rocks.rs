@@ -529,7 +529,8 @@ mod tests {
         for count in [0, 1, AT_ONCE as u32, 250] {
             let asked = (0..count).map(|n| n * 37 % 101);
             let get = |max_bytes| engine.get_many(ColumnFamilyId::Log, &asked.clone().map(key).collect::<Vec<_>>(), max_bytes);
-            assert_eq!(get(10).unwrap().is_none(), count > 1);
+            let bytes: usize = asked.clone().filter_map(row).map(|row| row.len()).sum();
+            assert!(bytes == 0 || get(bytes / 2).unwrap().is_none());
             let found = get(usize::MAX).unwrap().unwrap();
             assert_eq!(found, asked.map(|n| row(n).filter(|_| n < 100)).collect::<Vec<_>>());
         }
