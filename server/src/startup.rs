@@ -128,7 +128,11 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     }
     // Peers' streams never end by themselves: they have listeners of their own, closed after the clients'.
     let peer_listeners = ListenerSet::new(member.thread.clone());
-    listeners::open(&peer_listeners, sockets.peer, &listeners::for_peers(&member, sockets.peer_tls, &limits))?;
+    listeners::open(
+        &peer_listeners,
+        sockets.peer,
+        &listeners::for_peers(&member, sockets.peer_tls, &limits, config.max_request_bytes),
+    )?;
     if !first_state::wait(config, &member, &services, &clients, waiting).await? {
         member.peers.stop();
         stop_node(member.node).await;

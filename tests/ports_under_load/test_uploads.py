@@ -18,7 +18,7 @@ from harness import (
     OnPeerPort,
     PortTest,
 )
-from messages import OK, PUT, envelope, envelope_header
+from messages import OK, PUT, RESOURCE_EXHAUSTED, envelope, envelope_header
 from raw_http2 import Connection, frame, grpc_headers
 
 GZIP = {"grpc-encoding": "gzip"}
@@ -258,6 +258,10 @@ class PeerPortTest(OnPeerPort, UploadTest):
     def test_message_above_4_mib_is_accepted(self):
         # A snapshot chunk is as large as its largest value, which --max-request-bytes decides.
         self.assert_status(Connection(self.port).call(messages.PEER_MEMBERS, messages.field(15, bytes(5_000_000))), OK)
+
+    def test_largest_message_stays_within_the_memory_limit(self):
+        for size, status in (33_000_000, OK), (34_000_000, RESOURCE_EXHAUSTED):
+            self.assert_status(Connection(self.port).call(messages.PEER_MEMBERS, messages.field(15, bytes(size))), status)
 
     def test_one_message_larger_than_the_memory_limit_is_not_buffered(self):
         for path in messages.PEER_MEMBERS, messages.PEER_SNAPSHOT:

@@ -21,14 +21,21 @@ pub(super) fn open(set: &ListenerSet, listeners: Vec<Listener>, settings: &Liste
 }
 
 /// The ports for peers.
-pub(super) fn for_peers(member: &Member, tls: Option<Arc<ServerTls>>, limits: &ConnectionLimits) -> ListenerConfig {
+pub(super) fn for_peers(
+    member: &Member,
+    tls: Option<Arc<ServerTls>>,
+    limits: &ConnectionLimits,
+    max_request_bytes: usize,
+) -> ListenerConfig {
+    // A snapshot chunk contains at least one whole value. A message is copied while it is read and decoded.
+    let max_message_bytes = limits.peer_memory.limit().max(max_request_bytes).saturating_mul(2).min(crate::peer::MAX_MESSAGE);
     let node = member.node.handle();
     let pages = gateway::peer_routes(status_pages::versions(node), status_pages::members(node));
     ListenerConfig {
         tls,
         grpc: Some(Routes::new(member.peers.service()).prepare().into_axum_router()),
         http: Some(pages.merge(member.peers.lines())),
-        max_message_bytes: crate::peer::MAX_MESSAGE,
+        max_message_bytes,
         ..ListenerConfig::new("peer", limits.peers.clone(), limits.peer_memory.clone())
     }
 }
