@@ -12,6 +12,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
@@ -75,7 +76,7 @@ impl LocalMember {
             let log = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(dir.join(LOG)).map_err(fails)?;
             let mut process = command(&program, &dir, flags, &cluster, log).spawn().map_err(fails)?;
             let ended = loop {
-                if UnixStream::connect(dir.join(SOCKET)).is_ok() {
+                if responds(&dir.join(SOCKET)).await.is_ok() {
                     return Ok(Self { process, dir });
                 }
                 match process.try_wait()? {
@@ -120,6 +121,14 @@ impl LocalMember {
         let _ = std::fs::remove_file(self.dir.join(LOG));
         Ok(())
     }
+}
+
+/// Waits for a response on `socket`. A connection proves nothing, because a member listens before it
+/// locks its directory.
+async fn responds(socket: &Path) -> std::io::Result<()> {
+    let mut stream = tokio::net::UnixStream::connect(socket).await?;
+    stream.write_all(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n").await?;
+    stream.read_u8().await.map(drop)
 }
 
 fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File) -> Command {

@@ -63,8 +63,11 @@ fn into_a_directory() {
     // Who is asked again says so, and leaves the running member alone.
     refused(migrate(&group, 1, &["--cutover"]), "is in use");
     wait(async { fill(&mut client(&group, 1), 2).await });
+    // The command waits for a member that is about to release the directory.
+    let waiting = migrate(&group, 1, &["--cutover"]).stdout(Stdio::piped()).spawn().expect("quoratectl runs");
+    std::thread::sleep(Duration::from_secs(1));
     assert!(group.stop(1).success(), "{}", group.log(1));
-    let output = migrate(&group, 1, &["--cutover"]).output().expect("quoratectl runs");
+    let output = waiting.wait_with_output().expect("quoratectl ends");
     assert!(String::from_utf8_lossy(&output.stdout).contains("already handed over"), "{output:?}");
 }
 
