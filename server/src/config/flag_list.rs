@@ -141,6 +141,7 @@ pub(super) static FLAGS: &[Flag] = &[
     row("bootstrap-config", Group::Own, Kind::Text, "", Effect::Honoured, "JSON file that lists the first members; replaces --initial-cluster"),
     row("check-config", Group::Own, Kind::Bool, "false", Effect::Honoured, "Check all settings and the files they name, then exit"),
     row("enable-v2", Group::Own, Kind::Bool, "false", Effect::Honoured, "Serve the keys API of etcd's v2 under /v2/keys, on v3 data below the prefix /_v2/"),
+    row("cert-scope", Group::Own, Kind::Text, "", Effect::Honoured, "This cluster's domain NAME-peer.NAMESPACE.svc; certificates issued for another such domain are rejected"),
     row("memory-limit", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Memory that all caches and buffers are sized for; 0 means the limit of the cgroup or the host"),
     row("snapshot-rate", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Rate limit for snapshots sent to followers, in bytes a second; 0 means no limit"),
     row("cluster-active-size", Group::Legacy, Kind::Ignored, "", LONG_IGNORED, "Nothing"),

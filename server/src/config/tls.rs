@@ -37,6 +37,8 @@ pub struct TlsSettings {
     pub allowed_cns: Vec<String>,
     /// The other side's certificate must be good for one of these names; empty allows all.
     pub allowed_hostnames: Vec<String>,
+    /// Certificates that were issued for a cluster with another domain are rejected.
+    pub scope: Option<String>,
     pub skip_client_san_verification: bool,
 }
 
@@ -245,6 +247,7 @@ fn side(s: &Settings, names: &Names, urls: &[&ListenUrl], warnings: &mut Vec<War
         server,
         allowed_cns: s.list(names.cns),
         allowed_hostnames: s.list(names.hostnames),
+        scope: Some(s.text("cert-scope").to_string()).filter(|scope| !scope.is_empty()),
         skip_client_san_verification: s.bool(names.skip_san)?,
     };
     check_urls(&tls, names, urls, warnings)?;

@@ -191,7 +191,15 @@ async fn tls_matrix() {
     let named =
         |file: &str, cns: &[&str]| TlsSettings { trusted_ca: Some(p.ours.ca.clone()), ..p.ours.leaf_named(file, cns, &[], 8) };
     let (twice, unnamed) = (named("twice", &["alice", "bob"]), named("unnamed", &[]));
+    let scoped = TlsSettings { scope: Some("kv-peer.a.svc".into()), ..asking.clone() };
+    let root = |file, names| TlsSettings { trusted_ca: Some(p.ours.ca.clone()), ..p.ours.leaf(file, "root", names, 10) };
+    let (own, foreign) = (root("own", &["client.kv-peer.a.svc"]), root("foreign", &["client.kv-peer.b.svc"]));
+    let both = root("both", &["*.kv-peer.a.svc", "*.kv-peer.b.svc"]);
     let cases = [
+        ("issued for this cluster", scoped.clone(), &own, Some("root")),
+        ("issued for no cluster", scoped.clone(), &p.client, Some("alice")),
+        ("issued for another cluster", scoped.clone(), &foreign, None),
+        ("issued for another cluster that added this one's name", scoped, &both, None),
         ("plain TLS, no certificate", p.server.clone(), &nobody, Some("-")),
         ("plain TLS, a certificate nobody asked for", p.server.clone(), &p.stranger, Some("-")),
         ("asked, none shown", asking.clone(), &nobody, None),

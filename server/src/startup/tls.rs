@@ -42,6 +42,7 @@ pub(super) fn tls_settings(
         crl: side.crl.clone(),
         allowed_cns: side.allowed_cns.clone(),
         allowed_hostnames: side.allowed_hostnames.clone(),
+        scope: side.scope.clone(),
         cipher_suites: config.tls.cipher_suites.iter().map(|s| s.name.to_string()).collect(),
         min_version: Some(version(config.tls.min)),
         max_version: Some(version(config.tls.max)),

@@ -44,6 +44,8 @@ pub struct TlsSettings {
     pub allowed_cns: Vec<String>,
     /// Names of which such a certificate must carry one; empty accepts all.
     pub allowed_hostnames: Vec<String>,
+    /// This cluster's domain. Certificates that name another cluster's domain are rejected.
+    pub scope: Option<String>,
     /// IANA names of TLS 1.2 suites; empty takes all good ones. TLS 1.3 suites are always on.
     pub cipher_suites: Vec<String>,
     pub min_version: Option<TlsVersion>,
@@ -58,7 +60,7 @@ pub struct TlsSettings {
 
 impl TlsSettings {
     fn names(&self) -> verify::AllowedNames {
-        verify::AllowedNames { cns: self.allowed_cns.clone(), hostnames: self.allowed_hostnames.clone() }
+        verify::AllowedNames { cns: self.allowed_cns.clone(), hostnames: self.allowed_hostnames.clone(), scope: self.scope.clone() }
     }
 }
 

@@ -42,6 +42,8 @@ pub(super) struct AllowedNames {
     pub(super) cns: Vec<String>,
     /// Host names, addresses or wildcards as they were written.
     pub(super) hostnames: Vec<String>,
+    /// This cluster's domain, as [`cluster_domain`] returns it.
+    pub(super) scope: Option<String>,
 }
 
 impl AllowedNames {
@@ -56,8 +58,24 @@ impl AllowedNames {
                 return Err(name_not_allowed(names.into_iter().chain(ips.iter().map(IpAddr::to_string)).collect()));
             }
         }
+        if let Some(scope) = &self.scope {
+            let (names, _) = subject_names(leaf).map_err(refused)?;
+            if let Some(other) =
+                names.iter().filter_map(|name| cluster_domain(name)).find(|domain| !domain.eq_ignore_ascii_case(scope))
+            {
+                return Err(refused(format!(
+                    "the certificate was issued for the cluster {other}, and this is {scope} (--cert-scope)"
+                )));
+            }
+        }
         Ok(())
     }
+}
+
+/// Returns `NAME-peer.NAMESPACE.svc` if `name` marks a certificate that the operator requested for that cluster.
+fn cluster_domain(name: &str) -> Option<&str> {
+    let domain = name.strip_prefix("*.").or_else(|| name.strip_prefix("client."))?;
+    matches!(domain.split('.').collect::<Vec<_>>()[..], [service, _, "svc"] if service.ends_with("-peer")).then_some(domain)
 }
 
 impl ClientCertVerifier for ClientRules {
