@@ -103,7 +103,7 @@ fn block(text: &str, indent: usize) -> Option<String> {
     if !body.contains('\n') && body.len() == text.len()
         || body.starts_with([' ', '\n'])
         || body.is_empty()
-        || !body.lines().all(prints)
+        || !body.split('\n').all(prints)
     {
         return None;
     }

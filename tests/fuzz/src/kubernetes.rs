@@ -109,6 +109,11 @@ mod tests {
     }
 
     #[test]
+    fn text_with_crlf_round_trips() {
+        run(&[&b"\xff"[..], br#"{"apiVersion":"v1","kind":"ConfigMap","data":{"file":"one\r\ntwo\r\nthree"}}"#].concat());
+    }
+
+    #[test]
     fn pod_with_many_containers_is_decoded_quickly() {
         let pod = envelope(KINDS[0], &message_field(2, &vec![bytes_field(2, ""); 10_000]));
         let start = std::time::Instant::now();
