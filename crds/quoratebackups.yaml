@@ -41,6 +41,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.conditions[?(@.type=="Verified")].reason
+      name: Verification
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -54,6 +57,7 @@ spec:
                 properties:
                   name:
                     description: Its name.
+                    minLength: 1
                     type: string
                 required:
                 - name
@@ -63,6 +67,7 @@ spec:
                 properties:
                   name:
                     description: Its name.
+                    minLength: 1
                     type: string
                 required:
                 - name
@@ -82,6 +87,8 @@ spec:
             - message: 'a backup cannot be changed: create another one'
               rule: self == oldSelf
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a backup.
             nullable: true
             properties:
@@ -134,11 +141,15 @@ spec:
                   - type
                   type: object
                 type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               deleted:
                 description: Objects of older backups that were deleted after this one was complete.
                 items:
                   type: string
                 type: array
+                x-kubernetes-list-type: atomic
               finishedAt:
                 description: End time.
                 format: date-time
@@ -166,6 +177,11 @@ spec:
                 description: Why older backups could not be deleted.
                 nullable: true
                 type: string
+              observedGeneration:
+                description: The generation of the spec that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
               phase:
                 description: Pending, Running, Succeeded or Failed.
                 nullable: true

@@ -31,7 +31,7 @@ spec:
     - jsonPath: .status.nextAt
       name: Next
       type: string
-    - jsonPath: .status.deltas.coveredUntil
+    - jsonPath: .status.incremental.coveredUntil
       name: Covered
       type: date
     - jsonPath: .status.lastVerifiedAt
@@ -53,6 +53,7 @@ spec:
                 properties:
                   name:
                     description: Its name.
+                    minLength: 1
                     type: string
                 required:
                 - name
@@ -69,6 +70,14 @@ spec:
                     x-kubernetes-validations:
                     - message: an interval is a number and s or m, such as 5s
                       rule: self.matches('^[1-9][0-9]{0,2}(s|m)$')
+                  keepFor:
+                    description: 'How far back any point in time can be restored, such as 7d. Before that, only full backups can. Default: back to the oldest full backup.'
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: keepFor is a number and m, h or d, such as 7d
+                      rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
                 type: object
               incremental:
                 description: 'Incremental backups between the full ones, so that any revision and time can be restored. Default: none.'
@@ -82,6 +91,14 @@ spec:
                     x-kubernetes-validations:
                     - message: an interval is a number and s or m, such as 5s
                       rule: self.matches('^[1-9][0-9]{0,2}(s|m)$')
+                  keepFor:
+                    description: 'How far back any point in time can be restored, such as 7d. Before that, only full backups can. Default: back to the oldest full backup.'
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: keepFor is a number and m, h or d, such as 7d
+                      rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
                 type: object
               keepDaily:
                 description: Of how many days to keep the newest successful backup. Days without one do not count.
@@ -127,13 +144,16 @@ spec:
               schedule:
                 description: 'Five fields as in crontab: minute, hour, day of month, month, day of week. Backups of one schedule never overlap.'
                 maxLength: 128
-                minLength: 9
                 type: string
+                x-kubernetes-validations:
+                - message: a schedule is five fields as in crontab, such as 0 3 * * *, or a macro such as @daily
+                  rule: self.matches('^[[:space:]]*(@yearly|@annually|@monthly|@weekly|@daily|@midnight|@hourly|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
               storeRef:
                 description: The QuorateBackupStore, of this namespace.
                 properties:
                   name:
                     description: Its name.
+                    minLength: 1
                     type: string
                 required:
                 - name
@@ -148,6 +168,9 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+                x-kubernetes-validations:
+                - message: use a time zone such as Europe/Berlin
+                  rule: '!self.matches(''^[A-Z][a-z]+/[A-Z][a-z]+(_[A-Z][a-z]+)?$'') || timestamp(''2000-01-01T00:00:00Z'').getHours(self) >= 0'
               verify:
                 description: 'Verify backups by restoring them. Default: none.'
                 nullable: true
@@ -162,9 +185,11 @@ spec:
                   schedule:
                     description: 'Verify the newest backup at these times: five fields as in crontab.'
                     maxLength: 128
-                    minLength: 9
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: a schedule is five fields as in crontab, such as 0 3 * * *, or a macro such as @daily
+                      rule: self.matches('^[[:space:]]*(@yearly|@annually|@monthly|@weekly|@daily|@midnight|@hourly|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
                 type: object
             required:
             - clusterRef
@@ -172,6 +197,8 @@ spec:
             - storeRef
             type: object
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a schedule.
             nullable: true
             properties:
@@ -211,6 +238,9 @@ spec:
                   - type
                   type: object
                 type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               deltas:
                 description: 'Deprecated: use incremental.'
                 nullable: true
@@ -285,6 +315,11 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              observedGeneration:
+                description: The generation of the spec that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
             type: object
         required:
         - spec

@@ -44,6 +44,7 @@ spec:
                 properties:
                   name:
                     description: Its name.
+                    minLength: 1
                     type: string
                 required:
                 - name
@@ -97,6 +98,12 @@ spec:
                     nullable: true
                     type: integer
                 type: object
+              ttlSecondsAfterFinished:
+                description: 'Deletes this object so many seconds after it has finished. Default: never.'
+                format: int64
+                minimum: 0.0
+                nullable: true
+                type: integer
               type:
                 description: What to do.
                 enum:
@@ -125,11 +132,13 @@ spec:
             - message: moveLeader is required for type MoveLeader, and allowed for no other
               rule: (self.type == 'MoveLeader') == has(self.moveLeader)
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a task.
             nullable: true
             properties:
               conditions:
-                description: 'Complete: True once it has succeeded.'
+                description: 'Complete and Ready: True once it has succeeded. Failed: True once it has failed. Stalled: True if it needs manual action.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -161,6 +170,9 @@ spec:
                   - type
                   type: object
                 type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               finishedAt:
                 description: End time.
                 format: date-time
@@ -183,10 +195,16 @@ spec:
                   - volume
                   type: object
                 type: array
+                x-kubernetes-list-type: atomic
               mayBeLost:
                 description: 'Type RecoverQuorum: what may be lost.'
                 nullable: true
                 type: string
+              observedGeneration:
+                description: The generation of the spec that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
               phase:
                 description: Pending, Admitted, Running, Succeeded or Failed.
                 nullable: true

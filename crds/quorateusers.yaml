@@ -34,17 +34,39 @@ spec:
         description: A user of a Quorate cluster's store, with a Secret of what it needs to connect.
         properties:
           spec:
-            description: A user of a cluster's store, of the object's name.
+            description: A user of a cluster's store.
             properties:
+              certificate:
+                description: 'Whether the user''s Secret contains a client certificate, in `tls.mode` SelfSigned. False revokes it. Default: true.'
+                nullable: true
+                type: boolean
               clusterRef:
                 description: The QuorateCluster, of this namespace.
                 properties:
                   name:
                     description: Its name.
+                    minLength: 1
                     type: string
                 required:
                 - name
                 type: object
+              deletionPolicy:
+                description: '`Retain` leaves it in the cluster''s data when this object is deleted, and sets no finalizer. Default: `Delete`.'
+                enum:
+                - Delete
+                - Retain
+                - null
+                nullable: true
+                type: string
+              name:
+                description: 'The name in the cluster''s data. Default: `metadata.name`.'
+                maxLength: 64
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: 'root is the operator''s own user and role: use another name'
+                  rule: self != 'root'
               passwordSecretRef:
                 description: 'Secret with its `password`. Default: the operator makes one up.'
                 nullable: true
@@ -64,16 +86,27 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+                x-kubernetes-list-type: atomic
             required:
             - clusterRef
             type: object
             x-kubernetes-validations:
             - message: 'clusterRef cannot be changed: create another object for the other cluster'
               rule: self.clusterRef == oldSelf.clusterRef
+            - message: 'name cannot be changed: create another object'
+              rule: 'has(self.name) ? has(oldSelf.name) && self.name == oldSelf.name : !has(oldSelf.name)'
           status:
+            default:
+              observedGeneration: -1
             description: How a role or a user stands.
             nullable: true
             properties:
+              certificates:
+                additionalProperties:
+                  format: int64
+                  type: integer
+                description: 'Of a user: the certificates that were issued and are valid. Maps each serial number to the end of its validity, in seconds since 1970.'
+                type: object
               clusterID:
                 description: The `status.clusterID` of the cluster whose store has it.
                 nullable: true
@@ -111,6 +144,14 @@ spec:
                   - type
                   type: object
                 type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the spec that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
               secretName:
                 description: |-
                   Of a user: the Secret with what it needs to connect (`endpoints`, `username`, `password`, `ca.crt`, and in `tls.mode` SelfSigned its own

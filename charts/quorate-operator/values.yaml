@@ -20,8 +20,8 @@ clusterImage:
   tag: ""
   digest: ""
 
-# Namespaces whose clusters are looked after. Empty: all of them. With a list the operator gets a Role in each, and no rights
-# over namespaced objects elsewhere.
+# Namespaces whose clusters are looked after. Empty: all of them. With a list the operator gets a Role in each, and elsewhere
+# only what it needs to remove the finalizers of users and roles.
 watchNamespaces: []
 
 # Labels of nodes by which a storage driver names the one node whose disk a volume is on, beside those of local volumes, OpenEBS,

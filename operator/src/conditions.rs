@@ -13,6 +13,7 @@ use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::crd::QuorateCluster;
 use crate::names::Phase;
 
 /// What was found in this reconcile.
@@ -53,6 +54,33 @@ impl LifecycleFields<'_> {
         set_condition(self.conditions, "Complete", done, found.reason, found.message, found.generation, now);
         *self.phase = Some(found.phase.as_str().into());
     }
+}
+
+/// Derives Ready, Stalled and Failed, which kstatus and `kubectl wait` read, from Complete and Verified.
+/// `stall` is a condition of another object that blocks this one.
+pub fn summarize(conditions: &mut Vec<Condition>, stall: Option<&Condition>, now: Time) {
+    let find = |kind: &str| conditions.iter().find(|condition| condition.type_ == kind).cloned();
+    let Some(complete) = find("Complete") else { return };
+    let unverified = find("Verified").filter(|verified| verified.status != "True");
+    let has_failed =
+        complete.reason == Phase::Failed.as_str() || unverified.as_ref().is_some_and(|verified| verified.status == "False");
+    let outcome = unverified.as_ref().unwrap_or(&complete);
+    let stall = stall.filter(|_| !has_failed && complete.status != "True");
+    let summary = [
+        ("Ready", outcome.status == "True", outcome),
+        ("Stalled", has_failed || stall.is_some(), stall.unwrap_or(outcome)),
+        ("Failed", has_failed, outcome),
+    ];
+    for (kind, status, cause) in summary {
+        set_condition(conditions, kind, status, &cause.reason, &cause.message, complete.observed_generation, now.clone());
+    }
+}
+
+/// Returns the cluster's condition Stalled, if it is true while the cluster works on the task with `uid`.
+pub fn stall_of(cluster: Option<&QuorateCluster>, uid: Option<String>) -> Option<&Condition> {
+    let status =
+        cluster?.status.as_ref().filter(|status| status.active_task().is_some_and(|task| Some(&task.uid) == uid.as_ref()))?;
+    status.conditions.iter().find(|condition| condition.type_ == "Stalled" && condition.status == "True")
 }
 
 /// Writes a status in place of the one that was read, if it says something new. Who wrote meanwhile wins.

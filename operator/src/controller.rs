@@ -9,8 +9,9 @@ use futures::{Stream, StreamExt};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
-use kube::core::DeserializeGuard;
+use kube::core::{DeserializeGuard, PartialObjectMeta};
 use kube::runtime::controller::{Action, Config};
+use kube::runtime::events::{Event, EventType};
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Controller, Predicate, WatchStreamExt, predicates, reflector, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
@@ -18,9 +19,11 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::access::{self, StoreObject};
-use crate::backup::{SCHEDULE_LABEL, reconcile, schedule};
+use crate::backup::{SCHEDULE_LABEL, reconcile, schedule, store};
 use crate::cluster::{self, ReconcileContext};
-use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser};
+use crate::crd::{
+    QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser,
+};
 use crate::{restore, task};
 
 /// Clusters that are worked on at the same time.
@@ -59,6 +62,7 @@ pub async fn run(client: Client, context: ReconcileContext, namespaces: &[String
                 run_in(client, scope, shared.clone(), stop.clone()),
                 backups_in(client, scope, shared.clone(), stop.clone()),
                 schedules_in(client, scope, shared.clone(), stop.clone()),
+                stores_in(client, scope, shared.clone(), stop.clone()),
                 tasks_in(client, scope, shared.clone(), stop.clone()),
                 restores_in(client, scope, shared.clone(), stop.clone()),
                 access_in::<QuorateRole>(client, scope, shared.clone(), stop.clone()),
@@ -160,6 +164,17 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
     drain(controller.run(work, again::<Guarded<QuorateBackupSchedule>>, shared)).await;
 }
 
+async fn stores_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
+    let controller = Controller::new(scoped::<Guarded<QuorateBackupStore>>(client, namespace), watcher::Config::default())
+        .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL))
+        .graceful_shutdown_on(stopped(stop));
+    let work = |object: Arc<Guarded<QuorateBackupStore>>, shared: Arc<Shared>| async move {
+        let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
+        timed(&shared, &*object, store::reconcile(&shared.context, &name, &namespace)).await
+    };
+    drain(controller.run(work, again::<Guarded<QuorateBackupStore>>, shared)).await;
+}
+
 async fn tasks_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
     let controller = Controller::new(scoped::<Guarded<QuorateTask>>(client, namespace), watcher::Config::default())
         .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL))
@@ -185,7 +200,7 @@ async fn restores_in(client: &Client, namespace: Option<&str>, shared: Arc<Share
 /// Roles or users. Those that wait for their cluster are looked at again when it is there.
 async fn access_in<K: StoreObject>(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
     let (reader, writer) = reflector::store();
-    let known = reader.clone();
+    let (known, of_role, of_secret) = (reader.clone(), reader.clone(), reader.clone());
     let changes = watcher(scoped::<Guarded<K>>(client, namespace), watcher::Config::default())
         .default_backoff()
         .reflect(writer)
@@ -199,13 +214,34 @@ async fn access_in<K: StoreObject>(client: &Client, namespace: Option<&str>, sha
         .graceful_shutdown_on(stopped(stop));
     if K::HAS_SECRET {
         let ours = watcher::Config::default().labels("app.kubernetes.io/managed-by=quorate-operator");
-        controller = controller.owns(scoped::<Secret>(client, namespace), ours);
+        controller = controller
+            .owns(scoped::<Secret>(client, namespace), ours)
+            .watches(scoped::<Guarded<QuorateRole>>(client, namespace), watcher::Config::default(), move |role| {
+                let uses = |user: &K| role.0.as_ref().is_ok_and(|role| user.uses_role(&role.stored_name()));
+                matching(&of_role.state(), role.namespace(), uses)
+            })
+            // Only metadata, because these Secrets have no label to select them by.
+            .watches(
+                scoped::<PartialObjectMeta<Secret>>(client, namespace),
+                watcher::Config::default().fields("type!=helm.sh/release.v1"),
+                move |secret| matching(&of_secret.state(), secret.namespace(), |user| user.uses_secret(&secret.name_any())),
+            );
     }
     let work = |object: Arc<Guarded<K>>, shared: Arc<Shared>| async move {
         let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
         timed(&shared, &*object, access::reconcile::<K>(&shared.context, &name, &namespace)).await
     };
     drain(controller.run(work, again::<Guarded<K>>, shared)).await;
+}
+
+/// Returns the objects in `namespace` for which `is_affected` holds.
+fn matching<K: StoreObject>(
+    known: &[Arc<Guarded<K>>],
+    namespace: Option<String>,
+    is_affected: impl Fn(&K) -> bool,
+) -> Vec<ObjectRef<Guarded<K>>> {
+    let matches = known.iter().filter(|object| object.namespace() == namespace && object.0.as_ref().is_ok_and(&is_affected));
+    matches.map(|object| ObjectRef::from_obj(&**object)).collect()
 }
 
 /// Those of a cluster's roles or users that its store does not have yet, once it can be written to; and those that are being deleted, which may
@@ -286,11 +322,17 @@ fn key<K: Resource<DynamicType = ()>>(object: &K) -> String {
 }
 
 /// Runs a reconcile and keeps account of it.
-async fn timed<K, F>(shared: &Shared, object: &K, reconcile: F) -> Result<Action, cluster::Error>
+async fn timed<K, F>(shared: &Shared, object: &Guarded<K>, reconcile: F) -> Result<Action, cluster::Error>
 where
     K: Resource<DynamicType = ()>,
     F: Future<Output = Result<Duration, cluster::Error>>,
 {
+    if let Err(invalid) = &object.0 {
+        let note =
+            Some(crate::cut(&format!("the operator cannot read this object: {}", invalid.error), cluster::NOTE_LENGTH).to_string());
+        let event = Event { type_: EventType::Warning, reason: "InvalidSpec".into(), note, action: "Read".into(), secondary: None };
+        shared.context.recorder.publish(&event, &object.object_ref(&())).await?;
+    }
     let began = Instant::now();
     let result = timeout(RECONCILE_TIMEOUT, reconcile).await.unwrap_or(Err(cluster::Error::Slow(RECONCILE_TIMEOUT)));
     let outcome = match &result {

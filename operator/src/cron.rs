@@ -21,8 +21,19 @@ pub struct Cron {
 /// How far ahead a due time is looked for: the 29th of February comes within eight years, minus what no schedule names.
 const YEARS: i16 = 9;
 
+/// The macros of a CronJob, and the schedules that they stand for.
+pub const MACROS: [(&str, &str); 7] = [
+    ("@yearly", "0 0 1 1 *"),
+    ("@annually", "0 0 1 1 *"),
+    ("@monthly", "0 0 1 * *"),
+    ("@weekly", "0 0 * * 0"),
+    ("@daily", "0 0 * * *"),
+    ("@midnight", "0 0 * * *"),
+    ("@hourly", "0 * * * *"),
+];
+
 impl Cron {
-    /// Reads five fields; without a time zone they are UTC. Each is `*`, a number, a range, a list of these, each with an optional
+    /// Reads five fields or a macro; without a time zone they are UTC. Each is `*`, a number, a range, a list of these, each with an optional
     /// `/step`. Sunday is 0 or 7.
     ///
     /// # Errors
@@ -31,6 +42,7 @@ impl Cron {
         let known =
             |name: &str| TimeZone::get(name).map_err(|_| format!("unknown time zone {name:?}: use a name such as Europe/Berlin"));
         let zone = zone.map_or(Ok(TimeZone::UTC), known)?;
+        let text = MACROS.iter().find(|(name, _)| *name == text.trim()).map_or(text, |(_, schedule)| schedule);
         let fields: Vec<&str> = text.split_whitespace().collect();
         let [minutes, hours, days, months, weekdays] = fields[..] else {
             return Err(format!("a schedule has five fields, not {}", fields.len()));

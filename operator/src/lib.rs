@@ -26,7 +26,9 @@ pub mod conditions;
 pub mod controller;
 pub mod crd;
 pub mod cron;
+mod expiry;
 pub mod http;
+pub mod kubernetes;
 pub mod leader_election;
 pub mod member_client;
 pub mod metrics;
@@ -56,6 +58,7 @@ pub fn cut(text: &str, bytes: usize) -> &str {
 
 /// A Kubernetes quantity in thousandths. None when it is none, or too large.
 pub fn quantity(text: &str) -> Option<u128> {
+    let text = text.strip_prefix('+').unwrap_or(text);
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, suffix) = text.split_at(digits);
     // A power of ten, such as 1e9. An E that nothing follows is exa.

@@ -67,6 +67,8 @@ pub struct ClusterProbe {
     pub alarms: Vec<String>,
     /// An alarm of damage that names no member: the whole store has stopped.
     pub stopped: bool,
+    /// A migration has closed the store for writes, because another cluster took over.
+    pub closed: bool,
     /// Terms and indexes at which the logs of members end. Asked for only when no quorum answers.
     pub positions: BTreeMap<Ordinal, (u64, u64)>,
     /// Everything before this revision is forgotten. Asked for only when somebody wants to know, or an alarm is on.
@@ -158,6 +160,7 @@ impl Members {
             let request = pb::AlarmRequest { action: pb::alarm_request::AlarmAction::Get.into(), ..Default::default() };
             if let Ok(answer) = client.alarm(request).await {
                 survey.stopped = answer.alarms.iter().any(|known| known.alarm() == pb::AlarmType::Corrupt && known.member_id == 0);
+                survey.closed = answer.alarms.iter().any(|known| known.member_id == u64::from_be_bytes(*b"\0migrate"));
                 survey.alarms = answer.alarms.iter().map(|alarm| alarm.alarm().as_str_name().to_string()).collect();
                 survey.alarms.sort_unstable();
                 survey.alarms.dedup();

@@ -78,6 +78,8 @@ names! {
         AuthDisabled,
         /// The operator could not enter a store that asks who it is.
         AuthNeedsRoot,
+        /// Authentication would lock out the clients that use the Secret for clients.
+        AuthNeedsClientUser,
         AuthorityEndsFirst,
         AuthorityUnknown,
         BundleMissing,
@@ -103,7 +105,10 @@ names! {
         LeftoverVolume,
         MemberFailed,
         MembersDiffer,
+        MemberNotStarting,
+        MembersMissing,
         MembersUnhealthy,
+        NameConflict,
         NoCluster,
         NoPassword,
         NoQuorum,

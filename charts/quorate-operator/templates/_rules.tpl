@@ -6,8 +6,12 @@ Secrets are the widest right: the operator makes and renews the certificates of 
 {{- define "operator.rules" -}}
 # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
 - apiGroups: [quorate.io]
-  resources: [quorateclusters, quoratebackupstores, quoratebackupschedules, quoratetasks, quoraterestores]
+  resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
   verbs: [get, list, watch]
+# deleted after ttlSecondsAfterFinished
+- apiGroups: [quorate.io]
+  resources: [quoratetasks, quoraterestores]
+  verbs: [get, list, watch, delete]
 - apiGroups: [quorate.io]
   resources: ["*/status"]
   verbs: [update, patch]
@@ -58,11 +62,11 @@ Secrets are the widest right: the operator makes and renews the certificates of 
 - apiGroups: [cert-manager.io]
   resources: [certificates]
   verbs: [get, create, patch]
-# members that serve are restarted by evicting their pods, others by deletion; both are labelled with their role; pods are made by
-# StatefulSets alone
+# members that serve are restarted by evicting their pods, others by deletion; both are labelled with their role; pods are created
+# only in dry runs, before a member is stopped
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, patch, delete]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
@@ -76,7 +80,7 @@ Secrets are the widest right: the operator makes and renews the certificates of 
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# why a pod of a backup does not start
+# why a pod does not start
 - apiGroups: [""]
   resources: [events]
   verbs: [list]
@@ -93,4 +97,16 @@ tells the old volumes to stay (reclaim policy Retain) before their claims go, an
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get, patch]
+{{- end -}}
+
+{{/*
+For watchNamespaces. Deleting a namespace deletes the operator's Role in it, and the finalizers of its users and roles must still be removed.
+*/}}
+{{- define "operator.finalizerRules" -}}
+- apiGroups: [quorate.io]
+  resources: [quorateroles, quorateusers]
+  verbs: [get, list, watch, patch]
+- apiGroups: [quorate.io]
+  resources: [quorateclusters]
+  verbs: [get]
 {{- end -}}

@@ -32,7 +32,12 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       securityContext:
-        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+        {{- $context := .Values.podSecurityContext }}
+        {{- /* OpenShift assigns the IDs and rejects the default ones. */}}
+        {{- if and (.Capabilities.APIVersions.Has "security.openshift.io/v1") (eq (toString $context.runAsUser) "65532") }}
+        {{- $context = omit $context "runAsUser" "runAsGroup" }}
+        {{- end }}
+        {{- toYaml $context | nindent 8 }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}

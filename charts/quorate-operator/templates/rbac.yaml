@@ -10,6 +10,8 @@ rules:
   {{- include "operator.clusterRules" . | nindent 2 }}
   {{- if not .Values.watchNamespaces }}
   {{- include "operator.rules" . | nindent 2 }}
+  {{- else }}
+  {{- include "operator.finalizerRules" . | nindent 2 }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

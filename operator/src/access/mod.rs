@@ -8,23 +8,27 @@ mod role;
 mod store;
 mod user;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
-use kube::api::{Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::core::object::HasStatus;
 use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::cluster::validate::{ValidatedCluster, validate};
+use crate::cluster::admission::in_effect;
+use crate::cluster::revocations::{self, Revocations};
+use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::view::Seconds;
 use crate::cluster::{Error, ReconcileContext, observe, secrets};
 use crate::conditions;
 use crate::crd::access::AccessStatus;
 use crate::crd::{QuorateCluster, import};
+use crate::kubernetes::list_readable;
 use crate::member_client::{self, CHANGE_PATIENCE, Identity};
 use crate::names::Reason;
 
@@ -51,8 +55,27 @@ pub trait StoreObject:
     /// It has a Secret, which is made again when somebody deletes it.
     const HAS_SECRET: bool;
 
+    /// Returns true if the object refers to the role with this name in the store.
+    fn uses_role(&self, _: &str) -> bool {
+        false
+    }
+
+    /// Returns true if the object reads its password from this Secret.
+    fn uses_secret(&self, _: &str) -> bool {
+        false
+    }
+
     /// The cluster's name.
     fn cluster(&self) -> &str;
+
+    /// The name in the store.
+    fn stored_name(&self) -> String;
+
+    /// Whether it stays in the store when the object is deleted.
+    fn is_retained(&self) -> bool;
+
+    /// The names of this kind in the record of revocations.
+    fn revoked(revocations: &mut Revocations) -> &mut BTreeSet<String>;
 
     /// Brings the store to what it says.
     fn keep(&self, context: &ReconcileContext, store: &Store) -> impl Future<Output = Result<Finding, Error>> + Send;
@@ -77,15 +100,17 @@ pub struct Finding {
     reason: Reason,
     message: String,
     secret: Option<String>,
+    /// The valid certificates of a user, if they were looked at.
+    certificates: Option<BTreeMap<String, Seconds>>,
 }
 
 impl Finding {
     fn ready(reason: Reason, message: impl Into<String>) -> Self {
-        Self { ready: true, reason, message: message.into(), secret: None }
+        Self { ready: true, reason, message: message.into(), secret: None, certificates: None }
     }
 
     fn lacks(reason: Reason, message: impl Into<String>) -> Self {
-        Self { ready: false, reason, message: message.into(), secret: None }
+        Self { ready: false, reason, message: message.into(), secret: None, certificates: None }
     }
 }
 
@@ -108,18 +133,26 @@ pub async fn reconcile<K: StoreObject>(context: &ReconcileContext, name: &str, n
     if going && !is_held(&object) {
         return Ok(PACE);
     }
+    if going && object.is_retained() {
+        return hold(&api, &object, false).await.map(|_| PACE);
+    }
     let contact = contact(context, namespace, object.cluster()).await?;
     // What is in the store must be found again when the object is deleted.
-    let object = if going || is_held(&object) { object } else { hold(&api, &object, true).await? };
+    let object = if is_held(&object) == object.is_retained() { hold(&api, &object, !object.is_retained()).await? } else { object };
+    let rival = rival(context, &object).await?;
     let uid = object.uid().unwrap_or_default();
     let (finding, id) = match &contact {
         Contact::Gone(_) if going => return hold(&api, &object, false).await.map(|_| PACE),
         Contact::Gone(finding) | Contact::Closed(finding) => (finding.clone(), None),
-        Contact::Open(store) if going => match object.remove(store).await {
+        Contact::Open(store) if going => match revoke(context, store, &object, rival.is_none()).await {
             Ok(()) => return hold(&api, &object, false).await.map(|_| PACE),
-            Err(error) => (refusal(context, &uid, error.into())?, None),
+            Err(error) => (refusal(context, &uid, error)?, None),
         },
-        Contact::Open(store) => match object.keep(context, store).await {
+        Contact::Open(_) if rival.is_some() => {
+            let why = format!("{} {} already manages the name {}", K::kind(&()), rival.unwrap_or_default(), object.stored_name());
+            (Finding::lacks(Reason::NameConflict, why), None)
+        }
+        Contact::Open(store) => match keep(context, store, &object).await {
             Ok(finding) => {
                 context.failing.over(&uid);
                 (finding, Some(store.id.clone()))
@@ -131,10 +164,41 @@ pub async fn reconcile<K: StoreObject>(context: &ReconcileContext, name: &str, n
     let generation = object.meta().generation;
     let (reason, message) = (finding.reason.as_str(), &finding.message);
     conditions::set_condition(&mut status.conditions, "Ready", finding.ready, reason, message, generation, crate::now());
+    let is_stalled = matches!(finding.reason, Reason::NameConflict | Reason::ForeignObject | Reason::Refused);
+    conditions::set_condition(&mut status.conditions, "Stalled", is_stalled, reason, message, generation, crate::now());
+    status.observed_generation = generation;
+    status.certificates = finding.certificates.unwrap_or(status.certificates);
     status.cluster_id = id.filter(|_| finding.ready);
     status.secret_name = finding.secret.or(status.secret_name);
     conditions::write(&api, &object, status).await?;
     Ok(if finding.ready || !matches!(contact, Contact::Open(_)) { PACE } else { SOON })
+}
+
+/// Returns the oldest object of the same kind that claims the same name, unless that is `object`.
+async fn rival<K: StoreObject>(context: &ReconcileContext, object: &K) -> kube::Result<Option<String>> {
+    let api = Api::namespaced(context.client.clone(), &object.namespace().unwrap_or_default());
+    let all: Vec<K> = list_readable(api, &ListParams::default()).await?;
+    let claims = all.iter().filter(|other| other.cluster() == object.cluster() && other.stored_name() == object.stored_name());
+    let oldest = claims.min_by_key(|other| (other.creation_timestamp(), other.name_any()));
+    Ok(oldest.map(ResourceExt::name_any).filter(|name| *name != object.name_any()))
+}
+
+async fn keep<K: StoreObject>(context: &ReconcileContext, store: &Store, object: &K) -> Result<Finding, Error> {
+    revocations::update(&context.client, &store.cluster, |revoked| _ = K::revoked(revoked).remove(&object.stored_name())).await?;
+    object.keep(context, store).await
+}
+
+/// Records the revocation, and then removes the user or role if `object` owns its name.
+async fn revoke<K: StoreObject>(context: &ReconcileContext, store: &Store, object: &K, owns_name: bool) -> Result<(), Error> {
+    let record = |revoked: &mut Revocations| {
+        K::revoked(revoked).extend(owns_name.then(|| object.stored_name()));
+        revoked.certificates.extend(object.status().into_iter().flat_map(|status| status.certificates.clone()));
+    };
+    revocations::update(&context.client, &store.cluster, record).await?;
+    if owns_name {
+        object.remove(store).await?;
+    }
+    Ok(())
 }
 
 /// What the status says of an error. One that may pass is none until it has lasted.
@@ -177,7 +241,7 @@ async fn contact(context: &ReconcileContext, namespace: &str, name: &str) -> Res
         Ok(id) => id,
         Err(why) => return Ok(Contact::Closed(why)),
     };
-    let cluster = validate(&object, context.default_image.as_deref())?;
+    let cluster = in_effect(&object, context.default_image.as_deref())?;
     let now: Seconds = crate::now().0.as_second();
     let (identity, _) = secrets::ensure(&context.client, (&context.applied, &context.secrets), &object, &cluster, now).await?;
     let targets = observe::targets(&context.client, &cluster).await?;

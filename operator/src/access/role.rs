@@ -1,10 +1,14 @@
 //! A QuorateRole in its store.
 
+use std::collections::BTreeSet;
+
 use kube::ResourceExt;
 
 use super::{Finding, Store, StoreObject, store};
+use crate::cluster::revocations::Revocations;
 use crate::cluster::{Error, ReconcileContext};
 use crate::crd::QuorateRole;
+use crate::crd::access::DeletionPolicy;
 use crate::names::Reason;
 
 impl StoreObject for QuorateRole {
@@ -14,12 +18,24 @@ impl StoreObject for QuorateRole {
         &self.spec.cluster_ref.name
     }
 
+    fn stored_name(&self) -> String {
+        self.spec.name.clone().unwrap_or_else(|| self.name_any())
+    }
+
+    fn is_retained(&self) -> bool {
+        self.spec.deletion_policy == Some(DeletionPolicy::Retain)
+    }
+
+    fn revoked(revocations: &mut Revocations) -> &mut BTreeSet<String> {
+        &mut revocations.roles
+    }
+
     async fn keep(&self, _: &ReconcileContext, store: &Store) -> Result<Finding, Error> {
-        store::keep_role(&store.client, &self.name_any(), &self.spec.permissions).await?;
+        store::keep_role(&store.client, &self.stored_name(), &self.spec.permissions).await?;
         Ok(Finding::ready(Reason::AsWished, "the store has the role"))
     }
 
     async fn remove(&self, store: &Store) -> Result<(), quorate_client::Error> {
-        store::remove_role(&store.client, &self.name_any()).await
+        store::remove_role(&store.client, &self.stored_name()).await
     }
 }

@@ -95,13 +95,16 @@ pub async fn keep_user(client: &Client, name: &str, (password, is_new): (&str, b
 
 /// Brings a user's roles from those that it has to these.
 pub async fn keep_roles(client: &Client, user: &str, known: &[String], roles: &[String]) -> Result<(), Error> {
+    // A missing role must keep neither the other grants nor a revocation from taking effect.
+    let mut granted = Ok(());
     for role in roles.iter().filter(|role| !known.contains(role)) {
-        client.user_grant_role(pb::AuthUserGrantRoleRequest { user: user.into(), role: role.clone() }).await?;
+        granted = granted
+            .and(client.user_grant_role(pb::AuthUserGrantRoleRequest { user: user.into(), role: role.clone() }).await.map(drop));
     }
     for role in known.iter().filter(|role| !roles.contains(role)) {
         client.user_revoke_role(pb::AuthUserRevokeRoleRequest { name: user.into(), role: role.clone() }).await?;
     }
-    Ok(())
+    granted
 }
 
 /// Removes a user.

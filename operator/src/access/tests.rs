@@ -30,6 +30,7 @@ async fn deleted_users_leave_nothing_behind() {
     let context = context(&fake).await;
     let user = json!({"apiVersion": "quorate.io/v1alpha1", "kind": "QuorateUser", "metadata": {"name": "app", "namespace": "ns", "uid": "u"},
         "spec": {"clusterRef": {"name": "kv"}}});
+    fake.put(PATH.trim_end_matches("/app"), json!({"kind": "List", "apiVersion": "v1", "metadata": {}, "items": [user]}));
     fake.put(PATH, user);
     assert_eq!(reconcile::<QuorateUser>(&context, "app", "ns").await.unwrap(), PACE);
     assert_eq!(reason(&fake), "NoCluster");

@@ -1,18 +1,20 @@
 //! A QuorateUser in its store, and the Secret with what it needs to connect.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Api, Resource, ResourceExt};
 use quorate_client::EtcdError;
-use quorate_client::proto::etcdserverpb::AuthStatusRequest;
+use quorate_client::proto::etcdserverpb::{AuthRoleListRequest, AuthStatusRequest};
 use rand::distr::{Alphanumeric, SampleString};
 
 use super::{Finding, Store, StoreObject, store};
-use crate::cluster::certificates::Data;
+use crate::cluster::certificates::{self, Data};
+use crate::cluster::revocations::{self, Revocations};
 use crate::cluster::{Error, ReconcileContext, apply, secrets};
 use crate::crd::QuorateUser;
+use crate::crd::access::DeletionPolicy;
 use crate::names::Reason;
 
 /// Characters of a password that is made up.
@@ -27,9 +29,29 @@ impl StoreObject for QuorateUser {
         &self.spec.cluster_ref.name
     }
 
+    fn stored_name(&self) -> String {
+        self.spec.name.clone().unwrap_or_else(|| self.name_any())
+    }
+
+    fn is_retained(&self) -> bool {
+        self.spec.deletion_policy == Some(DeletionPolicy::Retain)
+    }
+
+    fn revoked(revocations: &mut Revocations) -> &mut BTreeSet<String> {
+        &mut revocations.users
+    }
+
+    fn uses_role(&self, role: &str) -> bool {
+        self.spec.roles.iter().any(|name| name == role)
+    }
+
+    fn uses_secret(&self, secret: &str) -> bool {
+        self.spec.password_secret_ref.as_ref().is_some_and(|reference| reference.name == secret)
+    }
+
     async fn keep(&self, context: &ReconcileContext, store: &Store) -> Result<Finding, Error> {
-        let (user, cluster) = (self.name_any(), &store.cluster);
-        let name = cluster.named(&format!("user-{user}"));
+        let (user, cluster) = (self.stored_name(), &store.cluster);
+        let name = cluster.named(&format!("user-{}", self.name_any()));
         let api: Api<Secret> = Api::namespaced(context.client.clone(), &cluster.namespace);
         let known = api.get_opt(&name).await?;
         let ours = |secret: &Secret| secret.owner_references().iter().any(|owner| Some(&owner.uid) == self.uid().as_ref());
@@ -50,7 +72,18 @@ impl StoreObject for QuorateUser {
         };
         let password = password.unwrap_or_else(|| Alphanumeric.sample_string(&mut rand::rng(), LENGTH));
         let now = crate::now().0.as_second();
-        let mut wanted = secrets::for_user(&context.client, cluster, store.identity.as_ref(), (&user, &data), now).await?;
+        let subject = (self.spec.certificate != Some(false)).then_some(user.as_str());
+        let mut wanted = secrets::for_user(&context.client, cluster, store.identity.as_ref(), (subject, &data), now).await?;
+        let serial = |data: &Data| certificates::serial_and_end(data.get("tls.crt")?);
+        let mut issued = self.status.as_ref().map(|status| status.certificates.clone()).unwrap_or_default();
+        issued.extend(serial(&data));
+        // A renewal leaves the earlier certificate valid. Deleting the Secret or opting out does not.
+        if (known.is_none() || subject.is_none()) && !issued.is_empty() {
+            revocations::update(&context.client, cluster, |revoked| revoked.certificates.append(&mut issued)).await?;
+        }
+        issued.extend(serial(&wanted));
+        issued.retain(|_, not_after| *not_after >= now);
+        let certificates = Some(issued);
         for (key, text) in [("username", &user), ("password", &password), ("endpoints", &cluster.endpoint())] {
             wanted.insert(key.into(), text.clone().into_bytes());
         }
@@ -71,8 +104,11 @@ impl StoreObject for QuorateUser {
         }
         match store::keep_roles(&store.client, &user, &has, &self.spec.roles).await {
             Err(error) if error.etcd() == Some(EtcdError::RoleNotFound) => {
-                let why = format!("the store lacks one of the roles {}: create a QuorateRole for it", self.spec.roles.join(", "));
-                return Ok(Finding { secret: Some(name), ..Finding::lacks(Reason::NoRole, why) });
+                let known = store.client.role_list(AuthRoleListRequest {}).await?.roles;
+                let missing: Vec<_> =
+                    self.spec.roles.iter().filter(|role| *role != "root" && !known.contains(role)).cloned().collect();
+                let why = format!("the cluster has no role {}: create a QuorateRole for it", missing.join(", "));
+                return Ok(Finding { secret: Some(name), certificates, ..Finding::lacks(Reason::NoRole, why) });
             }
             answer => answer?,
         }
@@ -87,11 +123,11 @@ impl StoreObject for QuorateUser {
                 ),
             ),
         };
-        Ok(Finding { secret: Some(name), ..finding })
+        Ok(Finding { secret: Some(name), certificates, ..finding })
     }
 
     async fn remove(&self, store: &Store) -> Result<(), quorate_client::Error> {
-        store::remove_user(&store.client, &self.name_any()).await
+        store::remove_user(&store.client, &self.stored_name()).await
     }
 }
 

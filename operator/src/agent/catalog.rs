@@ -317,6 +317,14 @@ pub fn since(segments: &[ChangeSegment], cluster: &str, hash: &[u8]) -> Option<i
     Some(file.after)
 }
 
+/// Returns the full backups that a restore to `since_ms` or later can begin with.
+pub fn bases_since(fulls: &[FullBackup], since_ms: Option<i64>) -> Vec<FullBackup> {
+    let supersedes = |newer: &Manifest, older: &Manifest| {
+        newer.cluster_id == older.cluster_id && newer.revision > older.revision && Some(newer.time_ms) <= since_ms
+    };
+    fulls.iter().filter(|full| !fulls.iter().any(|newer| supersedes(&newer.manifest, &full.manifest))).cloned().collect()
+}
+
 /// Files of deltas that nothing leads on from: those before the oldest full backup of their cluster, whichever schedule or person made
 /// it, and those of clusters that no full backup in the folder is of. None while the schedule itself has no full backup there. `fulls`
 /// are all that are left.
@@ -341,6 +349,13 @@ mod tests {
         let manifest =
             Manifest { revision, time_ms, cluster_id: cluster.into(), schedule: Some("nightly".into()), ..Manifest::default() };
         FullBackup { name: name.into(), manifest }
+    }
+
+    #[test]
+    fn window_keeps_the_newest_full_backup_before_it() {
+        let fulls = [full("a", "c", 10, 100), full("b", "c", 20, 200), full("c", "c", 30, 300), full("d", "other", 5, 50)];
+        let names = |since_ms| bases_since(&fulls, since_ms).into_iter().map(|full| full.name).collect::<String>();
+        assert_eq!([None, Some(150), Some(250), Some(900)].map(names), ["abcd", "abcd", "bcd", "cd"]);
     }
 
     /// A file of that content whose hash begins with `own`, which follows the one whose hash begins with `previous`.

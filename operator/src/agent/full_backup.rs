@@ -216,8 +216,8 @@ impl Tidied {
 }
 
 /// Deletes the full backups that were superseded and, for a schedule that keeps deltas, those that lead from none any more. The new
-/// backup is safe, so what cannot be deleted, because it is locked, is told and left for the next one.
-pub async fn tidy(store: &Store, object: &str, delete: &[String], schedule: Option<&str>) -> Tidied {
+/// backup is safe, so what cannot be deleted, because it is locked, is told and left for the next one. `since_ms` is the earliest time that must stay restorable.
+pub async fn tidy(store: &Store, object: &str, delete: &[String], schedule: Option<&str>, since_ms: Option<i64>) -> Tidied {
     let mut tidied = Tidied::default();
     for old in delete.iter().take(TOLD) {
         // The manifest first: an object without one is not looked at, one with a manifest is relied upon.
@@ -232,7 +232,7 @@ pub async fn tidy(store: &Store, object: &str, delete: &[String], schedule: Opti
     }
     let Some(schedule) = schedule else { return tidied };
     let superfluous = match store.list(catalog::folder(object)).await {
-        Ok((fulls, segments)) => catalog::superfluous(&fulls, &segments, schedule),
+        Ok((fulls, segments)) => catalog::superfluous(&catalog::bases_since(&fulls, since_ms), &segments, schedule),
         Err(error) => {
             tidied.leave("deltas", &error);
             return tidied;

@@ -68,6 +68,9 @@ pub enum AgentCommand {
         /// Also delete incremental backups without a full backup to start from
         #[arg(long = "prune-incremental", alias = "prune-deltas", requires = "schedule")]
         prune_deltas: bool,
+        /// Keep only the incremental backups that are needed to restore any time of this period
+        #[arg(long, value_name = "SECONDS", requires = "prune_deltas")]
+        keep_incremental_seconds: Option<u32>,
         /// Objects to delete once this one is complete; may be repeated
         #[arg(long, value_name = "NAME")]
         delete: Vec<String>,
@@ -310,10 +313,11 @@ pub async fn work(work: &AgentCommand) -> Result<String, Error> {
 
 async fn carry_out(work: &AgentCommand) -> Result<String, Error> {
     match work {
-        AgentCommand::Backup { store, object, endpoint, tls, schedule, prune_deltas, delete } => {
+        AgentCommand::Backup { store, object, endpoint, tls, schedule, prune_deltas, keep_incremental_seconds, delete } => {
             let store = store::Store::open(store)?;
             let manifest = full_backup::backup(&store, object, endpoint, tls.as_deref(), schedule.clone()).await?;
-            let tidy = full_backup::tidy(&store, object, delete, schedule.as_deref().filter(|_| *prune_deltas));
+            let since_ms = keep_incremental_seconds.map(|seconds| crate::now().0.as_millisecond() - i64::from(seconds) * 1000);
+            let tidy = full_backup::tidy(&store, object, delete, schedule.as_deref().filter(|_| *prune_deltas), since_ms);
             // The backup is safe; what is left is for the next one to delete.
             let Tidied { deleted, left } = tokio::select! { tidied = tidy => tidied, _ = told_to_stop() => Tidied::default() };
             Ok(words_of_taken(BackupResult { manifest, deleted, left }))

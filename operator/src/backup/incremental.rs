@@ -14,11 +14,12 @@ use super::SCHEDULE_LABEL;
 use super::folder;
 use crate::address::every_address_here;
 use crate::agent::Report;
+use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::deployment::{PORT, read};
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references::{ReferencedObjects, Sharing};
 use crate::cluster::agent_job::{self, labels, references};
-use crate::cluster::validate::{ValidatedCluster, validate};
+use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::set_condition;
 use crate::crd::backup::{IncrementalSpec, IncrementalStatus, QuorateBackupStoreSpec, ScheduleStatus};
@@ -118,8 +119,8 @@ async fn prepare(
     schedule: &QuorateBackupSchedule,
     namespace: &str,
 ) -> Result<Result<(ValidatedCluster, QuorateBackupStoreSpec, ReferencedObjects), (Reason, String)>, Error> {
-    let all: Api<QuorateBackupSchedule> = Api::namespaced(context.client.clone(), namespace);
-    if let Some(rival) = rival(schedule, &all.list(&ListParams::default()).await?.items) {
+    let all = crate::kubernetes::list_readable(Api::namespaced(context.client.clone(), namespace), &ListParams::default()).await?;
+    if let Some(rival) = rival(schedule, &all) {
         return Ok(Err((
             Reason::KeptByAnother,
             format!("QuorateBackupSchedule {rival} already keeps incremental backups of this cluster in this store"),
@@ -146,7 +147,7 @@ async fn prepare(
         let why = "there are no incremental backups beside volume snapshots: use another schedule, with a store for them, or remove incremental";
         return Ok(Err((Reason::VolumeSnapshots, why.into())));
     }
-    let cluster = match validate(&object, context.default_image.as_deref()) {
+    let cluster = match in_effect(&object, context.default_image.as_deref()) {
         Ok(cluster) => cluster,
         Err(why) => return Ok(Err((Reason::Waiting, format!("QuorateCluster {cluster}: {why}")))),
     };
@@ -316,7 +317,7 @@ mod tests {
     fn the_deployment() {
         let wished =
             json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "0 3 * * *", "deltas": {"interval": "1m"}});
-        let (mut schedule, mut cluster) = (schedule(wished), validate(&sample(), Some("q:1")).unwrap());
+        let (mut schedule, mut cluster) = (schedule(wished), in_effect(&sample(), Some("q:1")).unwrap());
         let store = QuorateBackupStoreSpec {
             volume: Some(VolumeStore { claim_name: "c".into(), prefix: Some("lab".into()) }),
             ..Default::default()
@@ -356,7 +357,7 @@ mod tests {
     /// Two places hold history back under two names, though the folder be the same; credentials make no other place.
     #[test]
     fn holders() {
-        let cluster = validate(&sample(), Some("q:1")).unwrap();
+        let cluster = in_effect(&sample(), Some("q:1")).unwrap();
         let name = |store: Value| holder(&serde_json::from_value(store).unwrap(), &cluster);
         let places = [
             json!({"s3": {"bucket": "b"}}),
@@ -404,7 +405,7 @@ mod tests {
         assert_eq!(judge(&Report { covered_ms: 900_000, ..report.clone() }, &deltas, now).1, Reason::Behind);
         assert_eq!(judge(&Report { covered_ms: 0, ..report.clone() }, &deltas, now).1, Reason::Starting);
         assert_eq!(judge(&Report { error: Some("x".into()), ..report }, &deltas, now).1, Reason::AgentFails);
-        assert_eq!(IncrementalSpec { interval: "2m".into() }.seconds(), 120);
+        assert_eq!(IncrementalSpec { interval: "2m".into(), keep_for: None }.seconds(), 120);
     }
 
     /// Reports that differ by a few seconds leave the status as it is, and the words of one that does not move stay the same.

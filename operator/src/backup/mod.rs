@@ -5,6 +5,7 @@ pub mod incremental;
 pub mod reconcile;
 pub mod retention;
 pub mod schedule;
+pub mod store;
 pub mod verify;
 mod volume_snapshot;
 

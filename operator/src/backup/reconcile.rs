@@ -6,7 +6,7 @@ use std::time::Duration;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
@@ -14,15 +14,17 @@ use super::SCHEDULE_LABEL;
 use super::retention::Keep;
 use super::{Outcome, folder, retention, verify, volume_snapshot};
 use crate::agent::BackupResult;
+use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references;
-use crate::cluster::agent_job::{Progress, forget, job, progress, trying};
-use crate::cluster::validate::{ValidatedCluster, validate};
+use crate::cluster::agent_job::{self, Progress, forget, job, progress, trying};
+use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::{self, LifecycleFields, PhaseUpdate};
 use crate::crd::backup::{BackupStatus, QuorateBackupStoreSpec};
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore};
-use crate::names::{MemberPhase, MemberRole, Phase};
+use crate::kubernetes::list_readable;
+use crate::names::{MemberPhase, MemberRole, Phase, Reason};
 use crate::now;
 
 /// Until the next look at a backup that waits or runs.
@@ -40,15 +42,17 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let Some(backup) = api.get_opt(name).await? else { return Ok(DONE) };
     let old = backup.status.clone().unwrap_or_default();
     let ended = Phase::of(&old.phase).is_some_and(Phase::is_final);
-    if backup.metadata.deletion_timestamp.is_some() || (ended && verify::is_settled(&backup, &old)) {
+    if backup.metadata.deletion_timestamp.is_some() {
         return Ok(DONE);
     }
     let mut status = old;
     if ended {
-        verify::advance(context, &backup, &mut status).await?;
+        if !verify::is_settled(&backup, &status) {
+            verify::advance(context, &backup, &mut status).await?;
+        }
         let settled = verify::is_settled(&backup, &status);
         let pace = if verify::is_open(&status) { SLOW } else { PACE };
-        conditions::write(&api, &backup, status).await?;
+        write(&api, &backup, status).await?;
         return Ok(if settled { DONE } else { pace });
     }
     let outcome = step(context, &backup, &mut status).await?;
@@ -66,8 +70,31 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     };
     stamp.set(&PhaseUpdate { phase, reason, message: &message, generation: backup.metadata.generation }, now());
     let done = phase == Phase::Failed || (phase == Phase::Succeeded && verify::is_settled(&backup, &status));
-    conditions::write(&api, &backup, status).await?;
+    write(&api, &backup, status).await?;
     Ok(if done { DONE } else { PACE })
+}
+
+async fn write(api: &Api<QuorateBackup>, backup: &QuorateBackup, mut status: BackupStatus) -> kube::Result<()> {
+    let generation = backup.metadata.generation;
+    status.observed_generation = generation;
+    let before = status.conditions.clone();
+    conditions::summarize(&mut status.conditions, None, now());
+    if !verify::is_settled(backup, &status) && !verify::is_open(&status) {
+        // Starting again from `before` keeps the time of the last transition.
+        if before.iter().any(|condition| condition.type_ == "Ready") {
+            status.conditions = before;
+        }
+        conditions::set_condition(
+            &mut status.conditions,
+            "Ready",
+            false,
+            "Verifying",
+            "the backup is being verified",
+            generation,
+            now(),
+        );
+    }
+    conditions::write(api, backup, status).await
 }
 
 async fn step(context: &ReconcileContext, backup: &QuorateBackup, status: &mut BackupStatus) -> Result<Outcome, Error> {
@@ -79,7 +106,7 @@ async fn step(context: &ReconcileContext, backup: &QuorateBackup, status: &mut B
             follow(context, backup, status, &found).await
         }
         Some(_) => Ok(Outcome::Waits(format!("job {job_name} is not managed by this backup: delete it, or use another name"))),
-        None => begin(context, backup, status, &jobs, &job_name).await,
+        None => begin(context, backup, status, &job_name).await,
     }
 }
 
@@ -140,7 +167,6 @@ async fn begin(
     context: &ReconcileContext,
     backup: &QuorateBackup,
     status: &mut BackupStatus,
-    jobs: &Api<Job>,
     job_name: &str,
 ) -> Result<Outcome, Error> {
     let client = &context.client;
@@ -163,12 +189,17 @@ async fn begin(
     let Some(object) = clusters.get_opt(&backup.spec.cluster_ref.name).await? else {
         return Ok(Outcome::Waits(format!("there is no QuorateCluster {}", backup.spec.cluster_ref.name)));
     };
-    let cluster = match validate(&object, context.default_image.as_deref()) {
+    let cluster = match in_effect(&object, context.default_image.as_deref()) {
         Ok(cluster) => cluster,
         Err(why) => return Ok(Outcome::Waits(format!("QuorateCluster {}: {why}", object.name_any()))),
     };
     let seen = object.status.clone().unwrap_or_default();
-    let available = seen.conditions.iter().any(|condition| condition.type_ == "Available" && condition.status == "True");
+    if crate::crd::import::is_open(seen.import.as_ref()) {
+        return Ok(Outcome::Waits(format!("QuorateCluster {} is importing: back up its source until the cutover", cluster.name)));
+    }
+    let available = seen.conditions.iter().any(|condition| {
+        condition.type_ == "Available" && (condition.status == "True" || condition.reason == Reason::HandedOver.as_str())
+    });
     // A follower, so that the leader's disk is left to writes; a learner knows less.
     let able = |role: MemberRole| {
         seen.members.iter().find(move |member| {
@@ -182,7 +213,7 @@ async fn begin(
         let subject = volume_snapshot::Subject { object: &object, cluster: &cluster, slot };
         return volume_snapshot::take(context, backup, snapshots, &subject).await;
     }
-    make_job(context, backup, status, (jobs, job_name), (&cluster, &store.spec), &member.name).await
+    make_job(context, backup, status, job_name, (&cluster, &store.spec), &member.name).await
 }
 
 /// Makes the Job that copies this member's data to the store.
@@ -190,7 +221,7 @@ async fn make_job(
     context: &ReconcileContext,
     backup: &QuorateBackup,
     status: &mut BackupStatus,
-    (jobs, job_name): (&Api<Job>, &str),
+    job_name: &str,
     (cluster, store): (&ValidatedCluster, &QuorateBackupStoreSpec),
     member: &str,
 ) -> Result<Outcome, Error> {
@@ -213,8 +244,10 @@ async fn make_job(
     // What a restore is about to read stays; the next backup deletes it.
     if !is_restored_from(context, &namespace).await? {
         // Deltas belong to the schedule that keeps them: another one of the same cluster must not judge them.
-        if schedule.as_ref().is_some_and(|schedule| schedule.spec.incremental().is_some()) {
+        if let Some(incremental) = schedule.as_ref().and_then(|schedule| schedule.spec.incremental()) {
             arguments.push("--prune-deltas".into());
+            let window = incremental.keep_for.as_deref().and_then(crate::cluster::maintenance::duration);
+            arguments.extend(window.map(|seconds| format!("--keep-incremental-seconds={seconds}")));
         }
         let outdated = outdated(context, backup, schedule.as_ref(), &namespace).await?;
         arguments.extend(outdated.iter().map(|location| format!("--delete={location}")));
@@ -234,12 +267,7 @@ async fn make_job(
     let api: Api<QuorateBackup> = Api::namespaced(client.clone(), &namespace);
     let early = json!({"status": {"location": location}});
     api.patch_status(&name, &PatchParams::default(), &Patch::Merge(early)).await?;
-    let job: Job = serde_json::from_value(job(&worker)).expect("the job is well formed");
-    match jobs.create(&PostParams::default(), &job).await {
-        Err(kube::Error::Api(status)) if status.is_already_exists() => (),
-        other => drop(other?),
-    }
-    Ok(Outcome::Runs(None))
+    Ok(agent_job::create(client, &namespace, &job(&worker)).await?.map_or(Outcome::Runs(None), Outcome::Waits))
 }
 
 /// The schedule that wants it, if there is one.
@@ -256,16 +284,14 @@ async fn schedule(
 /// Whether a restore, or a cluster that begins with a backup, of this namespace may still read from a store. Which objects it will read
 /// is known only to the agent that does, since a revision or time leads to others than the one that is named.
 async fn is_restored_from(context: &ReconcileContext, namespace: &str) -> Result<bool, Error> {
-    let clusters: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
-    let restores: Api<QuorateRestore> = Api::namespaced(context.client.clone(), namespace);
-    if clusters.list(&ListParams::default()).await?.items.iter().any(begins) {
+    if list_readable(Api::namespaced(context.client.clone(), namespace), &ListParams::default()).await?.iter().any(begins) {
         return Ok(true);
     }
     let now = now().0;
-    match restores.list(&ListParams::default()).await {
+    match list_readable(Api::namespaced(context.client.clone(), namespace), &ListParams::default()).await {
         // Definitions older than this operator.
         Err(kube::Error::Api(status)) if status.is_not_found() => Ok(false),
-        restores => Ok(restores?.items.iter().any(|restore| reads(restore, now))),
+        restores => Ok(restores?.iter().any(|restore| reads(restore, now))),
     }
 }
 
@@ -298,10 +324,13 @@ async fn outdated(
     };
     let clusters: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
     let Some(cluster) = clusters.get_opt(&backup.spec.cluster_ref.name).await? else { return Ok(Vec::new()) };
-    let api: Api<QuorateBackup> = Api::namespaced(context.client.clone(), namespace);
-    let all = api.list(&ListParams::default().labels(&format!("{SCHEDULE_LABEL}={schedule}"))).await?;
+    let all = list_readable(
+        Api::namespaced(context.client.clone(), namespace),
+        &ListParams::default().labels(&format!("{SCHEDULE_LABEL}={schedule}")),
+    )
+    .await?;
     // This one will be among those that are kept.
-    let old = retention::superseded(&all.items, &keep.beside_one(), &backup.spec.store_ref.name, &cluster);
+    let old = retention::superseded(&all, &keep.beside_one(), &backup.spec.store_ref.name, &cluster);
     Ok(old.into_iter().filter_map(|old| old.status.as_ref()?.location.clone()).collect())
 }
 

@@ -201,7 +201,6 @@ mod tests {
                 cluster_ref: NameReference { name: "kv".into() },
                 store_ref: NameReference { name: store.into() },
                 verify: "VR".contains(kind),
-                ..Default::default()
             };
             let mut backup = QuorateBackup::new(&at.to_string(), spec);
             backup.metadata.creation_timestamp = Some(Time(Timestamp::from_second(at as i64 * 1000).unwrap()));

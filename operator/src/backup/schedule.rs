@@ -19,13 +19,13 @@ use super::{SCHEDULE_LABEL, incremental, record, verify};
 use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::{self, set_condition, set_condition_to};
 use crate::crd::backup::{QuorateBackupSpec, ScheduleStatus, Verify};
-use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateCluster};
+use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
 use crate::cron::{Cron, last_due};
 use crate::now;
 
 /// The longest time between two looks.
 const PACE: Duration = Duration::from_secs(60);
-/// The same, while deltas are kept.
+/// The same, while deltas are kept or a referenced object is missing.
 const FLOW_PACE: Duration = Duration::from_secs(10);
 
 /// One reconcile.
@@ -40,7 +40,11 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let generation = schedule.metadata.generation;
     let second = Time(Timestamp::from_second(now.as_second()).unwrap_or(Timestamp::UNIX_EPOCH));
     let backups: Api<QuorateBackup> = Api::namespaced(context.client.clone(), namespace);
-    let all = backups.list(&ListParams::default().labels(&format!("{SCHEDULE_LABEL}={name}"))).await?.items;
+    let all = crate::kubernetes::list_readable(
+        Api::namespaced(context.client.clone(), namespace),
+        &ListParams::default().labels(&format!("{SCHEDULE_LABEL}={name}")),
+    )
+    .await?;
     match Cron::parse(&schedule.spec.schedule, schedule.spec.time_zone.as_deref()) {
         Err(why) => {
             status.next_at = None;
@@ -80,6 +84,13 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     if let Some(why) = tell_pruned(&schedule, newest, all.iter().filter(is_foreign).count(), &mut status) {
         record(context, &schedule, true, "DeletionRefused", &why).await;
     }
+    let stores: Api<QuorateBackupStore> = Api::namespaced(context.client.clone(), namespace);
+    let missing = match (&cluster, stores.get_opt(&schedule.spec.store_ref.name).await?) {
+        (None, _) => Some(format!("QuorateCluster {} does not exist", schedule.spec.cluster_ref.name)),
+        (_, None) => Some(format!("QuorateBackupStore {} does not exist", schedule.spec.store_ref.name)),
+        _ => None,
+    };
+    summarize(&mut status, missing.as_deref(), generation);
     let asleep = cluster.as_ref().is_some_and(|cluster| cluster.spec.replicas == 0);
     context.metrics.backup_due(namespace, name, wanting(&schedule, newest).filter(|_| !asleep));
     let report = incremental::advance(context, &schedule, &mut status).await?;
@@ -103,8 +114,22 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     }
     let next = status.next_at.as_ref().map(|next| next.0.as_second() - now.as_second());
     conditions::write(&api, &schedule, status).await?;
+    let pace = if schedule.spec.incremental().is_some() || missing.is_some() { FLOW_PACE } else { PACE };
     let wait = next.and_then(|seconds| u64::try_from(seconds).ok()).map_or(PACE, |seconds| Duration::from_secs(seconds + 1));
-    Ok(wait.min(if schedule.spec.incremental().is_some() { FLOW_PACE } else { PACE }))
+    Ok(wait.min(pace))
+}
+
+/// Sets Ready and Stalled, which kstatus reads. `missing` names a referenced object that does not exist.
+fn summarize(status: &mut ScheduleStatus, missing: Option<&str>, generation: Option<i64>) {
+    status.observed_generation = generation;
+    let invalid = status.conditions.iter().find(|condition| condition.type_ == "Valid" && condition.status == "False").cloned();
+    let (reason, message) = match (&invalid, missing) {
+        (Some(invalid), _) => (invalid.reason.as_str(), invalid.message.as_str()),
+        (None, Some(missing)) => ("ReferenceMissing", missing),
+        (None, None) => ("ReferencesResolved", "the schedule is valid, and its cluster and store exist"),
+    };
+    set_condition(&mut status.conditions, "Ready", invalid.is_none() && missing.is_none(), reason, message, generation, now());
+    set_condition(&mut status.conditions, "Stalled", invalid.is_some(), reason, message, generation, now());
 }
 
 /// When the first full backup after the newest one that is in the store was due, or is, seconds since 1970: in the past while one is

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{DeleteParams, PostParams};
+use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
@@ -15,10 +15,10 @@ use super::SCHEDULE_LABEL;
 use super::record;
 use crate::agent::Verified;
 use crate::agent::restore::ROOM;
+use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references;
-use crate::cluster::agent_job::{Progress, failed_at, forget, job, progress};
-use crate::cluster::validate::validate;
+use crate::cluster::agent_job::{self, Progress, failed_at, forget, job, progress};
 use crate::cluster::volume_snapshot::{self, SnapshotState};
 use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::set_condition_to;
@@ -201,7 +201,7 @@ async fn begin(
     let Some(object) = clusters.get_opt(&backup.spec.cluster_ref.name).await? else {
         return Ok(Some(VerificationState::Open(format!("there is no QuorateCluster {}", backup.spec.cluster_ref.name))));
     };
-    let cluster = match validate(&object, context.default_image.as_deref()) {
+    let cluster = match in_effect(&object, context.default_image.as_deref()) {
         Ok(cluster) => cluster,
         Err(why) => return Ok(Some(VerificationState::Open(format!("QuorateCluster {}: {why}", object.name_any())))),
     };
@@ -248,13 +248,7 @@ async fn begin(
         let (object, scratch) = (Some(location.as_str()), Some(size.saturating_mul(ROOM)));
         AgentJob { image: context.default_image.as_deref(), object, scratch, ..new }
     };
-    let made: Job = serde_json::from_value(job(&worker)).expect("the job is well formed");
-    let jobs: Api<Job> = Api::namespaced(client.clone(), namespace);
-    match jobs.create(&PostParams::default(), &made).await {
-        Err(kube::Error::Api(status)) if status.is_already_exists() => (),
-        other => drop(other?),
-    }
-    Ok(None)
+    Ok(agent_job::create(client, namespace, &job(&worker)).await?.map(VerificationState::Open))
 }
 
 fn unrecorded() -> VerificationState {

@@ -4,6 +4,7 @@
 //! Invariants: it is of a member that has just read through a quorum, so that its log has everything; only VolumeSnapshots of a schedule's own
 //! backups are deleted.
 
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{DeleteParams, DynamicObject, PostParams};
 use kube::{Api, ResourceExt};
 use quorate_client::proto::etcdserverpb as pb;
@@ -11,8 +12,8 @@ use serde_json::json;
 
 use super::Outcome;
 use crate::cluster::validate::ValidatedCluster;
-use crate::cluster::volume_snapshot::{REVISION, ReadySnapshot, SnapshotState, api, resource, state};
-use crate::cluster::{Error, ReconcileContext, observe, secrets};
+use crate::cluster::volume_snapshot::{REVISION, ReadySnapshot, STORAGE_CLASS, SnapshotState, api, resource, state};
+use crate::cluster::{Error, ReconcileContext, observe, secrets, volumes};
 use crate::crd::backup::{BackupStatus, VolumeSnapshotStore};
 use crate::crd::{QuorateBackup, QuorateCluster};
 use crate::member_client::connect;
@@ -56,7 +57,9 @@ pub(super) async fn follow(
             record(status, &found, ready);
             Outcome::Done
         }
-        SnapshotState::Pending(Some(why)) if is_late(&found) => {
+        SnapshotState::Pending(why) if is_late(&found) => {
+            let why =
+                why.as_deref().unwrap_or("no progress within an hour; check that the snapshot controller and the CSI driver run");
             api.delete(&name, &DeleteParams::default()).await?;
             Outcome::Failed(format!("the storage provider cannot take VolumeSnapshot {name}: {why}"))
         }
@@ -101,11 +104,16 @@ pub(super) async fn take(
     let read = pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), limit: 1, keys_only: true, ..Default::default() };
     let header = member.range(read).await?.header.unwrap_or_default();
     let version = member.status(pb::StatusRequest {}).await?.version;
-    let metadata = json!({
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &cluster.namespace);
+    let claim = claims.get(&cluster.claim(*slot)).await?;
+    let mut metadata = json!({
         "name": name(backup),
         "labels": {BACKUP: backup.uid(), "app.kubernetes.io/managed-by": "quorate-operator", "app.kubernetes.io/instance": cluster.name},
         "annotations": {REVISION: header.revision.to_string(), CLUSTER: format!("{:016x}", header.cluster_id), VERSION: version},
     });
+    if let Some(class) = volumes::class_of(&claim) {
+        metadata["annotations"][STORAGE_CLASS] = json!(class);
+    }
     let mut spec = json!({"source": {"persistentVolumeClaimName": cluster.claim(*slot)}});
     if let Some(class) = &store.class_name {
         spec["volumeSnapshotClassName"] = json!(class);
@@ -135,7 +143,7 @@ pub(super) async fn prune(api: &Api<DynamicObject>, outdated: &[String], status:
         };
         match gone {
             Ok(()) => status.deleted.push(name.clone()),
-            Err(error) => status.not_deleted = Some(format!("VolumeSnapshot {name}: {error}")),
+            Err(error) => status.not_deleted = Some(format!("VolumeSnapshot {name}: {}", crate::kubernetes::message(&error))),
         }
     }
 }

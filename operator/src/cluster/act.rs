@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 
 use super::plan::{Plan, Step};
 use super::validate::ValidatedCluster;
-use super::{Error, ReconcileContext, apply, eviction, observe, resize, volume_retention};
+use super::{Error, ReconcileContext, apply, dry_run, eviction, observe, resize, volume_retention};
 use crate::member_client::{ClusterProbe, Members, Promotion};
 
 /// Takes the plan's step.
@@ -36,7 +36,11 @@ pub(super) async fn act(
         }
         Step::Remove { member } => members.remove(survey, *member).await?,
         Step::MoveLeader { to, .. } => members.move_leader(survey, *to).await?,
-        Step::DeletePod { slot, uid, evict: true } => eviction::evict(client, namespace, &cluster.pod(*slot), uid).await?,
+        Step::DeletePod { slot, uid, evict: true } => {
+            // Quotas and policies may have changed since the spec was admitted.
+            dry_run::member(client, cluster, objects.pods.get(slot)).await?;
+            eviction::evict(client, namespace, &cluster.pod(*slot), uid).await?;
+        }
         Step::DeletePod { slot, uid, evict: false } => apply::delete::<Pod>(client, namespace, &cluster.pod(*slot), uid).await?,
         Step::ResizePod { slot, uid } => resize::resize(client, cluster, &cluster.pod(*slot), uid).await?,
         Step::ForcePod { slot, uid } => apply::forget_pod(client, namespace, &cluster.pod(*slot), uid).await?,

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{DeleteParams, DynamicObject, ObjectMeta, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy};
-use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -28,7 +27,7 @@ const TRUST: Duration = Duration::from_secs(60);
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server refused or was not there.
-    #[error(transparent)]
+    #[error("{}", crate::kubernetes::message(.0))]
     Kube(#[from] kube::Error),
     /// Somebody else's object has the name.
     #[error("{kind} {name} is not managed by this cluster: delete it, or use another cluster name")]
@@ -184,6 +183,17 @@ pub async fn apply(client: &Client, cluster: &ValidatedCluster, applied: &Applie
     Ok(true)
 }
 
+/// Fails as [`apply`] would, and changes nothing.
+pub async fn rehearse(client: &Client, cluster: &ValidatedCluster, object: &Value) -> Result<(), Error> {
+    let [version, kind, name] =
+        [&object["apiVersion"], &object["kind"], &object["metadata"]["name"]].map(|text| text.as_str().unwrap_or_default());
+    let api = dynamic(client, cluster, version, kind);
+    if let Some(existing) = api.get_opt(name).await? {
+        is_ours(cluster, kind, &existing.metadata)?;
+    }
+    Ok(api.patch(name, &PatchParams::apply(MANAGER).force().dry_run(), &Patch::Apply(object)).await.map(drop)?)
+}
+
 /// Deletes an object of ours, if it is there.
 pub async fn remove(
     client: &Client,
@@ -208,9 +218,7 @@ pub async fn remove(
 }
 
 fn dynamic(client: &Client, cluster: &ValidatedCluster, version: &str, kind: &str) -> Api<DynamicObject> {
-    let (group, version) = version.split_once('/').unwrap_or(("", version));
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
-    Api::namespaced_with(client.clone(), &cluster.namespace, &resource)
+    crate::kubernetes::dynamic(client, &cluster.namespace, version, kind)
 }
 
 /// Deletion of exactly this object.

@@ -13,22 +13,31 @@ use crate::names::Reason;
 const ROOT: &str = "root";
 
 /// Turns it on or off, as the spec says, once a quorum serves. What hinders it is told; a store that the operator could not enter afterwards
-/// is left as it is.
+/// is left as it is. `is_changed` says that the spec was edited since the cluster was created.
 pub async fn ensure(
     cluster: &ValidatedCluster,
     members: &Members,
     survey: &ClusterProbe,
     identity: Option<&Identity>,
+    is_changed: bool,
 ) -> Option<(Reason, String)> {
     let wish = cluster.spec.auth.filter(|_| survey.members.is_some() && !cluster.awaits_import)?;
-    let turned = async { turn(&members.leader(survey)?, identity, wish.enabled).await };
+    let has_data = survey.answers.values().any(|answer| answer.header.as_ref().is_some_and(|header| header.revision > 1));
+    let has_client_secret = cluster.spec.tls.secret_refs.is_none();
+    let needs_client = is_changed && has_data && has_client_secret && wish.allow_missing_client_user != Some(true);
+    let turned = async { turn(&members.leader(survey)?, identity, wish.enabled, needs_client).await };
     match turned.await {
         Ok(trouble) => trouble,
         Err(error) => Some((Reason::MemberFailed, format!("spec.auth cannot be brought about: {error}"))),
     }
 }
 
-async fn turn(client: &Client, identity: Option<&Identity>, enable: bool) -> Result<Option<(Reason, String)>, Error> {
+async fn turn(
+    client: &Client,
+    identity: Option<&Identity>,
+    enable: bool,
+    needs_client: bool,
+) -> Result<Option<(Reason, String)>, Error> {
     if client.auth_status(AuthStatusRequest {}).await?.enabled == enable {
         return Ok(None);
     }
@@ -40,6 +49,11 @@ async fn turn(client: &Client, identity: Option<&Identity>, enable: bool) -> Res
         let why = "spec.auth.enabled: the operator's certificate (tls.secretRefs.client) must have the common name root, or the store would \
             not let it in";
         return Ok(Some((Reason::AuthNeedsRoot, why.into())));
+    }
+    if needs_client && !client.user_list(pb::AuthUserListRequest {}).await?.users.iter().any(|user| user == "client") {
+        let why = "authentication is still disabled, because it would lock out the clients that use the Secret in status.secrets.client: \
+            create a QuorateUser for the user client, or set spec.auth.allowMissingClientUser to true";
+        return Ok(Some((Reason::AuthNeedsClientUser, why.into())));
     }
     ensure_root(client).await?;
     client.auth_enable(AuthEnableRequest {}).await.map(|_| None)

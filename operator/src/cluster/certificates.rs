@@ -23,6 +23,7 @@ use x509_parser::pem::parse_x509_pem;
 
 use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::view::Seconds;
+use crate::crd::cluster::TlsMode;
 
 pub mod bundle;
 pub mod issued;
@@ -123,12 +124,14 @@ pub fn leaves(cluster: &ValidatedCluster) -> Vec<Leaf> {
     server.extend(cluster.spec.tls.extra_sans.iter().cloned());
     let mut peer = members.to_vec();
     peer.extend(["localhost".to_string(), "127.0.0.1".to_string()]);
+    // A shared issuer also signs for other clusters. Members tell their certificates apart by this name (--cert-scope).
+    let scope: Vec<_> = (cluster.spec.tls.mode == TlsMode::CertManager).then(|| cluster.host("client")).into_iter().collect();
     let leaf = |ending, common_name: String, names, server| Leaf { ending, common_name, names, server };
     vec![
         leaf("server-tls", service, server, true),
         leaf("peer-tls", format!("{name}-peer"), peer, true),
-        leaf("client-tls", "client".into(), Vec::new(), false),
-        leaf("operator-tls", "root".into(), Vec::new(), false),
+        leaf("client-tls", "client".into(), scope.clone(), false),
+        leaf("operator-tls", "root".into(), scope, false),
     ]
 }
 
@@ -319,6 +322,13 @@ pub fn common_name(pem: &[u8]) -> Option<String> {
     let certificate = pem.parse_x509().ok()?;
     let name = certificate.subject().iter_common_name().last()?.as_str().ok()?;
     Some(name.to_string())
+}
+
+/// Returns the hexadecimal serial number of a certificate and the end of its validity.
+pub fn serial_and_end(pem: &[u8]) -> Option<(String, Seconds)> {
+    let (_, pem) = parse_x509_pem(pem).ok()?;
+    let certificate = pem.parse_x509().ok()?;
+    Some((certificate.serial.to_str_radix(16), certificate.validity().not_after.timestamp()))
 }
 
 /// When a certificate ends; 0 for what is none.

@@ -10,7 +10,7 @@ use crate::names::Reason;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server refused or was not there.
-    #[error("kubernetes: {0}")]
+    #[error("kubernetes: {}", crate::kubernetes::message(.0))]
     Kube(#[from] kube::Error),
     /// Something could not be written, or must not be.
     #[error("{0}")]
@@ -55,8 +55,8 @@ impl Error {
 /// The condition's reason, and whether only a person can help.
 pub(super) fn reason_of(error: &Error) -> (Reason, bool) {
     match (error.refusal(), error) {
-        (Some(kube::Error::Api(status)), _) if status.is_invalid() => return (Reason::Refused, true),
         (Some(kube::Error::Api(status)), _) if status.is_forbidden() => return (Reason::Forbidden, true),
+        (Some(error), _) if crate::kubernetes::is_rejection(error) => return (Reason::Refused, true),
         _ => (),
     }
     match error {

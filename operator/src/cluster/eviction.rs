@@ -21,7 +21,7 @@ pub enum Error {
         budget: String,
     },
     /// The API server refused or was not there.
-    #[error("kubernetes: {0}")]
+    #[error("kubernetes: {}", crate::kubernetes::message(.0))]
     Kube(#[from] kube::Error),
 }
 
@@ -32,11 +32,11 @@ pub enum Error {
 pub async fn evict(client: &Client, namespace: &str, name: &str, uid: &str) -> Result<(), Error> {
     match try_evict(client, namespace, name, uid).await {
         // The role of an older chart.
-        Err(Error::Kube(kube::Error::Api(status))) if status.is_forbidden() => {
+        Err(Error::Kube(error)) if crate::kubernetes::is_rbac_denial(&error) => {
             tracing::warn!(
                 pod = name,
                 namespace,
-                reason = %status.message,
+                reason = %crate::kubernetes::message(&error),
                 "not allowed to evict pods: deleting this pod regardless of disruption budgets. Upgrade the operator's chart"
             );
             Ok(apply::delete::<Pod>(client, namespace, name, uid).await?)

@@ -53,8 +53,13 @@ pub struct ImportView<'a> {
 /// Does what is next; returns the status' next form.
 pub async fn advance(context: &ReconcileContext, view: &ImportView<'_>) -> Result<Option<ImportStatus>, Error> {
     let ImportView { cluster, survey, status, now, .. } = *view;
-    let Some(source) = source(cluster) else { return Ok(status.import.clone()) };
     let (client, name) = (&context.client, cluster.named("import"));
+    let Some(source) = source(cluster) else {
+        if status.import.is_some() && !cluster.spec.paused {
+            apply::remove(client, cluster, &context.applied, "apps/v1", "Deployment", &name).await?;
+        }
+        return Ok(status.import.clone());
+    };
     let known = match &status.import {
         Some(known) => known.clone(),
         None if begins(client, view, &name).await? => {
@@ -80,7 +85,12 @@ pub async fn advance(context: &ReconcileContext, view: &ImportView<'_>) -> Resul
     let asked = view.request.filter(|request| request.fits(status.cluster_id.as_ref())).map(|request| &request.ask);
     let end = ending(source, &known, asked);
     let object = agent(cluster, source, end, context.default_image.as_deref());
-    apply::apply(client, cluster, &context.applied, &object).await?;
+    match apply::apply(client, cluster, &context.applied, &object).await {
+        Err(apply::Error::Kube(error)) if crate::kubernetes::is_rejection(&error) => {
+            return Ok(Some(ImportStatus { error: Some(crate::kubernetes::message(&error)), ..known }));
+        }
+        other => drop(other?),
+    }
     let pods = format!("{}={},{}={}", build::UID_LABEL, cluster.uid, COMPONENT.0, COMPONENT.1);
     let told = read(client, &cluster.namespace, &name, &pods).await?;
     Ok(Some(if open { next(&known, told, end.is_some(), now) } else { closed(known, told) }))
@@ -144,8 +154,10 @@ fn next(known: &ImportStatus, told: Result<ImportReport, String>, asked: bool, n
             phase => phase.unwrap_or(ImportPhase::Waiting),
         },
     };
-    let advice = "; it is tried again. Where it asks for an empty destination, delete this QuorateCluster with its volume claims and make it anew";
-    let error = report.error.map(|why| format!("{why}{advice}"));
+    let error = report.error.map(|why| match why.contains("empty the destination") || why.contains("Empty the destination") {
+        true => format!("{why}. To do that, delete this QuorateCluster with its volume claims, which hold only the incomplete copy, and create it again"),
+        false => format!("{why}; retrying"),
+    });
     let done = phase == ImportPhase::HandedOver;
     let recent = known.reported_at.as_ref().is_some_and(|at| now - observe::seconds(at) < STEP);
     if recent && !done && known.phase == phase.as_str() && known.error == error {

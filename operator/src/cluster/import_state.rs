@@ -31,13 +31,14 @@ pub fn state(cluster: &ValidatedCluster, status: &ClusterStatus) -> Option<Impor
                     "this cluster took over{at} without the other store, which may still take writes: keep clients away from it until \
                         it answers and is closed"
                 );
-                return Some(ImportState { done: true, text });
+                return Some(ImportState { done: true, is_standby: false, text });
             }
             format!("this cluster took over{at}: point clients to {}", cluster.endpoint())
         }
         _ => "wait for the members and for the pod that copies".into(),
     };
-    Some(ImportState { done: !is_open(Some(import)), text })
+    let is_standby = manual && import.error.is_none() && import.phase == ImportPhase::Following.as_str();
+    Some(ImportState { done: !is_open(Some(import)), is_standby, text })
 }
 
 /// An agent works on it: there is something to copy, or another store to close.

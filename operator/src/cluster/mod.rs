@@ -6,18 +6,21 @@
 //! done.
 
 mod act;
+pub mod admission;
 mod adoption;
 pub mod agent_job;
 pub(crate) mod apply;
 mod authentication;
 pub(crate) mod build;
 pub mod certificates;
+pub(crate) mod dry_run;
 mod error;
 mod eviction;
 #[cfg(test)]
 pub(crate) mod fake;
 pub mod import;
 pub mod import_state;
+mod inherit;
 pub mod maintenance;
 pub(crate) mod observe;
 pub mod plan;
@@ -25,7 +28,9 @@ pub mod requests;
 mod resize;
 pub mod resting;
 pub mod restore;
+pub mod revocations;
 pub mod secrets;
+mod start_failure;
 mod status;
 pub mod step_id;
 mod surroundings;
@@ -34,7 +39,7 @@ pub mod validate;
 pub mod view;
 mod volume_retention;
 pub mod volume_snapshot;
-mod volumes;
+pub(crate) mod volumes;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -56,7 +61,7 @@ use plan::{Step, plan};
 use resting::RestingCluster;
 use secrets::CertificateStatus;
 use task::ExternalStep;
-use validate::{ValidatedCluster, step, validate};
+use validate::ValidatedCluster;
 use view::Seconds;
 
 /// Until the next look while something is under way.
@@ -229,13 +234,26 @@ fn plan_for(observed: &view::ClusterView, stage: restore::RestoreStage, from_vol
     }
 }
 
-/// Without a wish a cluster keeps the image that it has, and new volumes are as those before.
-fn keep_what_nobody_names(cluster: &mut ValidatedCluster, objects: &observe::ObservedObjects) {
-    if let Some(running) = objects.image() {
-        cluster.image = cluster.kept_image(&running);
+/// Deletes revoked users and roles once from each new set of data, which a restore may have brought back.
+async fn enforce_revocations(
+    client: &Client,
+    cluster: &ValidatedCluster,
+    (members, survey): (&Members, &ClusterProbe),
+    status: &mut ClusterStatus,
+) -> Option<(Reason, String)> {
+    let id = survey.cluster_id.map(|id| format!("{id:016x}"));
+    if survey.members.is_none() || cluster.awaits_import || id == status.revocations_applied_to {
+        return None;
     }
-    let class = || objects.claim_template()?.storage_class_name.clone();
-    cluster.spec.storage.storage_class_name = cluster.spec.storage.storage_class_name.take().or_else(class);
+    let enforced = async { revocations::enforce(client, cluster, &members.leader(survey)?).await };
+    match enforced.await {
+        Ok(()) => status.revocations_applied_to = id,
+        Err(error) if error::reason_of(&error).1 => return Some((error::reason_of(&error).0, error.to_string())),
+        Err(error) => {
+            tracing::warn!(cluster = %cluster.name, namespace = %cluster.namespace, %error, "cannot delete revoked users and roles")
+        }
+    }
+    None
 }
 
 async fn observe_plan_act(
@@ -245,21 +263,13 @@ async fn observe_plan_act(
     now: Seconds,
 ) -> Result<(Duration, Option<RestingCluster>), Error> {
     let client = &context.client;
-    let mut cluster = validate(object, context.default_image.as_deref())?;
-    cluster.listen = context.listen;
-    cluster.volume_node_labels.clone_from(&context.volume_node_labels);
+    let admission::Admitted { mut cluster, mut objects, rejection } = admission::admit(context, object).await?;
     let old = object.status.clone().unwrap_or_default();
     let paused = cluster.spec.paused;
     let (identity, standing) = secrets::ensure(client, (&context.applied, &context.secrets), object, &cluster, now).await?;
 
     let from_volumes = cluster.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes);
-    if from_volumes && !paused && old.cluster_id.is_none() {
-        adoption::adopt_pods(client, &cluster).await?;
-    }
-    let mut objects = observe::ObservedObjects::read(client, &cluster, &old.volumes).await?;
-    keep_what_nobody_names(&mut cluster, &objects);
-    step(objects.versions(&old).iter().map(String::as_str), &cluster.image)?;
-    let size = claim_size(&objects, &cluster);
+    let size = objects.claim_size(&cluster);
     let (_, template) = build::stateful_set(&cluster, 0, &size);
     let members = Members::new(objects.targets(&cluster), identity.as_ref())?;
     // Who asks costs a page of figures: only where somebody wants to know.
@@ -291,14 +301,22 @@ async fn observe_plan_act(
     if !paused && matches!(stage, restore::RestoreStage::Filled) {
         let kept = surroundings::keep_up(context, &cluster, &objects, &observed, (&asked, old.recovery.as_ref(), &size)).await?;
         (stage, outside, trouble) = (kept.stage, kept.outside, kept.trouble);
-        trouble = trouble.or(authentication::ensure(&cluster, &members, &survey, identity.as_ref()).await);
+        let is_changed = object.metadata.generation > Some(1);
+        trouble = trouble.or(authentication::ensure(&cluster, &members, &survey, identity.as_ref(), is_changed).await);
         if objects.set.is_none() {
             objects = observe::ObservedObjects::read(client, &cluster, &old.volumes).await?;
         }
     }
     let observed = look(&objects, outside);
     let window = || cluster.spec.update.window.as_ref().and_then(maintenance::window_trouble);
-    let trouble = trouble.or_else(|| import_state::trouble(&old_now)).or_else(window);
+    if !paused {
+        trouble = trouble.or(enforce_revocations(client, &cluster, (&members, &survey), &mut old_now).await);
+    }
+    if rejection.is_none() && !paused {
+        old_now.applied_spec = Some(serde_json::json!(object.spec));
+    }
+    old_now.assigned_user_ids = cluster.has_assigned_user_ids.then_some(true);
+    let trouble = rejection.or(trouble).or_else(|| import_state::trouble(&old_now)).or_else(window);
     let plan = plan_for(&observed, stage, from_volumes);
     let seen = status::StatusInput {
         cluster: &cluster,
@@ -307,6 +325,7 @@ async fn observe_plan_act(
         plan: &plan,
         standing: standing.as_ref(),
         trouble,
+        start_failure: start_failure::find(client, &cluster, &objects, &observed).await,
         failure: context.failures.lock().expect("no one panics in there").get(&cluster.uid).cloned(),
     };
     let status = status::report(&old_now, object.metadata.generation, &seen);
@@ -346,12 +365,6 @@ fn note_failure(context: &ReconcileContext, cluster: &ValidatedCluster, plan: &p
             failures.insert(cluster.uid.clone(), error.to_string());
         }
     }
-}
-
-/// The size that the StatefulSet was made with, or will be.
-fn claim_size(objects: &observe::ObservedObjects, cluster: &ValidatedCluster) -> String {
-    let size = objects.claim_template().and_then(|claim| claim.resources.as_ref()?.requests.as_ref()?.get("storage"));
-    size.map_or_else(|| cluster.spec.storage.size.clone(), |size| size.0.clone())
 }
 
 /// Writes a status in place of the one that was read, if it says something new, and tells the news.

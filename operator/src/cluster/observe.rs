@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, PersistentVolumeClaimSpec, Pod};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
@@ -170,6 +171,35 @@ impl ObservedObjects {
         self.set.as_ref()?.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?.spec.as_ref()
     }
 
+    /// The size in the claim template. It is fixed once a claim has a volume; the claims themselves then grow.
+    pub fn claim_size(&self, cluster: &ValidatedCluster) -> String {
+        let size = self.claim_template().and_then(|claim| claim.resources.as_ref()?.requests.as_ref()?.get("storage"));
+        let is_fixed = !self.claims.values().all(volumes::is_unused);
+        let is_kept = |size: &&Quantity| is_fixed || crate::quantity(&size.0) == crate::quantity(&cluster.spec.storage.size);
+        size.filter(is_kept).map_or_else(|| cluster.spec.storage.size.clone(), |size| size.0.clone())
+    }
+
+    /// Returns false if the StatefulSet exists with another claim template than the spec asks for.
+    pub fn has_claim_template(&self, cluster: &ValidatedCluster) -> bool {
+        let existing = self.set.as_ref().and_then(|set| set.spec.as_ref()?.volume_claim_templates.as_ref()?.first());
+        let (existing, wanted) = (serde_json::json!(existing), build::claim(cluster, "data", &self.claim_size(cluster)));
+        // Entries that an admission webhook has added make no difference.
+        let has_entries = |part: &str| {
+            let mut entries = wanted["metadata"][part].as_object().into_iter().flatten();
+            entries.all(|(key, value)| existing["metadata"][part][key] == *value)
+        };
+        let fields = ["storageClassName", "accessModes", "selector", "volumeAttributesClassName", "resources"];
+        let has_fields = fields.iter().all(|field| existing["spec"][*field] == wanted["spec"][*field]);
+        existing.is_null() || (has_fields && has_entries("labels") && has_entries("annotations"))
+    }
+
+    /// Returns false if the pod predates a `kubectl rollout restart` of the StatefulSet.
+    fn was_restarted(&self, pod: &Pod) -> bool {
+        const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+        let annotations = self.set.as_ref().and_then(|set| set.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref());
+        annotations.and_then(|all| all.get(RESTARTED_AT)).is_none_or(|at| pod.annotations().get(RESTARTED_AT) == Some(at))
+    }
+
     /// The images of the pods that are there.
     pub fn images(&self) -> impl Iterator<Item = &str> {
         self.pods.values().filter_map(image_of)
@@ -253,7 +283,9 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
     let mut slots: BTreeMap<Ordinal, MemberResources> = BTreeMap::new();
     for (slot, pod) in &objects.pods {
         let resizable = resize::is_possible(pod, cluster);
+        let was_restarted = objects.was_restarted(pod);
         let mut pod = pod_view(pod, template);
+        pod.current &= was_restarted;
         pod.resizable = resizable;
         pod.at_gate = survey.at_gate.contains(slot);
         pod.node_lost = objects.nodes_lost.contains(slot);
@@ -264,6 +296,8 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
     for (slot, claim) in &objects.claims {
         let mut volume = volume_view(claim, cluster);
         volume.ours |= status.volumes.iter().any(|known| known.uid == volume.uid);
+        let is_older = |set: &StatefulSet| claim.creation_timestamp() < set.creation_timestamp();
+        volume.stale = volume.unused && (volume.outdated || objects.set.as_ref().is_some_and(is_older));
         slots.entry(*slot).or_default().volume = Some(volume);
     }
     let members = survey.members.as_ref().map(|members| members_view(cluster, members, survey));
@@ -413,10 +447,12 @@ fn pod_view(pod: &Pod, template: &str) -> view::Pod {
     let since = ready.and_then(|condition| condition.last_transition_time.as_ref()).or(made);
     view::Pod {
         uid: pod.uid().unwrap_or_default(),
-        ready: ready.is_some_and(|condition| condition.status == "True"),
+        ready: is_ready(pod),
         since: since.map_or(0, seconds),
         terminating: pod.metadata.deletion_timestamp.is_some(),
-        current: pod.annotations().get(TEMPLATE_ANNOTATION).map(String::as_str) == Some(template) && !resize::is_refused(pod),
+        current: pod.annotations().get(TEMPLATE_ANNOTATION).map(String::as_str) == Some(template)
+            && !resize::is_refused(pod)
+            && image_of(pod).is_some(),
         resizable: false,
         running: running(pod),
         at_gate: false,
@@ -436,8 +472,9 @@ fn ready_condition(pod: &Pod) -> Option<&k8s_openapi::api::core::v1::PodConditio
     pod.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")
 }
 
+/// A pod without the server's container does not count, even if Kubernetes calls it ready.
 fn is_ready(pod: &Pod) -> bool {
-    ready_condition(pod).is_some_and(|condition| condition.status == "True")
+    image_of(pod).is_some() && ready_condition(pod).is_some_and(|condition| condition.status == "True")
 }
 
 fn image_of(pod: &Pod) -> Option<&str> {
@@ -460,6 +497,8 @@ fn volume_view(claim: &PersistentVolumeClaim, cluster: &ValidatedCluster) -> Vol
         name: claim.spec.as_ref().and_then(|spec| spec.volume_name.clone()).unwrap_or_default(),
         size: volumes::held(claim).map_or_else(String::new, |size| size.0.clone()),
         outdated: volumes::is_outdated(claim, cluster),
+        unused: volumes::is_unused(claim),
+        stale: false,
     }
 }
 

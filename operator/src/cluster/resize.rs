@@ -9,7 +9,7 @@ use super::build::{self, SHAPE_ANNOTATION, TEMPLATE_ANNOTATION};
 use super::validate::ValidatedCluster;
 
 /// The pod was made for what is wished now but for its resources, and can get these while it runs. A member sizes its caches for its memory limit
-/// when it starts, so another limit takes a restart.
+/// when it starts, so another limit takes a restart. So does the removal of a request or a limit, which a resize cannot do.
 pub fn is_possible(pod: &Pod, cluster: &ValidatedCluster) -> bool {
     let marked = |name: &str, hash: &str| pod.annotations().get(name).map(String::as_str) == Some(hash);
     let (whole, shape) = build::hashes(cluster);
@@ -18,15 +18,16 @@ pub fn is_possible(pod: &Pod, cluster: &ValidatedCluster) -> bool {
     let wished = &build::resources(cluster)["limits"]["memory"];
     let bytes = |amount: &str| crate::quantity(amount);
     let same_limit = has.and_then(|amount| bytes(&amount.0)) == wished.as_str().and_then(bytes);
-    marked(SHAPE_ANNOTATION, &shape) && !marked(TEMPLATE_ANNOTATION, &whole) && same_limit
+    let (old, new) = (json!(container.and_then(|container| container.resources.as_ref())), build::resources(cluster));
+    let names = |kind: &str| old[kind].as_object().into_iter().flat_map(|amounts| amounts.keys());
+    let keeps_all = ["requests", "limits"].iter().all(|kind| names(kind).all(|name| !new[*kind][name].is_null()));
+    marked(SHAPE_ANNOTATION, &shape) && !marked(TEMPLATE_ANNOTATION, &whole) && same_limit && keeps_all
 }
 
-/// The pod's node can never give what the pod was resized to.
+/// The pod's node cannot give what the pod was resized to, now or ever.
 pub fn is_refused(pod: &Pod) -> bool {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    conditions.into_iter().any(|condition| {
-        condition.type_ == "PodResizePending" && condition.status == "True" && condition.reason.as_deref() == Some("Infeasible")
-    })
+    conditions.into_iter().any(|condition| condition.type_ == "PodResizePending" && condition.status == "True")
 }
 
 /// Gives a pod its new resources, if it still is the one with this UID, and marks it as what is wished.
@@ -74,6 +75,8 @@ mod tests {
         assert!(!possible(&of("100m", "256Mi", "1Gi")), "nothing is to be changed");
         assert!(possible(&of("2", "512Mi", "1024Mi")) && !possible(&of("100m", "256Mi", "2Gi")));
         assert!(!possible(&cluster(json!({"requests": {"cpu": "1"}}))), "the limit goes");
+        let limited = pod(&cluster(json!({"requests": {"cpu": "100m"}, "limits": {"cpu": "500m"}})));
+        assert!(!is_possible(&limited, &cluster(json!({"requests": {"cpu": "100m"}}))), "a resize cannot remove a limit");
         let mut other = of("2", "256Mi", "1Gi");
         other.image = "q:2".into();
         assert!(!possible(&other));

@@ -8,17 +8,19 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
+use serde_json::Value;
 
-use super::build;
 use super::validate::ValidatedCluster;
-use super::volume_snapshot::{self, SnapshotState};
+use super::volume_snapshot::{self, ReadySnapshot, SnapshotState};
 use super::{Error, ReconcileContext};
+use super::{apply, build, volumes};
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references;
-use crate::cluster::agent_job::{Progress, job, progress, trying};
+use crate::cluster::agent_job::{self, Progress, job, progress, trying};
 use crate::crd::backup::QuorateBackupStoreSpec;
 use crate::crd::cluster::RestoreSource;
 use crate::crd::{QuorateBackup, QuorateBackupStore};
+use crate::kubernetes;
 use crate::names::Phase;
 
 /// How far it is.
@@ -100,13 +102,21 @@ pub async fn advance(
     cluster: &ValidatedCluster,
     filling: &VolumeRestore<'_>,
 ) -> Result<RestoreStage, Error> {
-    let VolumeRestore { source, job: job_name, token, bump } = filling;
+    let VolumeRestore { source, job: job_name, .. } = filling;
     let client = &context.client;
     let namespace = cluster.namespace.as_str();
     let jobs: Api<Job> = Api::namespaced(client.clone(), namespace);
     if let Some(found) = jobs.get_opt(job_name).await? {
         if found.labels().get(build::UID_LABEL) != Some(&cluster.uid) {
             return Ok(RestoreStage::Busy(format!("waiting for job {job_name} of another cluster to be deleted")));
+        }
+        // A corrected storage class needs a new claim, and a Job that never ran can be created again.
+        let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
+        let is_stale = |claim: &PersistentVolumeClaim| volumes::is_unused(claim) && volumes::is_outdated(claim, cluster);
+        if let Some(claim) = claims.get_opt(&cluster.claim(0)).await?.filter(is_stale) {
+            apply::delete::<PersistentVolumeClaim>(client, namespace, &claim.name_any(), &claim.uid().unwrap_or_default()).await?;
+            agent_job::forget(client, &found).await?;
+            return Ok(RestoreStage::Busy("create volume claim 0 again with the new storage class".into()));
         }
         return Ok(match progress(client, &found).await? {
             Progress::Running(failed) => {
@@ -151,16 +161,43 @@ pub async fn advance(
             );
             return Ok(RestoreStage::Failed(message));
         }
-        Some(_) => (),
-        None => {
-            let mut claim = build::claim(cluster, &cluster.claim(0), &cluster.spec.storage.size);
-            if let Some(snapshot) = &snapshot {
-                volume_snapshot::begin_with(&mut claim["spec"], &location, snapshot);
-            }
-            let claim = serde_json::from_value(claim).expect("the claim is well formed");
-            claims.create(&PostParams::default(), &claim).await?;
+        Some(claim) if claim.metadata.deletion_timestamp.is_some() => {
+            return Ok(RestoreStage::Busy("wait for volume claim 0 to be deleted".into()));
         }
+        Some(_) => (),
+        None => match kubernetes::create(client, namespace, &claim(cluster, &location, snapshot.as_ref()), &PostParams::default())
+            .await
+        {
+            Err(error) if kubernetes::is_rejection(&error) => return Ok(RestoreStage::Failed(kubernetes::message(&error))),
+            other => other?,
+        },
     }
+    let job = restore_job(context, cluster, filling, (&store, &inputs), &location);
+    Ok(match agent_job::create(client, namespace, &job).await? {
+        Some(why) => RestoreStage::Failed(why),
+        None => RestoreStage::Busy("restore the backup to the first member's volume".into()),
+    })
+}
+
+/// Returns the first member's claim. `location` names the `snapshot`, if it is restored from one.
+pub fn claim(cluster: &ValidatedCluster, location: &str, snapshot: Option<&ReadySnapshot>) -> Value {
+    let mut claim = build::claim(cluster, &cluster.claim(0), &cluster.spec.storage.size);
+    if let Some(snapshot) = snapshot {
+        volume_snapshot::begin_with(&mut claim["spec"], location, snapshot);
+    }
+    claim
+}
+
+/// Returns the Job that fills the first member's volume.
+pub fn restore_job(
+    context: &ReconcileContext,
+    cluster: &ValidatedCluster,
+    filling: &VolumeRestore<'_>,
+    (store, inputs): (&QuorateBackupStoreSpec, &references::ReferencedObjects),
+    location: &str,
+) -> Value {
+    let VolumeRestore { source, job: job_name, token, bump } = filling;
+    let snapshot = &store.volume_snapshot;
     let mut labels = build::labels(cluster);
     // The Services select members by these labels; this pod is none.
     labels.insert("app.kubernetes.io/name".into(), "quorate-agent".into());
@@ -177,16 +214,11 @@ pub async fn advance(
     let worker = AgentJob {
         labels,
         image: context.default_image.as_deref(),
-        object: snapshot.is_none().then_some(&location),
+        object: snapshot.is_none().then_some(location),
         data: Some(&claim),
-        ..AgentJob::new(job_name, build::owner(cluster, true), cluster, (&store, &inputs), arguments)
+        ..AgentJob::new(job_name, build::owner(cluster, true), cluster, (store, inputs), arguments)
     };
-    let job: Job = serde_json::from_value(job(&worker)).expect("the job is well formed");
-    match jobs.create(&PostParams::default(), &job).await {
-        Err(kube::Error::Api(status)) if status.is_already_exists() => (),
-        other => drop(other?),
-    }
-    Ok(RestoreStage::Busy("restore the backup to the first member's volume".into()))
+    job(&worker)
 }
 
 /// How far revisions must be raised so that none that was given out before comes again: beyond the newest that the store had reached.

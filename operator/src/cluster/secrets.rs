@@ -11,9 +11,9 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use super::apply::{self, Applied, put_secret};
-use super::build;
 use super::validate::ValidatedCluster;
 use super::view::Seconds;
+use super::{build, revocations};
 use crate::cluster::certificates::{self, Authority, Data, leaves};
 use crate::crd::QuorateCluster;
 use crate::crd::cluster::TlsMode;
@@ -34,7 +34,7 @@ const SINCE: &str = "quorate.io/rotation-since";
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server refused.
-    #[error(transparent)]
+    #[error("{}", crate::kubernetes::message(.0))]
     Kube(#[from] kube::Error),
     /// Making or reading failed.
     #[error(transparent)]
@@ -73,7 +73,7 @@ pub async fn ensure(
     cluster: &ValidatedCluster,
     now: Seconds,
 ) -> Result<SecretState, Error> {
-    let wish = format!("{:?} {:?}", object.metadata.generation, object.annotations().get(ROTATE));
+    let wish = format!("{:?} {} {:?}", cluster.spec.tls, cluster.spec.paused, object.annotations().get(ROTATE));
     let fresh = |entry: &&(String, Instant, SecretState)| entry.0 == wish && entry.1.elapsed() < TRUST;
     if let Some((_, _, ensured)) = known.0.lock().expect("no one panics in there").get(&cluster.uid).filter(fresh) {
         return Ok(ensured.clone());
@@ -98,28 +98,40 @@ async fn ensure_now(
     let api: Api<Secret> = Api::namespaced(client.clone(), &cluster.namespace);
     match cluster.spec.tls.mode {
         TlsMode::Disabled => Ok((None, None)),
-        TlsMode::Secret => {
-            let (server, peer, operator) = cluster.secrets();
-            let read = async |name: &str| complete(name, &data_of(api.get_opt(name).await?.as_ref()));
-            let (at_server, at_peer, at_operator) = (read(&server).await?, read(&peer).await?, read(&operator).await?);
-            let shown = [
-                Shown { secret: &server, identity: &at_server, reader: &operator, trusted: &at_operator.authorities },
-                Shown { secret: &peer, identity: &at_peer, reader: &peer, trusted: &at_peer.authorities },
-                Shown { secret: &operator, identity: &at_operator, reader: &server, trusted: &at_server.authorities },
-            ];
-            let standing = given(&shown, false, now);
-            Ok((Some(at_operator), standing))
-        }
+        TlsMode::Secret => provided(&api, cluster, now).await,
         TlsMode::CertManager => issued::ensure(client, applied, cluster, now).await,
         TlsMode::SelfSigned => {
             let (identity, standing) = self_signed(client, &api, object, cluster, now).await?;
+            revocations::update(client, cluster, |_| ()).await?;
             Ok((Some(identity), Some(standing)))
         }
     }
 }
 
+/// Reads the Secrets of mode Secret.
+async fn provided(api: &Api<Secret>, cluster: &ValidatedCluster, now: Seconds) -> Result<SecretState, Error> {
+    let (server, peer, operator) = cluster.secrets();
+    let read = async |name: &str| complete(name, &data_of(api.get_opt(name).await?.as_ref()));
+    let (at_server, at_peer, at_operator) = (read(&server).await?, read(&peer).await?, read(&operator).await?);
+    let shown = [
+        Shown { secret: &server, identity: &at_server, reader: &operator, trusted: &at_operator.authorities },
+        Shown { secret: &peer, identity: &at_peer, reader: &peer, trusted: &at_peer.authorities },
+        Shown { secret: &operator, identity: &at_operator, reader: &server, trusted: &at_server.authorities },
+    ];
+    let standing = given(&shown, false, now);
+    Ok((Some(at_operator), standing))
+}
+
+/// Fails if a Secret that the spec names is missing or incomplete. Changes nothing.
+pub(super) async fn check(client: &Client, cluster: &ValidatedCluster) -> Result<(), Error> {
+    if cluster.spec.tls.mode == TlsMode::Secret {
+        provided(&Api::namespaced(client.clone(), &cluster.namespace), cluster, crate::now().0.as_second()).await?;
+    }
+    Ok(())
+}
+
 /// What a user of the store needs to be let in by TLS: the authorities, and in mode SelfSigned a certificate that names the user, the stored one
-/// while it serves. In the other modes that is for their own issuers to make.
+/// while it serves. In the other modes that is for their own issuers to make. Without `user` there is no certificate.
 ///
 /// # Errors
 /// When the authority cannot be read, or does not sign.
@@ -127,14 +139,12 @@ pub async fn for_user(
     client: &Client,
     cluster: &ValidatedCluster,
     identity: Option<&Identity>,
-    (user, stored): (&str, &Data),
+    (user, stored): (Option<&str>, &Data),
     now: Seconds,
 ) -> Result<Data, Error> {
     let Some(identity) = identity else { return Ok(Data::new()) };
     let trusted = Data::from([("ca.crt".to_string(), identity.authorities.clone())]);
-    if cluster.spec.tls.mode != TlsMode::SelfSigned {
-        return Ok(trusted);
-    }
+    let Some(user) = user.filter(|_| cluster.spec.tls.mode == TlsMode::SelfSigned) else { return Ok(trusted) };
     let (api, name): (Api<Secret>, _) = (Api::namespaced(client.clone(), &cluster.namespace), cluster.named("ca"));
     let Some(authority) = read_authority(&name, api.get_opt(&name).await?.as_ref(), now)? else { return Ok(trusted) };
     let leaf = certificates::Leaf { ending: "user", common_name: user.into(), names: Vec::new(), server: false };
@@ -224,7 +234,7 @@ async fn self_signed(
 }
 
 /// A Secret of this cluster, if it is there. One that a deleted cluster has left for this one is taken over.
-async fn ours(api: &Api<Secret>, name: &str, cluster: &ValidatedCluster) -> Result<Option<Secret>, Error> {
+pub(super) async fn ours(api: &Api<Secret>, name: &str, cluster: &ValidatedCluster) -> Result<Option<Secret>, Error> {
     let Some(mut known) = api.get_opt(name).await? else { return Ok(None) };
     apply::is_ours(cluster, "Secret", &known.metadata)?;
     if apply::is_adopted(cluster, &known.metadata) {

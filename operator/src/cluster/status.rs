@@ -11,6 +11,7 @@ use k8s_openapi::jiff::Timestamp;
 use super::build;
 use super::plan::Plan;
 use super::secrets::CertificateStatus;
+use super::start_failure::StartFailure;
 use super::task::TaskStage;
 use super::validate::ValidatedCluster;
 use super::view::{ClusterView, DesiredState, Kind, Member, Seconds};
@@ -32,6 +33,8 @@ mod tests;
 const SLOW_AFTER: Seconds = 1800;
 /// How long members that serve may be silent towards the operator before people should look, seconds.
 const LOCKED_OUT_AFTER: Seconds = 90;
+/// How long the quorum may be missing before people should look, seconds.
+const LOST_AFTER: Seconds = 90;
 /// How long something may stand still before it is looked at less often, seconds.
 const STILL_AFTER: Seconds = 300;
 
@@ -67,6 +70,8 @@ pub struct StatusInput<'a> {
     pub standing: Option<&'a CertificateStatus>,
     /// What goes wrong besides, in words.
     pub trouble: Option<(Reason, String)>,
+    /// Why a member's pod does not start.
+    pub start_failure: Option<StartFailure>,
     /// Why the last step failed.
     pub failure: Option<String>,
 }
@@ -83,7 +88,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
     status.operation = plan.operation.as_ref().map(|operation| OperationStatus {
         kind: operation.kind.as_str().into(),
         slot: operation.slot.and_then(|slot| i32::try_from(slot).ok()),
-        step: operation.step.clone(),
+        step: with_object_names(&operation.step, cluster),
         step_id: operation.step_id.map(|id| id.as_str().into()),
         step_slot: operation.step_slot.and_then(|slot| i32::try_from(slot).ok()),
         started_at: time(operation.started),
@@ -124,7 +129,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
     if observed.members.is_some() {
         status.alarms = survey.alarms.clone();
     }
-    let sizes = observed.slots.values().filter_map(|place| place.volume.as_ref()).filter(|volume| volume.ours);
+    let sizes = observed.slots.values().filter_map(|place| place.volume.as_ref()).filter(|volume| volume.ours && !volume.unused);
     let sizes = sizes.filter_map(|volume| Some((crate::quantity(&volume.size)?, &volume.size)));
     status.volume_size = sizes.max().map(|(_, size)| size.clone()).or(status.volume_size);
     status.leader = leader(observed).map(|slot| cluster.pod(slot));
@@ -138,9 +143,23 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
     status
 }
 
+/// Replaces the slot numbers in the planner's text with the names of the objects.
+fn with_object_names(text: &str, cluster: &ValidatedCluster) -> String {
+    let mut previous = "";
+    let words = text.split(' ').map(|word| {
+        let (number, rest) = word.split_at(word.find(|c: char| !c.is_ascii_digit()).unwrap_or(word.len()));
+        match (std::mem::replace(&mut previous, word), number.parse()) {
+            ("claim" | "volume", Ok(slot)) => cluster.claim(slot) + rest,
+            ("pod" | "member" | "learner", Ok(slot)) => cluster.pod(slot) + rest,
+            _ => word.to_string(),
+        }
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
 /// Nothing is under way, and all is as wished.
 pub fn is_settled(status: &ClusterStatus) -> bool {
-    let unmet = |known: &Condition| known.type_ == "Ready" && known.status != "True" && known.reason != Reason::Hibernated.as_str();
+    let unmet = |known: &Condition| known.type_ == "Ready" && known.status != "True";
     status.operation.is_none() && !status.conditions.iter().any(unmet)
 }
 
@@ -160,7 +179,7 @@ pub fn pace(status: &ClusterStatus, now: Seconds) -> Duration {
     if now - last < STILL_AFTER { BUSY } else { QUIET }
 }
 
-/// The status of a cluster that cannot be worked on: what stood stays, and a condition says why.
+/// The status of a cluster that cannot be worked on: a condition says why, and the members' health is unknown.
 pub fn failed(
     old: &ClusterStatus,
     generation: Option<i64>,
@@ -175,12 +194,13 @@ pub fn failed(
         finding("Ready", false, reason, message),
         finding("Stalled", permanent, if permanent { reason } else { Reason::Retrying }, message),
     ];
+    let not_observed = |kind| finding(kind, None, reason, "the members cannot be observed: see the condition Ready");
+    findings.extend(["Available", "QuorumHealthy", "Degraded"].map(not_observed));
     if matches!(reason, Reason::CertificatesFailed | Reason::CertificatesPending) {
         findings.push(finding("CertificatesReady", false, reason, message));
     }
-    if permanent {
-        status.phase = Some("Stalled".into());
-    }
+    status.phase = Some(if permanent { "Stalled" } else { "Pending" }.into());
+    (status.summary, status.leader) = (None, None);
     date(&mut status.conditions, findings, generation, now);
     status
 }
@@ -268,7 +288,7 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
     let progressing = match &plan.operation {
         Some(operation) if !observed.wish.paused => {
             let failure = seen.failure.as_ref().map(|failure| format!(" (the last try failed: {failure})"));
-            let message = format!("{}{}", operation.step, failure.unwrap_or_default());
+            let message = format!("{}{}", with_object_names(&operation.step, seen.cluster), failure.unwrap_or_default());
             finding("Progressing", true, operation.kind, message)
         }
         _ => finding("Progressing", false, Reason::Settled, "nothing is being changed"),
@@ -277,31 +297,21 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
         true => finding("Paused", true, Reason::SpecPaused, "spec.paused is true: no changes are made"),
         false => finding("Paused", false, Reason::Running, "not paused"),
     };
-    let stalled = match (&plan.blocked, &seen.trouble) {
-        (Some(blocked), _) => finding("Stalled", true, blocked.reason, blocked.message.clone()),
-        (None, Some((reason, message))) => finding("Stalled", true, *reason, message.clone()),
-        (None, None) if quorum::locked_out_for(status, seen) >= LOCKED_OUT_AFTER => {
-            finding("Stalled", true, quorum.reason, quorum.message.clone())
-        }
-        (None, None) if slow(seen) => finding(
-            "Stalled",
-            true,
-            Reason::OperationSlow,
-            "the operation has made no progress for half an hour: check its step and the pods",
-        ),
-        (None, None) => finding("Stalled", false, Reason::NotStalled, "no manual action is needed"),
-    };
+    let stalled = stalled(status, seen, &quorum);
     let certificates = certificates::ready(seen);
     let unready = |member: &&Member| member.slot.is_some_and(|slot| observed.pod(slot).is_none_or(|pod| !pod.ready));
     let voters = observed.members.iter().flatten().filter(|member| !member.learner);
     let unready: Vec<String> = voters.filter(unready).filter_map(|member| Some(seen.cluster.pod(member.slot?))).collect();
-    let pending = (0..observed.replicas()).any(|slot| observed.pod(slot).is_some_and(|pod| !pod.current));
+    let up_to_date = up_to_date(seen);
     let is = |finding: &ConditionUpdate| finding.status == Some(true);
-    let ready = if asleep {
-        finding("Ready", false, Reason::Hibernated, "no member runs, as spec.replicas says")
-    } else if is(&stalled) {
+    let is_standby =
+        observed.import.as_ref().is_some_and(|import| import.is_standby) && available.reason == Reason::Importing.as_str();
+    let mut ready = if is(&stalled) && stalled.reason != Reason::QuorumLost.as_str() {
         finding("Ready", false, stalled.reason, stalled.message.clone())
-    } else if !is(&available) || observed.members.is_none() {
+    } else if asleep {
+        let has_stopped = observed.slots.values().all(|place| place.pod.is_none());
+        finding("Ready", has_stopped, Reason::Hibernated, "no member runs, as spec.replicas says")
+    } else if !(is(&available) || is_standby) || observed.members.is_none() {
         finding("Ready", false, available.reason, available.message.clone())
     } else if is(&progressing) {
         finding("Ready", false, progressing.reason, progressing.message.clone())
@@ -311,15 +321,65 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
         finding("Ready", false, available.reason, available.message.clone())
     } else if !unready.is_empty() {
         finding("Ready", false, Reason::PodsNotReady, format!("healthy, but not ready: {}", unready.join(", ")))
-    } else if pending && !observed.wish.paused {
-        finding("Ready", false, Reason::UpdatePending, pending_text(&observed.wish))
+    } else if !is(&up_to_date) && !observed.wish.paused {
+        // Waiting for the window is what the spec asks for.
+        let waits =
+            observed.wish.automatic_update && observed.wish.update_from.is_some_and(|from| Timestamp::from_second(from).is_ok());
+        finding("Ready", waits, Reason::UpdatePending, up_to_date.message.clone())
+    } else if is_standby {
+        finding("Ready", true, available.reason, available.message.clone())
     } else {
         finding("Ready", true, Reason::AsWished, "the cluster matches its spec")
     };
-    let mut findings = vec![ready, available, progressing, degraded, quorum, certificates, paused, stalled];
+    if let Some(failure) = seen.start_failure.as_ref().filter(|failure| !is(&ready) && !ready.message.contains(&failure.message)) {
+        ready.message = format!("{}; {}", ready.message, failure.message);
+    }
+    let mut findings = vec![ready, available, progressing, degraded, quorum, certificates, paused, stalled, up_to_date];
     findings.extend(maintenance::maintained(status, seen));
     findings.extend(import::imported(seen));
     findings
+}
+
+/// Returns the condition Stalled. It is unknown while a pod waits for something that may pass by itself.
+fn stalled(status: &ClusterStatus, seen: &StatusInput<'_>, quorum: &ConditionUpdate) -> ConditionUpdate {
+    let failure = seen.start_failure.as_ref();
+    let because = |reason: &'static str, text: &str| {
+        let cause = failure.map(|failure| format!("; {}", failure.message)).unwrap_or_default();
+        finding("Stalled", true, reason, format!("{text}{cause}"))
+    };
+    match (&seen.plan.blocked, &seen.trouble, failure) {
+        (Some(blocked), ..) => because(blocked.reason.into(), &with_object_names(&blocked.message, seen.cluster)),
+        (_, Some((reason, message)), _) => because((*reason).into(), message),
+        (.., Some(failure)) if failure.needs_action => finding("Stalled", true, Reason::MemberNotStarting, failure.message.clone()),
+        _ if quorum::locked_out_for(status, seen) >= LOCKED_OUT_AFTER || quorum::lost_for(status, seen, quorum) >= LOST_AFTER => {
+            because(quorum.reason, &quorum.message)
+        }
+        _ if slow(seen) => because(
+            Reason::OperationSlow.into(),
+            "the operation has made no progress for half an hour: check its step and the pods",
+        ),
+        (.., Some(failure)) => finding("Stalled", None, Reason::MemberNotStarting, failure.message.clone()),
+        _ => finding("Stalled", false, Reason::NotStalled, "no manual action is needed"),
+    }
+}
+
+/// Returns the condition UpToDate, which compares the pods and the volumes with the spec.
+fn up_to_date(seen: &StatusInput<'_>) -> ConditionUpdate {
+    let (observed, wish) = (seen.observed, &seen.observed.wish);
+    let any = |is_old: &dyn Fn(u32) -> bool| (0..observed.replicas()).any(is_old);
+    let message = if any(&|slot| observed.pod(slot).is_some_and(|pod| !pod.current)) {
+        pending_text(wish)
+    } else if any(&|slot| observed.volume(slot).is_some_and(|volume| volume.outdated)) {
+        let when = match wish.update_from {
+            _ if !wish.automatic_update => "; set spec.update.strategy to Automatic to move them",
+            Some(_) => "; they move when spec.update.window opens",
+            None => "",
+        };
+        format!("some volumes are of another storage class{when}")
+    } else {
+        return finding("UpToDate", true, Reason::AsWished, "the pods and volumes match the spec in effect");
+    };
+    finding("UpToDate", false, Reason::UpdatePending, message)
 }
 
 /// Why pods keep their old form.
@@ -330,6 +390,7 @@ fn pending_text(wish: &DesiredState) -> String {
             Ok(from) => format!("{OLD}; they are restarted from {from} on, when spec.update.window opens, or when you delete them"),
             Err(_) => format!("{OLD}, and spec.update.window never opens: check its schedule, or delete the pods to update them"),
         },
+        None if wish.automatic_update => OLD.into(),
         _ => format!("{OLD}; delete them to update (spec.update.strategy is Supervised)"),
     }
 }
@@ -360,7 +421,7 @@ fn phase(findings: &[ConditionUpdate], seen: &StatusInput<'_>) -> &'static str {
         match &seen.plan.operation {
             Some(operation) => operation.kind.as_str(),
             None if is("Degraded", true) => "Degraded",
-            None if is("Ready", true) => "Ready",
+            None if is("Ready", true) && is("UpToDate", true) => "Ready",
             None => "Pending",
         }
     }
@@ -420,7 +481,7 @@ pub fn news(old: &ClusterStatus, new: &ClusterStatus) -> Vec<(bool, String, Stri
     let operation = |status: &ClusterStatus| status.operation.as_ref().map(|operation| (operation.kind.clone(), operation.slot));
     let step = |status: &ClusterStatus| status.operation.as_ref().map(|operation| operation.step.clone());
     match (operation(old), operation(new)) {
-        (Some((kind, _)), None) => news.push((false, format!("{kind}Done"), "finished; nothing else to do".to_string())),
+        (Some((kind, _)), None) => news.push((false, format!("{kind}Done"), format!("the operation {kind} has finished"))),
         _ if step(old) != step(new) => {
             if let Some(operation) = &new.operation {
                 news.push((false, operation.kind.clone(), operation.step.clone()));
@@ -443,6 +504,8 @@ pub fn news(old: &ClusterStatus, new: &ClusterStatus) -> Vec<(bool, String, Stri
     if full(old) && !full(new) {
         news.push((false, "SpaceHealed".into(), "quota no longer exceeded; writes are accepted again".into()));
     }
+    // Members are expected to be missing while a cluster forms or a task replaces its data.
+    let is_expected = |status: &ClusterStatus| status.cluster_id.is_none() || status.active_task().is_some();
     for condition in &new.conditions {
         let before = old.conditions.iter().find(|old| old.type_ == condition.type_);
         if before.is_some_and(|before| before.status == condition.status && before.reason == condition.reason) {
@@ -450,14 +513,23 @@ pub fn news(old: &ClusterStatus, new: &ClusterStatus) -> Vec<(bool, String, Stri
         }
         let bad = match condition.type_.as_str() {
             "Available" | "QuorumHealthy" | "CertificatesReady" => condition.status == "False",
-            "Degraded" | "Stalled" => condition.status == "True",
+            "Degraded" => condition.status == "True" && !is_expected(old) && !is_expected(new),
+            "Stalled" => condition.status != "False",
             "Maintained" => condition.status == "False",
             _ => continue,
         };
         let was_bad = before.is_some_and(|before| before.status != condition.status);
         let startup = matches!(
             Reason::parse(&condition.reason),
-            Some(Reason::Forming | Reason::Hibernated | Reason::Waking | Reason::Importing)
+            Some(
+                Reason::Forming
+                    | Reason::Hibernated
+                    | Reason::Waking
+                    | Reason::Importing
+                    | Reason::MembersMissing
+                    | Reason::Restoring
+                    | Reason::Recovering
+            )
         );
         if (bad && !startup) || (was_bad && condition.type_ == "Available" && condition.status == "True") {
             news.push((bad, condition.reason.clone(), format!("{}: {}", condition.type_, condition.message)));

@@ -42,6 +42,8 @@ names! {
         DeletePod,
         ForceDeletePod,
         DeleteVolume,
+        /// It never had a volume, and predates the current spec.
+        DeleteUnusedClaim,
         WaitForVolume,
         // Changes of pods.
         RestartBrokenMember,

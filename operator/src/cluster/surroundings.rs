@@ -3,6 +3,7 @@
 
 use kube::ResourceExt;
 
+use super::inherit::IMAGE_ANNOTATION;
 use super::task::{ExternalStep, TaskStage};
 use super::validate::ValidatedCluster;
 use super::{Error, ReconcileContext, apply, build, observe, requests, restore, status, view, volume_retention, volumes};
@@ -142,9 +143,8 @@ async fn keep_set(
     observed: &view::ClusterView,
     size: &str,
 ) -> Result<(), Error> {
-    let class = |objects: &observe::ObservedObjects| objects.claim_template()?.storage_class_name.clone();
     if let Some(set) = &objects.set
-        && class(objects) != cluster.spec.storage.storage_class_name
+        && !objects.has_claim_template(cluster)
         && observed.task.is_none()
     {
         // What claims are made from cannot be changed, so another StatefulSet takes the pods over.
@@ -178,6 +178,11 @@ async fn tend_pods_and_volumes(
         }
     }
     let with_cluster = cluster.spec.storage.when_deleted == crate::crd::cluster::VolumePolicy::Delete;
+    let is_updated = |slot| observed.pod(slot).is_some_and(|pod| pod.ready && pod.current);
+    // A cluster from an earlier operator has no record yet, and its members may wait for an update.
+    let is_first_record = objects.claims.values().all(|claim| !claim.annotations().contains_key(IMAGE_ANNOTATION))
+        && objects.images().all(|image| image == cluster.image);
+    let is_image_proven = observed.members.is_some() && (is_first_record || (0..observed.replicas()).all(is_updated));
     for (slot, claim) in &objects.claims {
         if observed.volume(*slot).is_none_or(|volume| !volume.ours) {
             continue;
@@ -185,7 +190,7 @@ async fn tend_pods_and_volumes(
         if let Some(why) = volumes::stays(claim, cluster).or_else(|| volumes::refusal(claim, &cluster.spec.storage.size)) {
             trouble = Some((Reason::VolumeRefused, why));
         }
-        match volumes::tend(&context.client, cluster, claim, with_cluster).await {
+        match volumes::tend(&context.client, cluster, claim, with_cluster, is_image_proven).await {
             Err(kube::Error::Api(status)) if status.is_forbidden() || status.is_invalid() => {
                 trouble = Some((
                     Reason::VolumeRefused,

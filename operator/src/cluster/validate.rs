@@ -32,6 +32,8 @@ pub struct ValidatedCluster {
     pub volume_node_labels: Vec<String>,
     /// Another store still has the last word on what is in this one.
     pub awaits_import: bool,
+    /// The platform assigns the user and group IDs of pods.
+    pub has_assigned_user_ids: bool,
 }
 
 /// Why a cluster cannot be built; only a change of its spec helps.
@@ -46,6 +48,9 @@ pub enum ValidationError {
     /// Nobody said where the image is.
     #[error("no image is configured: set spec.image.repository, or start the operator with --image")]
     NoImage,
+    /// An override removed the server's container.
+    #[error("spec.pod.overrides removes the container quorate")]
+    NoServer,
     /// Mode Secret without secrets.
     #[error("spec.tls.mode is Secret, but spec.tls.secretRefs is missing")]
     NoSecrets,
@@ -99,6 +104,7 @@ pub fn validate(cluster: &QuorateCluster, default_image: Option<&str>) -> Result
         image,
         listen: crate::address::every_address(""),
         volume_node_labels: Vec::new(),
+        has_assigned_user_ids: cluster.status.as_ref().is_some_and(|status| status.assigned_user_ids == Some(true)),
         awaits_import: crate::crd::import::is_open(cluster.status.as_ref().and_then(|status| status.import.as_ref())),
     })
 }
@@ -232,7 +238,12 @@ impl ValidatedCluster {
 
     /// A pod's host name inside Kubernetes, without the cluster's domain, which pods search.
     pub fn host(&self, pod: &str) -> String {
-        format!("{pod}.{}-peer.{}.svc", self.name, self.namespace)
+        format!("{pod}.{}", self.domain())
+    }
+
+    /// The domain of the members' host names. No other cluster has it.
+    pub fn domain(&self) -> String {
+        format!("{}-peer.{}.svc", self.name, self.namespace)
     }
 
     /// What a slot's member is listed under in the store.

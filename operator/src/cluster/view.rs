@@ -64,6 +64,8 @@ pub struct ClusterView {
 pub struct ImportState {
     /// This cluster has taken over.
     pub done: bool,
+    /// The copy follows its source and waits for a cutover that somebody must request.
+    pub is_standby: bool,
     /// For people.
     pub text: String,
 }
@@ -174,6 +176,10 @@ pub struct Volume {
     pub size: String,
     /// It is of another storage class than the one that is wished for.
     pub outdated: bool,
+    /// The claim never had a volume, so it holds no data.
+    pub unused: bool,
+    /// It is unused, and was created from an earlier spec.
+    pub stale: bool,
 }
 
 /// A member of the store.

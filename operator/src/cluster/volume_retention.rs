@@ -185,6 +185,15 @@ async fn claim_again(client: &Client, cluster: &ValidatedCluster, old: &Replaced
     if let Some(class) = volume.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()) {
         claim["spec"]["storageClassName"] = json!(class);
     }
+    // The spec may have changed since the volume was created.
+    let of_volume = json!(volume.spec);
+    build::merge(
+        &mut claim["spec"],
+        &json!({"volumeAttributesClassName": of_volume["volumeAttributesClassName"], "selector": null}),
+    );
+    if of_volume["accessModes"].is_array() {
+        claim["spec"]["accessModes"] = of_volume["accessModes"].clone();
+    }
     let claim = serde_json::from_value(claim).expect("the claim is well formed");
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     match claims.create(&PostParams::default(), &claim).await {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::apply::gone;
 use super::build;
+use super::inherit::IMAGE_ANNOTATION;
 use super::validate::ValidatedCluster;
 use crate::crd::cluster::RepairMode;
 
@@ -41,16 +42,30 @@ fn wants_size(claim: &PersistentVolumeClaim, wished: &str) -> bool {
     asked > 0 && (asked < wished || (asked > wished && wished > bytes(held(claim))))
 }
 
+/// Returns the claim's storage class.
+pub fn class_of(claim: &PersistentVolumeClaim) -> Option<&String> {
+    claim.spec.as_ref()?.storage_class_name.as_ref()
+}
+
+/// Returns true if the claim never had a volume and is not being restored from anything.
+pub fn is_unused(claim: &PersistentVolumeClaim) -> bool {
+    let is_pending = claim.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Pending"));
+    is_pending
+        && claim
+            .spec
+            .as_ref()
+            .is_some_and(|spec| spec.volume_name.is_none() && spec.data_source.is_none() && spec.data_source_ref.is_none())
+}
+
 /// The claim is of another storage class than the one that is wished for.
 pub fn is_outdated(claim: &PersistentVolumeClaim, cluster: &ValidatedCluster) -> bool {
-    let class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_ref());
-    cluster.spec.storage.storage_class_name.as_ref().is_some_and(|wished| class != Some(wished))
+    cluster.spec.storage.storage_class_name.as_ref().is_some_and(|wished| class_of(claim) != Some(wished))
 }
 
 /// Why a member is not replaced that would have to be for another storage class.
 pub fn stays(claim: &PersistentVolumeClaim, cluster: &ValidatedCluster) -> Option<String> {
     let what = match (cluster.replicas(), cluster.spec.repair.mode) {
-        _ if !is_outdated(claim, cluster) => return None,
+        _ if !is_outdated(claim, cluster) || is_unused(claim) => return None,
         (1, _) => "its member is the only one: set spec.replicas to 3, and back to 1 once all are ready",
         (_, RepairMode::Manual) => "members are not replaced while spec.repair.mode is Manual: set it to Auto",
         _ => return None,
@@ -78,12 +93,13 @@ pub fn refusal(claim: &PersistentVolumeClaim, wished: &str) -> Option<String> {
 }
 
 /// Brings a volume claim to the wished size and policy. The policy is an owner: with `whenDeleted: Delete` the claim belongs to the
-/// cluster and goes with it, without anybody's help.
+/// cluster and goes with it, without anybody's help. `is_image_proven` records the cluster's image on the claim.
 pub async fn tend(
     client: &Client,
     cluster: &ValidatedCluster,
     claim: &PersistentVolumeClaim,
     delete_with_cluster: bool,
+    is_image_proven: bool,
 ) -> kube::Result<()> {
     if claim.metadata.deletion_timestamp.is_some() {
         return Ok(());
@@ -99,6 +115,18 @@ pub async fn tend(
             }
         }
     }
+    let (storage, own_labels) = (&cluster.spec.storage, build::labels(cluster));
+    for (key, wanted) in storage.labels.iter().filter(|(key, _)| !own_labels.contains_key(*key) && *key != build::STAMP_LABEL) {
+        if claim.labels().get(key) != Some(wanted) {
+            metadata["labels"][key] = json!(wanted);
+        }
+    }
+    let image = is_image_proven.then_some((IMAGE_ANNOTATION, &cluster.image));
+    for (key, wanted) in storage.annotations.iter().map(|(key, value)| (key.as_str(), value)).chain(image) {
+        if claim.annotations().get(key) != Some(wanted) {
+            metadata["annotations"][key] = json!(wanted);
+        }
+    }
     let mut owners: Vec<_> =
         claim.owner_references().iter().filter(|owner| owner.uid != cluster.uid).map(|owner| json!(owner)).collect();
     let owned = owners.len() != claim.owner_references().len();
@@ -112,7 +140,7 @@ pub async fn tend(
         // The size waits for the next look: its refusal must not keep the rest from being written.
         return write(json!({"metadata": metadata})).await;
     }
-    if wants_size(claim, &cluster.spec.storage.size) {
+    if wants_size(claim, &cluster.spec.storage.size) && !is_unused(claim) {
         let amount = json!({"resources": {"requests": {"storage": cluster.spec.storage.size}}});
         return write(json!({"metadata": head, "spec": amount})).await;
     }

@@ -3,6 +3,8 @@
 // Each printer column has a type, which the lint takes for one attribute given twice.
 #![allow(clippy::duplicated_attributes)]
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -10,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::reference::NameReference;
 
-/// A role in a cluster's store, of the object's name.
+/// A role in a cluster's store.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "quorate.io",
@@ -31,9 +33,19 @@ use super::reference::NameReference;
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.clusterRef == oldSelf.clusterRef")
     .message("clusterRef cannot be changed: create another object for the other cluster"))]
+#[x_kube(validation = Rule::new("has(self.name) ? has(oldSelf.name) && self.name == oldSelf.name : !has(oldSelf.name)")
+    .message("name cannot be changed: create another object"))]
 pub struct QuorateRoleSpec {
     /// The QuorateCluster, of this namespace.
     pub cluster_ref: NameReference,
+    /// The name in the cluster's data. Default: `metadata.name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    #[x_kube(validation = Rule::new("self != 'root'").message("root is the operator's own user and role: use another name"))]
+    pub name: Option<String>,
+    /// `Retain` leaves it in the cluster's data when this object is deleted, and sets no finalizer. Default: `Delete`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion_policy: Option<DeletionPolicy>,
     /// What the role permits. Permissions that somebody grants it otherwise are revoked.
     #[serde(default)]
     #[schemars(length(max = 256))]
@@ -45,6 +57,8 @@ pub struct QuorateRoleSpec {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.key) != has(self.prefix)").message("set either key or prefix"))]
 #[x_kube(validation = Rule::new("!has(self.rangeEnd) || has(self.key)").message("rangeEnd needs key, where the range begins"))]
+#[x_kube(validation = Rule::new("!has(self.rangeEnd) || !has(self.key) || self.rangeEnd > self.key || self.rangeEnd == '\\u0000'")
+    .message("rangeEnd must come after key"))]
 pub struct KeyPermission {
     /// One key; with `rangeEnd` the first of several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,7 +86,7 @@ pub enum KeyAccess {
     ReadWrite,
 }
 
-/// A user of a cluster's store, of the object's name.
+/// A user of a cluster's store.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "quorate.io",
@@ -95,9 +109,19 @@ pub enum KeyAccess {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.clusterRef == oldSelf.clusterRef")
     .message("clusterRef cannot be changed: create another object for the other cluster"))]
+#[x_kube(validation = Rule::new("has(self.name) ? has(oldSelf.name) && self.name == oldSelf.name : !has(oldSelf.name)")
+    .message("name cannot be changed: create another object"))]
 pub struct QuorateUserSpec {
     /// The QuorateCluster, of this namespace.
     pub cluster_ref: NameReference,
+    /// The name in the cluster's data. Default: `metadata.name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    #[x_kube(validation = Rule::new("self != 'root'").message("root is the operator's own user and role: use another name"))]
+    pub name: Option<String>,
+    /// `Retain` leaves it in the cluster's data when this object is deleted, and sets no finalizer. Default: `Delete`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion_policy: Option<DeletionPolicy>,
     /// Its roles: QuorateRoles, others that the store has, or `root`. Roles that somebody grants it otherwise are revoked.
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
@@ -105,12 +129,26 @@ pub struct QuorateUserSpec {
     /// Secret with its `password`. Default: the operator makes one up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<NameReference>,
+    /// Whether the user's Secret contains a client certificate, in `tls.mode` SelfSigned. False revokes it. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<bool>,
+}
+
+/// What happens in the cluster's data when a role or user object is deleted.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum DeletionPolicy {
+    Delete,
+    Retain,
 }
 
 /// How a role or a user stands.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessStatus {
+    /// The generation of the spec that this status is based on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     /// The `status.clusterID` of the cluster whose store has it.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
@@ -118,6 +156,9 @@ pub struct AccessStatus {
     /// certificate, `tls.crt` and `tls.key`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_name: Option<String>,
+    /// Of a user: the certificates that were issued and are valid. Maps each serial number to the end of its validity, in seconds since 1970.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub certificates: BTreeMap<String, i64>,
     /// `Ready`: the store has it as the spec says.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,

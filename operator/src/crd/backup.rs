@@ -25,6 +25,7 @@ use super::rules::{any_object, any_objects};
     shortname = "qbstore",
     category = "quorate",
     namespaced,
+    status = "StoreStatus",
     derive = "PartialEq",
     doc = "A place for backups of Quorate clusters.",
     printcolumn(name = "Bucket", type_ = "string", json_path = ".spec.s3.bucket"),
@@ -65,6 +66,18 @@ pub struct QuorateBackupStoreSpec {
     pub pods: Option<StorePods>,
 }
 
+/// Observed state of a store.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct StoreStatus {
+    /// The generation of the spec that this status is based on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// Ready: True if the Secrets and the volume claim that the store names exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
 /// Settings of the pods that work with a store. They run where the cluster's members may run.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -86,7 +99,7 @@ pub struct StorePods {
     /// Scratch volume for verification, which needs twice the backup's size. Default: on the node's own disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scratch: Option<ScratchVolume>,
-    /// JSON merge patch for the pod's spec, such as `{nodeSelector: {disk: large}}`. A pod that restores to a member's volume still runs
+    /// A patch of the pod's spec, merged like the cluster's `pod.overrides`, such as `{nodeSelector: {disk: large}}`. A pod that restores to a member's volume still runs
     /// where the member may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
@@ -238,6 +251,7 @@ pub struct VolumeSnapshotStore {
     printcolumn(name = "Verified", type_ = "date", json_path = ".status.verifiedAt"),
     printcolumn(name = "Location", type_ = "string", json_path = ".status.location", priority = 1),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Verification", type_ = "string", json_path = ".status.conditions[?(@.type==\"Verified\")].reason"),
     validation = Rule::new("self.metadata.name.size() <= 52").message("the name becomes part of a Job's name: use at most 52 characters")
 )]
 #[serde(rename_all = "camelCase")]
@@ -258,6 +272,9 @@ pub struct QuorateBackupSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupStatus {
+    /// The generation of the spec that this status is based on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     /// Pending, Running, Succeeded or Failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
@@ -342,7 +359,7 @@ pub struct BackupStatus {
     printcolumn(name = "Suspend", type_ = "boolean", json_path = ".spec.suspend"),
     printcolumn(name = "Last", type_ = "date", json_path = ".status.lastScheduledAt"),
     printcolumn(name = "Next", type_ = "string", json_path = ".status.nextAt"),
-    printcolumn(name = "Covered", type_ = "date", json_path = ".status.deltas.coveredUntil"),
+    printcolumn(name = "Covered", type_ = "date", json_path = ".status.incremental.coveredUntil"),
     printcolumn(name = "Verified", type_ = "date", json_path = ".status.lastVerifiedAt"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("self.metadata.name.size() <= 40").message("the name becomes part of backups' names: use at most 40 characters")
@@ -354,7 +371,7 @@ pub struct QuorateBackupScheduleSpec {
     /// The QuorateBackupStore, of this namespace.
     pub store_ref: NameReference,
     /// Five fields as in crontab: minute, hour, day of month, month, day of week. Backups of one schedule never overlap.
-    #[schemars(length(min = 9, max = 128))]
+    #[schemars(length(max = 128))]
     pub schedule: String,
     /// The time zone of this schedule, of the verification schedule and of the days that keepDaily means, such as Europe/Berlin. Default: UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -408,7 +425,7 @@ pub struct Verify {
     pub every: Option<i32>,
     /// Verify the newest backup at these times: five fields as in crontab.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 9, max = 128))]
+    #[schemars(length(max = 128))]
     pub schedule: Option<String>,
 }
 
@@ -428,6 +445,11 @@ pub struct IncrementalSpec {
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,2}(s|m)$')").message("an interval is a number and s or m, such as 5s"))]
     #[schemars(length(max = 5))]
     pub interval: String,
+    /// How far back any point in time can be restored, such as 7d. Before that, only full backups can. Default: back to the oldest full backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,5}[mhd]$')").message("keepFor is a number and m, h or d, such as 7d"))]
+    pub keep_for: Option<String>,
 }
 
 fn five_seconds() -> String {
@@ -436,7 +458,7 @@ fn five_seconds() -> String {
 
 impl Default for IncrementalSpec {
     fn default() -> Self {
-        Self { interval: five_seconds() }
+        Self { interval: five_seconds(), keep_for: None }
     }
 }
 
@@ -452,6 +474,9 @@ impl IncrementalSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ScheduleStatus {
+    /// The generation of the spec that this status is based on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     /// The last time a scheduled backup was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_scheduled_at: Option<Time>,

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use k8s_openapi::api::core::v1::{Affinity, Toleration, TopologySpreadConstraint};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::amount::Amount;
 use super::import::ImportSource;
+use super::kubernetes_types;
 use super::maintenance::MaintenanceSpec;
 pub use super::reference::NameReference;
-use super::rules::{OWN_FLAGS, amounts, any_object, any_objects};
+use super::rules::{OWN_FLAGS, amounts, any_object, byte_count, request_within_limit};
 use super::status::ClusterStatus;
 pub use super::tls::{BundleReference, IssuerReference, TlsMode, TlsSecrets, TlsSpec};
 pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, UpdateWindow};
@@ -47,9 +49,13 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
     validation = Rule::new("!has(self.spec.auth) || !self.spec.auth.enabled || !has(self.spec.tls) || !has(self.spec.tls.mode) || self.spec.tls.mode != 'Disabled'")
         .message("auth needs TLS: the operator shows who it is by its certificate"),
     validation = Rule::new("self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
-        .message("the name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first"),
-    validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0)")
-        .message("size cannot be reduced below status.volumeSize: volumes only grow")
+        .message("metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first"),
+    validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))")
+        .message("size cannot be reduced below status.volumeSize: volumes only grow").field_path(".spec.storage.size"),
+    validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'")
+        .message("bootstrap cannot be removed during an import: cut over or fail over first").field_path(".spec.bootstrap"),
+    validation = Rule::new("!has(self.status) || !has(self.status.__import__) || !(self.status.__import__.phase in ['CuttingOver', 'HandedOver']) || !has(self.spec.bootstrap) || !has(self.spec.bootstrap.importFrom) || (has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.importFrom) && self.spec.bootstrap.importFrom.endpoints == oldSelf.spec.bootstrap.importFrom.endpoints)")
+        .message("the source cannot change once the cutover has begun").field_path(".spec.bootstrap")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct QuorateClusterSpec {
@@ -69,7 +75,7 @@ pub struct QuorateClusterSpec {
     /// The members' volumes.
     #[serde(default)]
     pub storage: StorageSpec,
-    /// CPU and memory of each member. Running pods get other amounts where Kubernetes can resize them; another memory limit restarts them.
+    /// CPU and memory of each member. Pods are resized in place if possible; changing the memory limit or removing an entry restarts them.
     #[serde(default)]
     pub resources: Resources,
     /// Where members may run.
@@ -78,13 +84,19 @@ pub struct QuorateClusterSpec {
     /// Labels, annotations and other settings of the pods.
     #[serde(default)]
     pub pod: PodSpec,
+    /// A pod template that is merged into the members and into the pods for backups, restores and imports. Containers, variables and
+    /// volumes are matched by name. The container `quorate` is the server, `agent` is the container of the other pods, and any further
+    /// container is a sidecar of the members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "kubernetes_types::pod_template")]
+    pub pod_template: Option<Map<String, Value>>,
     /// Settings of the server. A change restarts the members one by one, the leader last.
     #[serde(default)]
     pub config: ConfigSpec,
     /// Certificates.
     #[serde(default)]
     pub tls: TlsSpec,
-    /// Whether the store asks who its clients are.
+    /// Authentication of clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthSpec>,
     /// The Service that clients use, NAME-client, port 2379.
@@ -102,7 +114,7 @@ pub struct QuorateClusterSpec {
     /// Scheduled compaction and defragmentation, and what to do when the quota is exceeded.
     #[serde(default)]
     pub maintenance: MaintenanceSpec,
-    /// Where the initial data comes from. Only used until the cluster is formed.
+    /// Where the initial data comes from. Only the fields of `importFrom` can change later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
     /// True: the operator changes nothing in this cluster and only updates its status. Certificates are not renewed either; the condition
@@ -118,7 +130,7 @@ fn three() -> i32 {
 /// Where the initial data comes from.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self == oldSelf").message("bootstrap cannot be changed after creation: create a new cluster"))]
+#[x_kube(validation = Rule::new("has(self.importFrom) ? has(oldSelf.importFrom) : self == oldSelf").message("bootstrap cannot be changed after creation: create a new cluster"))]
 #[x_kube(validation = Rule::new("[has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)")
     .message("name a backup to restore or a store to import from, or set fromVolumes to true: one of these"))]
 pub struct BootstrapSpec {
@@ -219,8 +231,8 @@ pub struct StorageSpec {
         .message("size is a quantity above zero, such as 8Gi"))]
     #[schemars(length(max = 32))]
     pub size: String,
-    /// Storage class. Default: the cluster's default class. When it changes, members are replaced one by one, each with a new volume; a cluster
-    /// of one must be scaled to three first.
+    /// Storage class. Default: the cluster's default class. When it changes, a spare member joins with a volume of the new class, and
+    /// then the members are replaced one by one. A cluster of one must be scaled to three first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
     /// What happens to the volumes when the QuorateCluster is deleted.
@@ -230,12 +242,47 @@ pub struct StorageSpec {
     /// data of a removed member cannot join.
     #[serde(default = "delete_volumes")]
     pub when_scaled: VolumePolicy,
+    /// Labels of the claims. The operator's own take precedence. Existing claims keep labels that are removed here.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Annotations of the claims. Existing claims keep annotations that are removed here.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
+    /// Access modes of new claims. Default: ReadWriteOnce.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub access_modes: Vec<AccessMode>,
+    /// Selects the PersistentVolumes that new claims may bind to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "kubernetes_types::of::<LabelSelector>")]
+    pub selector: Option<LabelSelector>,
+    /// The VolumeAttributesClass of new claims.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_attributes_class_name: Option<String>,
+}
+
+/// How a volume can be mounted.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, clippy::enum_variant_names)]
+pub enum AccessMode {
+    ReadWriteOnce,
+    ReadWriteOncePod,
+    ReadWriteMany,
 }
 
 impl Default for StorageSpec {
     fn default() -> Self {
         let (when_deleted, when_scaled) = (VolumePolicy::Retain, VolumePolicy::Delete);
-        Self { size: default_size(), storage_class_name: None, when_deleted, when_scaled }
+        Self {
+            size: default_size(),
+            storage_class_name: None,
+            when_deleted,
+            when_scaled,
+            labels: BTreeMap::new(),
+            annotations: BTreeMap::new(),
+            access_modes: Vec::new(),
+            selector: None,
+            volume_attributes_class_name: None,
+        }
     }
 }
 
@@ -257,17 +304,29 @@ pub enum VolumePolicy {
 }
 
 /// CPU and memory, as in any container.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = request_within_limit("cpu"), validation = request_within_limit("memory"))]
 pub struct Resources {
     /// Requests. Default: 100m of cpu and 256Mi of memory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "amounts")]
-    pub requests: BTreeMap<String, IntOrString>,
+    pub requests: BTreeMap<String, Amount>,
     /// Limits. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "amounts")]
-    pub limits: BTreeMap<String, IntOrString>,
+    pub limits: BTreeMap<String, Amount>,
+}
+
+impl Resources {
+    /// Returns the resources of a container, or `None` if nothing is set.
+    pub fn for_container(&self) -> Option<Value> {
+        let kinds = [("requests", &self.requests), ("limits", &self.limits)].into_iter().filter(|(_, amounts)| !amounts.is_empty());
+        let texts =
+            |amounts: &BTreeMap<String, Amount>| amounts.iter().map(|(name, amount)| (name, amount.to_string())).collect::<Value>();
+        let resources: Map<_, _> = kinds.map(|(kind, amounts)| (kind.to_string(), texts(amounts))).collect();
+        (!resources.is_empty()).then(|| resources.into())
+    }
 }
 
 /// Where members may run. By default they prefer different nodes and zones.
@@ -285,15 +344,15 @@ pub struct SchedulingSpec {
     pub node_selector: BTreeMap<String, String>,
     /// Tolerations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "any_objects")]
+    #[schemars(schema_with = "kubernetes_types::of::<Vec<Toleration>>")]
     pub tolerations: Vec<Map<String, Value>>,
     /// Affinity; replaces the one made from `antiAffinity`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "any_object")]
+    #[schemars(schema_with = "kubernetes_types::of::<Affinity>")]
     pub affinity: Option<Map<String, Value>>,
     /// Spread constraints; replace the default one over zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "any_objects")]
+    #[schemars(schema_with = "kubernetes_types::of::<Vec<TopologySpreadConstraint>>")]
     pub spread: Option<Vec<Map<String, Value>>>,
     /// Priority class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -327,8 +386,8 @@ pub struct PodSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 3600))]
     pub termination_grace_period_seconds: Option<i64>,
-    /// JSON merge patch for the pod's spec, for settings without a field of their own. Only the API server checks it. A null removes a
-    /// field, which needs `kubectl apply --server-side`.
+    /// An untyped patch of the members' pod spec, merged after `podTemplate` and in the same way. A null removes a field, which needs
+    /// `kubectl apply --server-side`, and `$patch: delete` removes an item of a list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
     pub overrides: Option<Map<String, Value>>,
@@ -337,17 +396,19 @@ pub struct PodSpec {
 /// Settings of the server.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("(has(self.electionTimeout) ? self.electionTimeout : 1000) >= 5 * (has(self.heartbeatInterval) ? self.heartbeatInterval : 100)")
+    .message("electionTimeout (default 1000) must be at least five times heartbeatInterval (default 100)"))]
 pub struct ConfigSpec {
-    /// Quota of the data, in bytes; beyond it writes are refused. Default: the server's.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
+    /// Quota of the data, in bytes or as a quantity such as 8Gi; beyond it writes are refused. Default: the server's.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::amount::bytes")]
+    #[schemars(schema_with = "byte_count")]
     pub quota_backend_bytes: Option<i64>,
     /// Compaction by the server itself. Not needed under a kube-apiserver, which compacts by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_compaction: Option<AutoCompaction>,
-    /// Largest request, bytes. Default: the server's.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1))]
+    /// Largest request, in bytes or as a quantity. Default: the server's.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::amount::bytes")]
+    #[schemars(schema_with = "byte_count")]
     pub max_request_bytes: Option<i64>,
     /// Time between heartbeats, milliseconds. Default: the server's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -400,13 +461,16 @@ pub enum LogLevel {
     Error,
 }
 
-/// Whether the store asks who its clients are.
+/// Authentication of clients.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct AuthSpec {
     /// True: clients may do what the roles of their user permit, and nothing without one. The user is the one of their password, or else the
     /// common name of their certificate; that in the Secret NAME-client-tls is `client`. Default: as `quoratectl auth` has left it.
     pub enabled: bool,
+    /// Enable authentication on a cluster in use even though it has no user `client`. This locks out the clients that use NAME-client-tls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_missing_client_user: Option<bool>,
 }
 
 /// The Service that clients use.
@@ -418,6 +482,23 @@ pub struct ServiceSpec {
     /// Type of the Service.
     #[serde(default, rename = "type")]
     pub kind: ServiceKind,
+    /// Labels. The operator's own take precedence.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// The implementation of a load balancer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_balancer_class: Option<String>,
+    /// The CIDR ranges that a load balancer admits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub load_balancer_source_ranges: Vec<String>,
+    /// Cluster or Local, for the types NodePort and LoadBalancer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^(Cluster|Local)$"))]
+    pub external_traffic_policy: Option<String>,
+    /// The port on each node, for the types NodePort and LoadBalancer. Default: Kubernetes chooses one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub node_port: Option<i32>,
     /// Annotations, for example of a load balancer.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,

@@ -34,7 +34,7 @@ pub struct MaintenanceSpec {
     .message("set exactly one of keepRevisions and keepFor"))]
 pub struct CompactionWindow {
     /// Five fields as in crontab: minute, hour, day of month, month, day of week.
-    #[schemars(length(min = 9, max = 128))]
+    #[schemars(length(max = 128))]
     pub schedule: String,
     /// Number of newest revisions to keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,7 +52,7 @@ pub struct CompactionWindow {
 #[serde(rename_all = "camelCase")]
 pub struct ReclaimWindow {
     /// Five fields as in crontab: minute, hour, day of month, month, day of week.
-    #[schemars(length(min = 9, max = 128))]
+    #[schemars(length(max = 128))]
     pub schedule: String,
     /// Skip members with less free space than this percentage of their size on disk.
     #[serde(default = "forty_five")]

@@ -6,10 +6,13 @@
 //! Invariant: only fields that do something are defined here.
 
 pub mod access;
+pub mod amount;
 pub mod backup;
 pub mod cluster;
+mod conventions;
 mod deprecated;
 pub mod import;
+mod kubernetes_types;
 pub mod maintenance;
 mod reference;
 pub mod restore;
@@ -19,6 +22,7 @@ pub mod task;
 mod tls;
 mod update;
 
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 
 pub use access::{QuorateRole, QuorateUser};
@@ -50,8 +54,11 @@ pub fn stream() -> String {
     definitions().into_iter().map(|(_, text)| format!("---\n{text}")).collect()
 }
 
-fn yaml(definition: &impl serde::Serialize) -> String {
-    let text = serde_yaml_ng::to_string(definition).expect("a definition is plain data");
+fn yaml(definition: &CustomResourceDefinition) -> String {
+    let mut definition = serde_json::json!(definition);
+    conventions::apply(&mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]);
+    let definition: CustomResourceDefinition = serde_json::from_value(definition).expect("the conventions keep a schema valid");
+    let text = serde_yaml_ng::to_string(&definition).expect("a definition is plain data");
     format!("# Printed by `quorate-operator crd`; do not edit.\n{text}")
 }
 

@@ -47,6 +47,10 @@ pub struct QuorateRestoreSpec {
     /// What happens to the members' old volumes once the restored cluster is ready.
     #[serde(default)]
     pub old_volumes: OldVolumes,
+    /// Deletes this object so many seconds after it has finished. Default: never.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub ttl_seconds_after_finished: Option<i64>,
 }
 
 /// A backup of the current data, taken first.
@@ -75,6 +79,9 @@ fn yes() -> bool {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreStatus {
+    /// The generation of the spec that this status is based on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     /// Pending, BackingUp, Admitted, Running, Rejoining, Succeeded or Failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
@@ -97,7 +104,7 @@ pub struct RestoreStatus {
     /// End time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
-    /// Complete: True once it has succeeded.
+    /// Complete and Ready: True once it has succeeded. Failed: True once it has failed. Stalled: True if it needs manual action.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

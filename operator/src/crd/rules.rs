@@ -14,7 +14,29 @@ pub(super) fn any_objects(_: &mut SchemaGenerator) -> Schema {
 
 /// Amounts by resource name, each a number or a string with a unit.
 pub(super) fn amounts(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"type": "object", "additionalProperties": {"x-kubernetes-int-or-string": true}})
+    json_schema!({"type": "object", "additionalProperties": {"x-kubernetes-int-or-string": true, "pattern": QUANTITY, "maxLength": 32}})
+}
+
+/// A positive number of bytes, or a quantity such as 8Gi.
+pub(super) fn byte_count(_: &mut SchemaGenerator) -> Schema {
+    let pattern = "^[1-9][0-9]{0,17}$|^[1-9][0-9]{0,5}([.][0-9]{1,3})?([kMGT]|[KMGT]i)$";
+    json_schema!({"x-kubernetes-int-or-string": true, "minimum": 1, "pattern": pattern, "nullable": true})
+}
+
+/// A Kubernetes quantity that is not negative.
+pub(super) const QUANTITY: &str = "^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$";
+
+/// Returns the rule that the request of a resource does not exceed its limit.
+pub(super) fn request_within_limit(resource: &str) -> kube::core::Rule {
+    let amount = |kind: &str| {
+        format!(
+            "(type(self.{kind}['{resource}']) == string ? quantity(self.{kind}['{resource}']) : quantity('0').add(int(self.{kind}['{resource}'])))"
+        )
+    };
+    let is_set = |kind: &str| format!("has(self.{kind}) && has(self.{kind}.{resource})");
+    let rule =
+        format!("!({} && {}) || {}.compareTo({}) <= 0", is_set("requests"), is_set("limits"), amount("requests"), amount("limits"));
+    kube::core::Rule::new(rule).message(format!("the request of {resource} exceeds its limit").as_str())
 }
 
 /// Flags that the operator sets by itself; an extra argument with one of these names would break what it promises.

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::import::ImportStatus;
+use super::rules::any_object;
 
 /// Observed state of the cluster.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
@@ -50,7 +51,7 @@ pub struct ClusterStatus {
     /// How many voters answer, and how many must.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<QuorumStatus>,
-    /// The largest size that a volume claim asks for.
+    /// The size of the largest volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub volume_size: Option<String>,
@@ -97,7 +98,17 @@ pub struct ClusterStatus {
     /// Validity of certificates, for modes SelfSigned and CertManager.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStatus>,
-    /// Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady, Paused, Stalled; Imported where there is an import.
+    /// The last valid spec. It stays in effect while `spec` is invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "any_object")]
+    pub applied_spec: Option<serde_json::Value>,
+    /// True if the platform (OpenShift) assigns the user and group IDs of the pods.
+    #[serde(default, rename = "assignedUserIDs", skip_serializing_if = "Option::is_none")]
+    pub assigned_user_ids: Option<bool>,
+    /// The `clusterID` of the data from which deleted users and roles were last removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revocations_applied_to: Option<String>,
+    /// Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady, Paused, Stalled, UpToDate; Imported where there is an import.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

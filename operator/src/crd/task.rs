@@ -61,6 +61,10 @@ pub struct QuorateTaskSpec {
     /// For type MoveLeader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub move_leader: Option<MoveLeaderTask>,
+    /// Deletes this object so many seconds after it has finished. Default: never.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub ttl_seconds_after_finished: Option<i64>,
 }
 
 /// What to do.
@@ -128,6 +132,9 @@ pub struct MoveLeaderTask {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct TaskStatus {
+    /// The generation of the spec that this status is based on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
     /// Pending, Admitted, Running, Succeeded or Failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
@@ -149,7 +156,7 @@ pub struct TaskStatus {
     /// End time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
-    /// Complete: True once it has succeeded.
+    /// Complete and Ready: True once it has succeeded. Failed: True once it has failed. Stalled: True if it needs manual action.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

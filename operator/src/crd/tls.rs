@@ -37,7 +37,7 @@ pub struct TlsSpec {
     pub ca_bundle_ref: Option<BundleReference>,
     /// Additional names and addresses (SANs) of the server certificate. For modes SelfSigned and CertManager.
     #[serde(default, rename = "extraSANs", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(max = 253)))]
+    #[schemars(length(max = 64), inner(length(max = 253), regex(pattern = "^[ -~]*$")))]
     pub extra_sans: Vec<String>,
     /// Validity of certificates in days; in mode SelfSigned at most a third of the CA's. They are renewed after two thirds of it. For modes
     /// SelfSigned and CertManager.

@@ -36,7 +36,7 @@ fn ten_minutes() -> i64 {
 #[serde(rename_all = "camelCase")]
 pub struct UpdateWindow {
     /// When it opens: five fields as in crontab: minute, hour, day of month, month, day of week.
-    #[schemars(length(min = 9, max = 128))]
+    #[schemars(length(max = 128))]
     pub schedule: String,
     /// How long it stays open, such as 90m or 4h.
     #[schemars(length(max = 16))]

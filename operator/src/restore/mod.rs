@@ -5,6 +5,7 @@
 //! there.
 
 pub mod preflight;
+mod rehearsal;
 mod safety_backup;
 
 use std::time::Duration;
@@ -17,6 +18,7 @@ use crate::conditions::{self, LifecycleFields, PhaseUpdate, set_condition};
 use crate::crd::restore::RestoreStatus;
 use crate::crd::status::ClusterStatus;
 use crate::crd::{QuorateCluster, QuorateRestore};
+use crate::expiry;
 use crate::names::Phase;
 use crate::task::kept;
 use preflight::{PreflightResult, look};
@@ -31,8 +33,16 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let api: Api<QuorateRestore> = Api::namespaced(context.client.clone(), namespace);
     let Some(restore) = api.get_opt(name).await? else { return Ok(DONE) };
     let old = restore.status.clone().unwrap_or_default();
-    if restore.metadata.deletion_timestamp.is_some() || Phase::of(&old.phase).is_some_and(Phase::is_final) {
+    if restore.metadata.deletion_timestamp.is_some() {
         return Ok(DONE);
+    }
+    if Phase::of(&old.phase).is_some_and(Phase::is_final) {
+        let mut status = old;
+        status.observed_generation = restore.metadata.generation;
+        conditions::summarize(&mut status.conditions, None, crate::now());
+        let finished_at = status.finished_at.clone();
+        conditions::write(&api, &restore, status).await?;
+        return Ok(expiry::expire(&api, &restore, finished_at, restore.spec.ttl_seconds_after_finished).await?.unwrap_or(DONE));
     }
     let clusters: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
     let cluster = clusters.get_opt(&restore.spec.cluster_ref.name).await?;
@@ -53,8 +63,10 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     };
     stamp
         .set(&PhaseUpdate { phase, reason: phase.as_str(), message: &step, generation: restore.metadata.generation }, crate::now());
+    status.observed_generation = restore.metadata.generation;
+    conditions::summarize(&mut status.conditions, conditions::stall_of(cluster.as_ref(), restore.uid()), crate::now());
     conditions::write(&api, &restore, status).await?;
-    Ok(if phase.is_final() { DONE } else { PACE })
+    Ok(PACE)
 }
 
 /// What the cluster's status says of it, once its reconciles have taken it up.
@@ -134,6 +146,12 @@ async fn prepare(
     if !good {
         return Ok((Phase::Failed, format!("cannot restore the source: {told}; nothing was changed")));
     }
+    if let Some(why) = rehearsal::obstacle(context, restore, cluster, &source).await? {
+        return Ok((
+            Phase::Failed,
+            format!("the restore could not finish after the members have stopped: {why}; nothing was changed"),
+        ));
+    }
     if !restore.spec.safety_backup.enabled {
         return Ok((Phase::Admitted, "waiting for the cluster; no safety backup (spec.safetyBackup)".into()));
     }
@@ -159,6 +177,7 @@ mod tests {
     fn what_is_kept() {
         let keeps = |old: OldVolumes, enabled: bool, taken: Option<i64>| {
             let spec = QuorateRestoreSpec {
+                ttl_seconds_after_finished: None,
                 cluster_ref: NameReference { name: "kv".into() },
                 confirm: "1".into(),
                 source: RestoreSource::default(),

@@ -2,16 +2,15 @@
 //! What is not there, cannot be reached, decrypted or is damaged is told in a sentence, and nothing was changed to the cluster.
 
 use k8s_openapi::api::batch::v1::Job;
-use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use crate::agent::Restored;
+use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references;
-use crate::cluster::agent_job::{Progress, forget, job_of, progress, trying};
+use crate::cluster::agent_job::{self, Progress, forget, job_of, progress, trying};
 use crate::cluster::restore::Located;
-use crate::cluster::validate::validate;
 use crate::cluster::volume_snapshot::{self, SnapshotState};
 use crate::cluster::{Error, ReconcileContext};
 use crate::crd::{QuorateCluster, QuorateRestore};
@@ -86,7 +85,7 @@ pub async fn look(
     if let Some(missing) = &inputs.missing {
         return Ok(PreflightResult::Waits(missing.clone()));
     }
-    let cluster = match validate(cluster, context.default_image.as_deref()) {
+    let cluster = match in_effect(cluster, context.default_image.as_deref()) {
         Ok(cluster) => cluster,
         Err(why) => return Ok(PreflightResult::Waits(format!("QuorateCluster {}: {why}", cluster.name_any()))),
     };
@@ -100,10 +99,5 @@ pub async fn look(
         object: Some(&source.location),
         ..AgentJob::new(&job_name, owner, &cluster, (&source.store, &inputs), arguments)
     };
-    let made: Job = serde_json::from_value(job_of(&worker, TRIES)).expect("the job is well formed");
-    match jobs.create(&PostParams::default(), &made).await {
-        Err(kube::Error::Api(status)) if status.is_already_exists() => (),
-        other => drop(other?),
-    }
-    Ok(PreflightResult::Waits(reads))
+    Ok(PreflightResult::Waits(agent_job::create(client, &namespace, &job_of(&worker, TRIES)).await?.unwrap_or(reads)))
 }

@@ -12,6 +12,7 @@ use crate::conditions::{self, LifecycleFields, PhaseUpdate};
 use crate::crd::status::{ClusterStatus, OldVolume};
 use crate::crd::task::{QuorateTaskSpec, RetainedVolume, TaskStatus, TaskType};
 use crate::crd::{QuorateCluster, QuorateTask};
+use crate::expiry;
 use crate::names::Phase;
 
 /// Until the next look at one that waits or runs.
@@ -24,8 +25,16 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let api: Api<QuorateTask> = Api::namespaced(context.client.clone(), namespace);
     let Some(task) = api.get_opt(name).await? else { return Ok(DONE) };
     let old = task.status.clone().unwrap_or_default();
-    if task.metadata.deletion_timestamp.is_some() || Phase::of(&old.phase).is_some_and(Phase::is_final) {
+    if task.metadata.deletion_timestamp.is_some() {
         return Ok(DONE);
+    }
+    if Phase::of(&old.phase).is_some_and(Phase::is_final) {
+        let mut status = old;
+        status.observed_generation = task.metadata.generation;
+        conditions::summarize(&mut status.conditions, None, crate::now());
+        let finished_at = status.finished_at.clone();
+        conditions::write(&api, &task, status).await?;
+        return Ok(expiry::expire(&api, &task, finished_at, task.spec.ttl_seconds_after_finished).await?.unwrap_or(DONE));
     }
     let clusters: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
     let cluster = clusters.get_opt(&task.spec.cluster_ref.name).await?;
@@ -42,8 +51,10 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     };
     let generation = task.metadata.generation;
     stamp.set(&PhaseUpdate { phase, reason: phase.as_str(), message: &message, generation }, crate::now());
+    status.observed_generation = task.metadata.generation;
+    conditions::summarize(&mut status.conditions, conditions::stall_of(cluster.as_ref(), task.uid()), crate::now());
     conditions::write(&api, &task, status).await?;
-    Ok(if phase.is_final() { DONE } else { PACE })
+    Ok(PACE)
 }
 
 /// Phase, step and findings, from what the cluster's status says. Pure; times and conditions are not its business.
@@ -107,6 +118,7 @@ mod tests {
 
     fn spec(confirm: &str) -> QuorateTaskSpec {
         QuorateTaskSpec {
+            ttl_seconds_after_finished: None,
             cluster_ref: NameReference { name: "kv".into() },
             kind: TaskType::RecoverQuorum,
             confirm: Some(confirm.into()),

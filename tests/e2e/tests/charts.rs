@@ -93,16 +93,16 @@ fn the_operators_role_is_no_wider_than_its_calls() {
         ("networkpolicies", "get create patch delete"),
         ("persistentvolumeclaims", "get list watch create patch delete"),
         ("poddisruptionbudgets", "get list create patch delete"),
-        ("pods", "get list watch patch delete"),
+        ("pods", "get list watch create patch delete"),
         ("pods/eviction", "create"),
         ("pods/resize", "patch"),
         ("quoratebackups", "get list watch create patch delete"),
         ("quoratebackupschedules", "get list watch"),
         ("quoratebackupstores", "get list watch"),
         ("quorateclusters", "get list watch"),
-        ("quoraterestores", "get list watch"),
+        ("quoraterestores", "get list watch delete"),
         ("quorateroles", "get list watch patch"),
-        ("quoratetasks", "get list watch"),
+        ("quoratetasks", "get list watch delete"),
         ("quorateusers", "get list watch patch"),
         ("secrets", "get list watch create update"),
         ("serviceaccounts", "get create patch"),
@@ -165,7 +165,8 @@ fn json_schema(schema: &Value) -> Value {
     for rule in from.get("x-kubernetes-validations").and_then(Value::as_array).into_iter().flatten() {
         let rule = rule["rule"].as_str().unwrap();
         // What a value was before is the API server's to judge.
-        if rule.contains("oldSelf") {
+        // So are arithmetic and time zones, which a JSON schema cannot express.
+        if ["oldSelf", ".compareTo(", " * ", "timestamp("].iter().any(|part| rule.contains(part)) {
             continue;
         }
         let more = judged_beforehand(rule).unwrap_or_else(|| panic!("a rule that values.schema.json cannot tell: {rule}"));

@@ -73,6 +73,9 @@ spec:
                     description: URL of a service other than Azure's. An http URL is accepted.
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: an endpoint begins with https:// or http://
+                      rule: self.matches('(?i)^(https?://|$)')
                   prefix:
                     description: Prefix of all objects, without slashes at either end.
                     nullable: true
@@ -122,6 +125,9 @@ spec:
                     description: URL of a service other than Google's. An http URL is accepted.
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: an endpoint begins with https:// or http://
+                      rule: self.matches('(?i)^(https?://|$)')
                   prefix:
                     description: Prefix of all objects, without slashes at either end.
                     nullable: true
@@ -144,6 +150,7 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
+                    x-kubernetes-list-type: atomic
                   labels:
                     additionalProperties:
                       type: string
@@ -151,7 +158,7 @@ spec:
                     type: object
                   overrides:
                     description: |-
-                      JSON merge patch for the pod's spec, such as `{nodeSelector: {disk: large}}`. A pod that restores to a member's volume still runs
+                      A patch of the pod's spec, merged like the cluster's `pod.overrides`, such as `{nodeSelector: {disk: large}}`. A pod that restores to a member's volume still runs
                       where the member may.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -163,15 +170,24 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
+                          maxLength: 32
+                          pattern: ^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
                         description: 'Limits. Default: none.'
                         type: object
                       requests:
                         additionalProperties:
+                          maxLength: 32
+                          pattern: ^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
                         description: 'Requests. Default: 100m of cpu and 256Mi of memory.'
                         type: object
                     type: object
+                    x-kubernetes-validations:
+                    - message: the request of cpu exceeds its limit
+                      rule: '!(has(self.requests) && has(self.requests.cpu) && has(self.limits) && has(self.limits.cpu)) || (type(self.requests[''cpu'']) == string ? quantity(self.requests[''cpu'']) : quantity(''0'').add(int(self.requests[''cpu'']))).compareTo((type(self.limits[''cpu'']) == string ? quantity(self.limits[''cpu'']) : quantity(''0'').add(int(self.limits[''cpu''])))) <= 0'
+                    - message: the request of memory exceeds its limit
+                      rule: '!(has(self.requests) && has(self.requests.memory) && has(self.limits) && has(self.limits.memory)) || (type(self.requests[''memory'']) == string ? quantity(self.requests[''memory'']) : quantity(''0'').add(int(self.requests[''memory'']))).compareTo((type(self.limits[''memory'']) == string ? quantity(self.limits[''memory'']) : quantity(''0'').add(int(self.limits[''memory''])))) <= 0'
                   scratch:
                     description: 'Scratch volume for verification, which needs twice the backup''s size. Default: on the node''s own disk.'
                     nullable: true
@@ -225,6 +241,9 @@ spec:
                     description: URL of a service other than Amazon's. An http URL is accepted.
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: an endpoint begins with https:// or http://
+                      rule: self.matches('(?i)^(https?://|$)')
                   kmsKeyID:
                     description: 'The id or ARN of the AWS KMS key for encryption. Default: the bucket''s setting.'
                     nullable: true
@@ -271,9 +290,59 @@ spec:
               rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.volume), has(self.volumeSnapshot)].filter(x, x).size() == 1'
             - message: 'volume snapshots are encrypted by the storage provider, if at all: remove encryption'
               rule: '!has(self.volumeSnapshot) || !has(self.encryption)'
+          status:
+            default:
+              observedGeneration: -1
+            description: Observed state of a store.
+            nullable: true
+            properties:
+              conditions:
+                description: 'Ready: True if the Secrets and the volume claim that the store names exist.'
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the spec that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
+            type: object
         required:
         - spec
         title: QuorateBackupStore
         type: object
     served: true
     storage: true
+    subresources:
+      status: {}

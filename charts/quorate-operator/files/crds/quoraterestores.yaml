@@ -45,6 +45,7 @@ spec:
                 properties:
                   name:
                     description: Its name.
+                    minLength: 1
                     type: string
                 required:
                 - name
@@ -76,6 +77,7 @@ spec:
                     properties:
                       name:
                         description: Its name.
+                        minLength: 1
                         type: string
                     required:
                     - name
@@ -90,6 +92,7 @@ spec:
                     properties:
                       name:
                         description: Its name.
+                        minLength: 1
                         type: string
                     required:
                     - name
@@ -116,6 +119,7 @@ spec:
                     properties:
                       name:
                         description: Its name.
+                        minLength: 1
                         type: string
                     required:
                     - name
@@ -131,6 +135,12 @@ spec:
                   rule: has(self.backupRef) != (has(self.storeRef) && has(self.location)) && has(self.storeRef) == has(self.location)
                 - message: set either revision or time
                   rule: '!has(self.revision) || !has(self.time)'
+              ttlSecondsAfterFinished:
+                description: 'Deletes this object so many seconds after it has finished. Default: never.'
+                format: int64
+                minimum: 0.0
+                nullable: true
+                type: integer
             required:
             - clusterRef
             - confirm
@@ -140,11 +150,13 @@ spec:
             - message: 'a restore cannot be changed: create another one'
               rule: self == oldSelf
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a restore.
             nullable: true
             properties:
               conditions:
-                description: 'Complete: True once it has succeeded.'
+                description: 'Complete and Ready: True once it has succeeded. Failed: True once it has failed. Stalled: True if it needs manual action.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -176,6 +188,9 @@ spec:
                   - type
                   type: object
                 type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               finishedAt:
                 description: End time.
                 format: date-time
@@ -198,6 +213,12 @@ spec:
                   - volume
                   type: object
                 type: array
+                x-kubernetes-list-type: atomic
+              observedGeneration:
+                description: The generation of the spec that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
               phase:
                 description: Pending, BackingUp, Admitted, Running, Rejoining, Succeeded or Failed.
                 nullable: true

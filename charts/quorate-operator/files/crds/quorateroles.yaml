@@ -31,17 +31,35 @@ spec:
         description: 'A role in a Quorate cluster''s store: what its users may do with which keys.'
         properties:
           spec:
-            description: A role in a cluster's store, of the object's name.
+            description: A role in a cluster's store.
             properties:
               clusterRef:
                 description: The QuorateCluster, of this namespace.
                 properties:
                   name:
                     description: Its name.
+                    minLength: 1
                     type: string
                 required:
                 - name
                 type: object
+              deletionPolicy:
+                description: '`Retain` leaves it in the cluster''s data when this object is deleted, and sets no finalizer. Default: `Delete`.'
+                enum:
+                - Delete
+                - Retain
+                - null
+                nullable: true
+                type: string
+              name:
+                description: 'The name in the cluster''s data. Default: `metadata.name`.'
+                maxLength: 64
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: 'root is the operator''s own user and role: use another name'
+                  rule: self != 'root'
               permissions:
                 default: []
                 description: What the role permits. Permissions that somebody grants it otherwise are revoked.
@@ -80,18 +98,31 @@ spec:
                     rule: has(self.key) != has(self.prefix)
                   - message: rangeEnd needs key, where the range begins
                     rule: '!has(self.rangeEnd) || has(self.key)'
+                  - message: rangeEnd must come after key
+                    rule: '!has(self.rangeEnd) || !has(self.key) || self.rangeEnd > self.key || self.rangeEnd == ''\u0000'''
                 maxItems: 256
                 type: array
+                x-kubernetes-list-type: atomic
             required:
             - clusterRef
             type: object
             x-kubernetes-validations:
             - message: 'clusterRef cannot be changed: create another object for the other cluster'
               rule: self.clusterRef == oldSelf.clusterRef
+            - message: 'name cannot be changed: create another object'
+              rule: 'has(self.name) ? has(oldSelf.name) && self.name == oldSelf.name : !has(oldSelf.name)'
           status:
+            default:
+              observedGeneration: -1
             description: How a role or a user stands.
             nullable: true
             properties:
+              certificates:
+                additionalProperties:
+                  format: int64
+                  type: integer
+                description: 'Of a user: the certificates that were issued and are valid. Maps each serial number to the end of its validity, in seconds since 1970.'
+                type: object
               clusterID:
                 description: The `status.clusterID` of the cluster whose store has it.
                 nullable: true
@@ -129,6 +160,14 @@ spec:
                   - type
                   type: object
                 type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the spec that this status is based on.
+                format: int64
+                nullable: true
+                type: integer
               secretName:
                 description: |-
                   Of a user: the Secret with what it needs to connect (`endpoints`, `username`, `password`, `ca.crt`, and in `tls.mode` SelfSigned its own

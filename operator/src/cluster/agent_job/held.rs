@@ -32,21 +32,26 @@ pub async fn why(client: &Client, maker: &ObjectMeta, pods: &[Pod], now: Timesta
 }
 
 /// What the pod itself tells.
-fn told(pod: &Pod) -> Option<String> {
+pub fn told(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let placed =
         status.conditions.iter().flatten().find(|condition| condition.type_ == "PodScheduled" && condition.status == "False");
     if let Some(placed) = placed {
         return Some(format!("its pod cannot be scheduled: {}", placed.message.as_deref().unwrap_or("no reason given")));
     }
-    let waiting = status.container_statuses.iter().flatten().find_map(|container| container.state.as_ref()?.waiting.as_ref());
-    let reason = waiting?.reason.as_deref().filter(|reason| !["ContainerCreating", "PodInitializing"].contains(reason))?;
-    let message = waiting?.message.as_deref().map(|message| format!(": {message}")).unwrap_or_default();
-    Some(format!("its container does not start: {reason}{message}"))
+    let mut containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
+    containers.find_map(|container| {
+        let waiting = container.state.as_ref()?.waiting.as_ref()?;
+        let reason = waiting.reason.as_deref().filter(|reason| !["ContainerCreating", "PodInitializing"].contains(reason))?;
+        let last_line = || container.last_state.as_ref()?.terminated.as_ref()?.message.as_deref()?.lines().last();
+        let message = last_line().filter(|_| reason == "CrashLoopBackOff").or(waiting.message.as_deref());
+        let message = message.map(|message| format!(": {message}")).unwrap_or_default();
+        Some(format!("its container {} does not start: {reason}{message}", container.name))
+    })
 }
 
 /// The newest warning about an object. Without the right to read events there is none.
-async fn warned(client: &Client, namespace: &str, uid: &str) -> Option<String> {
+pub async fn warned(client: &Client, namespace: &str, uid: &str) -> Option<String> {
     let events: Api<Event> = Api::namespaced(client.clone(), namespace);
     let about = ListParams::default().fields(&format!("involvedObject.uid={uid},type=Warning"));
     let events = events.list(&about).await.ok()?.items;
@@ -87,7 +92,7 @@ mod tests {
         let creating = waits(json!({"waiting": {"reason": "ContainerCreating"}}));
         assert_eq!(ask(None, 31).await, "its pod is rejected: exceeded quota: limits.cpu");
         assert_eq!(ask(Some(unplaced.clone()), 31).await, "its pod cannot be scheduled: 0/3 nodes are available");
-        assert_eq!(ask(Some(pulling), 31).await, "its container does not start: ImagePullBackOff: no such image");
+        assert_eq!(ask(Some(pulling), 31).await, "its container agent does not start: ImagePullBackOff: no such image");
         assert_eq!(ask(Some(creating), 31).await, "its pod does not start: exceeded quota: limits.cpu");
         assert_eq!(ask(Some(unplaced), 29).await, "");
         assert_eq!(ask(Some(json!({"phase": "Running"})), 1000).await, "");

@@ -10,13 +10,14 @@ pub mod references;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{DeleteParams, ListParams, Preconditions};
+use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use self::pod::{AgentJob, template};
 use super::observe::node_off_since;
 use crate::agent::REFUTED;
+use crate::kubernetes;
 
 /// Tries of a Job before it counts as failed.
 const TRIES: u32 = 3;
@@ -54,6 +55,16 @@ pub fn job_of(worker: &AgentJob<'_>, tries: u32) -> Value {
             "template": template(worker, "Never"),
         },
     })
+}
+
+/// Creates a Job unless it exists. Returns the reason if the API server rejects it.
+pub async fn create(client: &Client, namespace: &str, job: &Value) -> kube::Result<Option<String>> {
+    match kubernetes::create(client, namespace, job, &PostParams::default()).await {
+        Err(error) if kubernetes::is_rejection(&error) => {
+            Ok(Some(format!("cannot create the Job: {}", kubernetes::message(&error))))
+        }
+        other => other.map(|()| None),
+    }
 }
 
 /// How far a Job is.

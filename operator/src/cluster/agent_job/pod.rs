@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 
 use super::references::{AZURE_KEYS, GCS_KEYS, ReferencedObjects, S3_KEYS, Sharing};
-use crate::cluster::build::{self, merge};
+use crate::cluster::build::{self, merge, pod_template};
 use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::volume_snapshot::{ReadySnapshot, begin_with};
 use crate::crd::backup::{QuorateBackupStoreSpec, StorePods};
@@ -91,6 +91,9 @@ pub fn template(worker: &AgentJob<'_>, restart: &str) -> Value {
     };
     // A mesh's proxy would outlive a Job's work, and knows nothing of members' certificates. Whoever wants one says so.
     let mut labels = Map::from_iter([("sidecar.istio.io/inject".to_string(), json!("false"))]);
+    let shared = pod_template::for_agents(worker.cluster);
+    let of_template = |part: &str| shared["metadata"][part].as_object().cloned().unwrap_or_default();
+    labels.extend(of_template("labels"));
     labels.extend(text(&pods.labels));
     labels.extend(worker.labels.clone());
     if worker.store.azure.as_ref().is_some_and(|azure| azure.credentials_secret_ref.is_none()) {
@@ -106,8 +109,13 @@ pub fn template(worker: &AgentJob<'_>, restart: &str) -> Value {
     };
     let mut annotations =
         Map::from_iter([evicted, ("linkerd.io/inject", "disabled")].map(|(key, value)| (key.to_string(), json!(value))));
+    annotations.extend(of_template("annotations"));
     annotations.extend(text(&pods.annotations));
     let mut spec = pod(worker, pods, restart);
+    merge(&mut spec, &shared["spec"]);
+    let resources = resources(worker, pods, &shared["spec"]["containers"][0]["resources"]);
+    spec["containers"][0]["resources"] = resources;
+    merge(&mut spec["containers"][0], &json!({"env": pods.env}));
     // A volume that is made for this pod has to be one that the member reaches, so nothing overrides that.
     let is_bound = worker.data.is_some();
     if !is_bound {
@@ -142,14 +150,11 @@ fn placement(worker: &AgentJob<'_>, spec: &mut Value) {
 }
 
 /// What it may use. One that a volume is made for asks for as much as the member will, or that may find no room beside its volume.
-fn resources(worker: &AgentJob<'_>, pods: &StorePods) -> Value {
-    let own = &pods.resources;
-    let mut all = match own.requests.is_empty() && own.limits.is_empty() {
-        true => json!({"requests": {"cpu": "50m", "memory": "128Mi"}}),
-        false => json!(own),
-    };
+fn resources(worker: &AgentJob<'_>, pods: &StorePods, of_template: &Value) -> Value {
+    let given = pods.resources.for_container().or_else(|| of_template.is_object().then(|| of_template.clone()));
+    let mut all = given.unwrap_or_else(|| json!({"requests": {"cpu": "50m", "memory": "128Mi"}}));
+    let size = |value: &Value| value.as_str().map_or_else(|| crate::quantity(&value.to_string()), crate::quantity);
     if worker.data.is_some() {
-        let size = |value: &Value| value.as_str().map_or_else(|| value.as_u64().map(u128::from), crate::quantity);
         for (kind, amounts) in build::resources(worker.cluster).as_object().into_iter().flatten() {
             for (name, amount) in amounts.as_object().into_iter().flatten() {
                 let known = &mut all[kind][name];
@@ -162,6 +167,15 @@ fn resources(worker: &AgentJob<'_>, pods: &StorePods) -> Value {
     if let Some(bytes) = worker.scratch.filter(|_| pods.scratch.is_none()) {
         all["requests"]["ephemeral-storage"] = json!((bytes + SPARE).to_string());
     }
+    // Kubernetes rejects a request above its limit.
+    for (name, request) in all["requests"].as_object().cloned().unwrap_or_default() {
+        if let Some(limit) =
+            all.get_mut("limits").and_then(|limits| limits.get_mut(&name)).filter(|limit| size(limit) < size(&request))
+        {
+            *limit = request;
+        }
+    }
+    all.as_object_mut().into_iter().for_each(|all| all.retain(|_, amounts| !amounts.is_null()));
     all
 }
 
@@ -207,7 +221,6 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
         mounts.push(json!({"name": "keys", "mountPath": "/etc/quorate/keys", "readOnly": true}));
         arguments.push("--keys=/etc/quorate/keys".into());
     }
-    variables.extend(pods.env.iter().map(|variable| json!(variable)));
     arguments.extend(worker.object.iter().map(|object| format!("--object={object}")));
     if worker.members && cluster.tls() {
         let (_, _, secret) = cluster.secrets();
@@ -231,17 +244,14 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
     }
     let container = json!({
         "name": "agent", "image": worker.image.unwrap_or(&cluster.image), "command": ["/usr/bin/quorate-operator"], "args": arguments,
-        "env": variables, "volumeMounts": mounts, "resources": resources(worker, pods),
+        "env": variables, "volumeMounts": mounts,
         "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
         "terminationMessagePath": "/dev/termination-log", "terminationMessagePolicy": "FallbackToLogsOnError",
     });
     json!({
         "restartPolicy": restart, "serviceAccountName": cluster.spec.pod.service_account_name.as_deref().unwrap_or(&cluster.name),
         "automountServiceAccountToken": false, "enableServiceLinks": false, "imagePullSecrets": cluster.spec.image.pull_secrets,
-        "securityContext": {
-            "runAsNonRoot": true, "runAsUser": 65532, "runAsGroup": 65532, "fsGroup": 65532,
-            "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"},
-        },
+        "securityContext": pod_template::security_context(cluster),
         "containers": [container], "volumes": volumes,
     })
 }
@@ -433,6 +443,16 @@ mod tests {
         assert!(pod["containers"][0]["env"].as_array().unwrap().iter().any(|variable| variable["name"] == "HTTPS_PROXY"));
         assert_eq!(room(&shaped), Value::Null);
         assert!(pod["volumes"].to_string().contains("\"storageClassName\":\"fast\""));
+    }
+
+    #[test]
+    fn limit_of_the_store_is_raised_to_the_request_of_the_member() {
+        let cluster = cluster(json!({"resources": {"requests": {"cpu": 2, "memory": "2Gi"}}}));
+        let pods = serde_json::from_value(json!({"resources": {"limits": {"cpu": "1", "memory": "4Gi"}}})).unwrap();
+        let store = QuorateBackupStoreSpec { pods, ..Default::default() };
+        let job = made(&store, &cluster, |worker| AgentJob { data: Some("data-kv-0"), scratch: None, ..worker });
+        let resources = &job["spec"]["template"]["spec"]["containers"][0]["resources"];
+        assert_eq!(resources, &json!({"requests": {"cpu": "2", "memory": "2Gi"}, "limits": {"cpu": "2", "memory": "4Gi"}}));
     }
 
     /// A volume that waits for its first pod is made where the member that it is for may run and finds room: that pod asks for whatever

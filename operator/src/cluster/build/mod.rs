@@ -7,8 +7,10 @@ mod account;
 mod bootstrap_config;
 mod budget;
 mod certificates;
+mod merge;
 mod network_policy;
 mod pod;
+pub mod pod_template;
 mod services;
 mod stateful_set;
 
@@ -18,7 +20,8 @@ use super::validate::ValidatedCluster;
 
 pub use bootstrap_config::{BootstrapConfig, Recovery, ticket};
 pub use certificates::{certificates, issued_name};
-pub use pod::{EVICTABLE, merge, resources, whereabouts};
+pub use merge::{merge, merge_template};
+pub use pod::{EVICTABLE, has_server, resources, template as member_template, whereabouts};
 pub use stateful_set::{claim, hashes, stateful_set};
 
 /// Label of volume claims of a cluster that went on with another's volumes: what their disks are stamped with.

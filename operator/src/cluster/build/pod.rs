@@ -6,8 +6,10 @@
 use serde_json::{Map, Value, json};
 
 use super::super::validate::ValidatedCluster;
-use super::{labels, selector};
-use crate::crd::cluster::{AntiAffinity, AutoCompaction, CompactionMode, LogLevel};
+use super::pod_template::{self, SERVER};
+use super::{labels, merge, merge_template, selector};
+use crate::cluster::revocations;
+use crate::crd::cluster::{AntiAffinity, AutoCompaction, CompactionMode, LogLevel, TlsMode};
 
 const DATA: &str = "/var/lib/quorate";
 const TLS: &str = "/etc/quorate/tls";
@@ -24,10 +26,7 @@ pub fn template(cluster: &ValidatedCluster) -> Value {
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": spec.pod.termination_grace_period_seconds.unwrap_or(GRACE),
-        "securityContext": {
-            "runAsNonRoot": true, "runAsUser": 65532, "runAsGroup": 65532, "fsGroup": 65532,
-            "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"},
-        },
+        "securityContext": pod_template::security_context(cluster),
         "containers": [container(cluster)],
         "volumes": volumes(cluster),
     });
@@ -35,26 +34,27 @@ pub fn template(cluster: &ValidatedCluster) -> Value {
     if !spec.image.pull_secrets.is_empty() {
         pod["imagePullSecrets"] = json!(spec.image.pull_secrets);
     }
-    if let Some(overrides) = &spec.pod.overrides {
-        merge(&mut pod, &Value::Object(overrides.clone()));
-    }
-    let mut own: Map<String, Value> = spec.pod.labels.iter().map(|(key, value)| (key.clone(), json!(value))).collect();
-    own.extend(labels(cluster));
     // What lies in /tmp keeps no node from being scaled down.
-    let mut annotations = Map::from_iter([(EVICTABLE.to_string(), json!("tmp"))]);
-    annotations.extend(spec.pod.annotations.iter().map(|(key, value)| (key.clone(), json!(value))));
-    json!({"metadata": {"labels": own, "annotations": annotations}, "spec": pod})
+    let mut template = json!({"metadata": {"annotations": {EVICTABLE: "tmp"}}, "spec": pod});
+    merge_template(&mut template, &pod_template::for_members(cluster));
+    let metadata = json!({"labels": spec.pod.labels, "annotations": spec.pod.annotations});
+    merge_template(&mut template, &json!({"metadata": metadata, "spec": spec.pod.overrides}));
+    merge(&mut template["metadata"]["labels"], &labels(cluster).into());
+    template
+}
+
+/// Returns false if an override removed the server's container.
+pub fn has_server(cluster: &ValidatedCluster) -> bool {
+    template(cluster)["spec"]["containers"][0]["name"] == SERVER
 }
 
 fn container(cluster: &ValidatedCluster) -> Value {
     let spec = &cluster.spec;
-    let mut requests = Map::from_iter([("cpu".to_string(), json!("100m")), ("memory".to_string(), json!("256Mi"))]);
-    if !spec.resources.requests.is_empty() || !spec.resources.limits.is_empty() {
-        requests = spec.resources.requests.iter().map(|(name, amount)| (name.clone(), json!(amount))).collect();
-    }
-    let mut resources = json!({"requests": requests});
-    if !spec.resources.limits.is_empty() {
-        resources["limits"] = json!(spec.resources.limits);
+    let resources = spec.resources.for_container().unwrap_or_else(|| json!({"requests": {"cpu": "100m", "memory": "256Mi"}}));
+    let mut env = vec![json!({"name": "POD_NAME", "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.name"}}})];
+    if spec.tls.mode == TlsMode::CertManager {
+        // A server of version 0.1.0 would reject the flag, and ignores the variable.
+        env.push(json!({"name": "QUORATE_CERT_SCOPE", "value": cluster.domain()}));
     }
     let mut mounts = vec![
         json!({"name": "data", "mountPath": DATA}),
@@ -65,12 +65,15 @@ fn container(cluster: &ValidatedCluster) -> Value {
         mounts.push(json!({"name": "server-tls", "mountPath": format!("{TLS}/server"), "readOnly": true}));
         mounts.push(json!({"name": "peer-tls", "mountPath": format!("{TLS}/peer"), "readOnly": true}));
     }
+    if spec.tls.mode == TlsMode::SelfSigned {
+        mounts.push(json!({"name": "revoked-tls", "mountPath": format!("{TLS}/revoked"), "readOnly": true}));
+    }
     let mut container = json!({
-        "name": "quorate",
+        "name": SERVER,
         "image": cluster.image,
         "command": ["/usr/bin/quorate"],
         "args": arguments(cluster),
-        "env": [{"name": "POD_NAME", "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.name"}}}],
+        "env": env,
         "ports": [
             {"name": "client", "containerPort": 2379, "protocol": "TCP"},
             {"name": "peer", "containerPort": 2380, "protocol": "TCP"},
@@ -120,6 +123,11 @@ fn arguments(cluster: &ValidatedCluster) -> Vec<String> {
             args.push(format!("--{prefix}trusted-ca-file={TLS}/{folder}/ca.crt"));
             args.push(format!("--{prefix}client-cert-auth=true"));
         }
+        // Clients have certificates of the same CA, but none for a member's host name.
+        args.push(format!("--peer-cert-allowed-hostname={}", cluster.host(&cluster.pod(0))));
+    }
+    if cluster.spec.tls.mode == TlsMode::SelfSigned {
+        args.push(format!("--client-crl-file={TLS}/revoked/{}", revocations::CRL));
     }
     let config = &cluster.spec.config;
     let numbers = [
@@ -159,6 +167,11 @@ fn volumes(cluster: &ValidatedCluster) -> Vec<Value> {
         let (server, peer, _) = cluster.secrets();
         volumes.push(json!({"name": "server-tls", "secret": {"secretName": server, "defaultMode": 0o440}}));
         volumes.push(json!({"name": "peer-tls", "secret": {"secretName": peer, "defaultMode": 0o440}}));
+    }
+    if cluster.spec.tls.mode == TlsMode::SelfSigned {
+        volumes.push(
+            json!({"name": "revoked-tls", "secret": {"secretName": cluster.named(revocations::ENDING), "defaultMode": 0o440}}),
+        );
     }
     volumes
 }
@@ -221,18 +234,4 @@ pub fn whereabouts(cluster: &ValidatedCluster) -> Map<String, Value> {
 /// What a member asks for, for a pod that stands in for it.
 pub fn resources(cluster: &ValidatedCluster) -> Value {
     template(cluster)["spec"]["containers"][0]["resources"].clone()
-}
-
-/// JSON merge patch: objects merge, null removes, all else replaces.
-pub fn merge(target: &mut Value, patch: &Value) {
-    let (Some(object), Some(changes)) = (target.as_object_mut(), patch.as_object()) else {
-        *target = patch.clone();
-        return;
-    };
-    for (key, change) in changes {
-        match change {
-            Value::Null => drop(object.remove(key)),
-            _ => merge(object.entry(key.clone()).or_insert(Value::Null), change),
-        }
-    }
 }

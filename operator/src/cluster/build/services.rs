@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::super::validate::ValidatedCluster;
-use super::{metadata, selector};
+use super::{labels, merge, metadata, selector};
 use crate::crd::cluster::ServiceKind;
 
 /// Both have the families that are asked for: names of members lead to addresses of these.
@@ -62,8 +62,15 @@ pub(super) fn client(cluster: &ValidatedCluster) -> Value {
             "ports": [{"name": "client", "port": 2379, "targetPort": "client", "protocol": "TCP"}],
         },
     });
-    if let Some(distribution) = cluster.spec.service.traffic_distribution {
-        service["spec"]["trafficDistribution"] = json!(distribution);
-    }
+    let wanted = &cluster.spec.service;
+    let ranges = Some(&wanted.load_balancer_source_ranges).filter(|ranges| !ranges.is_empty());
+    let fields = json!({
+        "trafficDistribution": wanted.traffic_distribution, "externalTrafficPolicy": wanted.external_traffic_policy,
+        "loadBalancerClass": wanted.load_balancer_class, "loadBalancerSourceRanges": ranges,
+    });
+    merge(&mut service["spec"], &fields);
+    merge(&mut service["spec"]["ports"][0], &json!({"nodePort": wanted.node_port}));
+    merge(&mut service["metadata"]["labels"], &json!(wanted.labels));
+    merge(&mut service["metadata"]["labels"], &labels(cluster).into());
     with_families(cluster, service)
 }

@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 
 use super::super::validate::ValidatedCluster;
-use super::{SHAPE_ANNOTATION, TEMPLATE_ANNOTATION, labels, metadata, pod, selector};
+use super::{SHAPE_ANNOTATION, TEMPLATE_ANNOTATION, labels, merge, metadata, pod, pod_template, selector};
 use crate::crd::cluster::QuorateClusterSpec;
 
 /// The StatefulSet with this many pods. `size` is the volume size that it was first made with: Kubernetes does not let it change,
@@ -37,18 +37,26 @@ pub fn stateful_set(cluster: &ValidatedCluster, replicas: u32, size: &str) -> (V
 pub fn claim(cluster: &ValidatedCluster, name: &str, size: &str) -> Value {
     let mut claim = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": {"name": name, "labels": labels(cluster)},
-        "spec": {"accessModes": ["ReadWriteOnce"], "volumeMode": "Filesystem", "resources": {"requests": {"storage": size}}},
+        "metadata": {"name": name},
+        "spec": {"volumeMode": "Filesystem", "resources": {"requests": {"storage": size}}},
     });
-    if let Some(class) = &cluster.spec.storage.storage_class_name {
-        claim["spec"]["storageClassName"] = json!(class);
-    }
+    let storage = &cluster.spec.storage;
+    let metadata = json!({"labels": storage.labels, "annotations": Some(&storage.annotations).filter(|all| !all.is_empty())});
+    let access_modes = if storage.access_modes.is_empty() { json!(["ReadWriteOnce"]) } else { json!(storage.access_modes) };
+    let spec = json!({
+        "accessModes": access_modes, "storageClassName": storage.storage_class_name, "selector": storage.selector,
+        "volumeAttributesClassName": storage.volume_attributes_class_name,
+    });
+    merge(&mut claim, &json!({"metadata": metadata, "spec": spec}));
+    merge(&mut claim["metadata"]["labels"], &labels(cluster).into());
     claim
 }
 
 /// Raised when every pod of every cluster has to be made anew for a newer operator to work with them. Templates may change without it:
 /// then pods get the new one when they are made anew for another reason.
 const GENERATION: u32 = 1;
+/// The same for clusters with TLS. Members of generation 1 accept any certificate of their CA on the peer port.
+const TLS_GENERATION: u32 = 2;
 
 /// Short names of what is wished of pods, with their resources and without: those that carry another were made for another wish. They go by the spec, not by the
 /// template, so that another build of the operator takes clusters over without restarting a pod; and what a spec leaves at its default
@@ -70,7 +78,11 @@ pub fn hashes(cluster: &ValidatedCluster) -> (String, String) {
     if spec.service.asks_for_ipv6() {
         wishes["listen"] = json!(cluster.listens_at());
     }
-    let mut wish = json!({"generation": GENERATION, "image": cluster.image, "secrets": secrets, "spec": wishes});
+    if spec.pod_template.is_some() {
+        wishes["podTemplate"] = pod_template::for_members(cluster);
+    }
+    let generation = if cluster.tls() { TLS_GENERATION } else { GENERATION };
+    let mut wish = json!({"generation": generation, "image": cluster.image, "secrets": secrets, "spec": wishes});
     let hash = |wish: &Value| crate::short_hash(wish.to_string().as_bytes());
     let whole = hash(&wish);
     wish["spec"].as_object_mut().and_then(|spec| spec.remove("resources"));

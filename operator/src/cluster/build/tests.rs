@@ -83,7 +83,7 @@ fn only_changes_of_the_pod_restart_it() {
 #[test]
 fn the_wish_is_pinned() {
     let hash = |cluster: &QuorateCluster| stateful_set(&validate(cluster, Some("q:1")).unwrap(), 3, "1Gi").1;
-    assert_eq!((hash(&sample()).as_str(), hash(&full()).as_str()), ("8af117aedd0d", "a47446d5e41e"));
+    assert_eq!((hash(&sample()).as_str(), hash(&full()).as_str()), ("f2b2a314ad3e", "3dac5795cae4"));
     let mut said = sample();
     said.spec =
         serde_json::from_value(json!({"scheduling": {"antiAffinity": "Preferred"}, "config": {}, "pod": {"labels": {}}})).unwrap();
@@ -181,4 +181,36 @@ fn certificates_of_cert_manager() {
     assert!(server["ipAddresses"].as_array().unwrap().contains(&json!("10.0.0.1")));
     assert_eq!((&server["issuerRef"]["kind"], &server["duration"]), (&json!("Issuer"), &json!("2160h0m0s")));
     assert_eq!(built[2]["spec"]["usages"], json!(["client auth"]));
+}
+
+fn with_spec(spec: Value) -> ValidatedCluster {
+    let mut cluster = sample();
+    cluster.spec = serde_json::from_value(spec).unwrap();
+    validate(&cluster, Some("q:1")).unwrap()
+}
+
+#[test]
+fn sidecar_joins_the_server_and_agent_settings_restart_no_member() {
+    let with_agent = |env: &str| {
+        let agent = json!({"name": "agent", "env": [{"name": env}], "volumeMounts": [{"name": "token", "mountPath": "/token"}]});
+        with_spec(json!({"podTemplate": {"spec": {"containers": [agent, {"name": "proxy"}], "volumes": [{"name": "token"}]}}}))
+    };
+    let pod = member_template(&with_agent("A"))["spec"].take();
+    let names = |list: &Value| list.as_array().unwrap().iter().map(|item| item["name"].clone()).collect::<Vec<_>>();
+    assert_eq!(names(&pod["containers"]), ["quorate", "proxy"]);
+    assert!(!names(&pod["volumes"]).contains(&json!("token")));
+    assert_eq!(hashes(&with_agent("A")), hashes(&with_agent("B")));
+    assert_eq!(names(&pod_template::for_agents(&with_agent("A"))["spec"]["containers"]), ["agent"]);
+}
+
+#[test]
+fn every_certificate_of_a_shared_issuer_names_its_cluster() {
+    let cluster = with_spec(json!({"tls": {"mode": "CertManager", "issuerRef": {"name": "ca", "kind": "ClusterIssuer"}}}));
+    for certificate in certificates(&cluster) {
+        let name = certificate["spec"]["dnsNames"][0].as_str().unwrap();
+        assert!(["*.kv-peer.ns.svc", "client.kv-peer.ns.svc"].contains(&name), "{name}");
+    }
+    let server = member_template(&cluster)["spec"]["containers"][0].take();
+    assert_eq!(server["env"][1], json!({"name": "QUORATE_CERT_SCOPE", "value": "kv-peer.ns.svc"}));
+    assert!(server["args"].as_array().unwrap().contains(&json!("--peer-cert-allowed-hostname=kv-0.kv-peer.ns.svc")));
 }

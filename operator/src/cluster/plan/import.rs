@@ -37,7 +37,7 @@ mod tests {
     #[test]
     fn cutovers() {
         let plan = |confirm: Option<&str>, import: Option<bool>| {
-            let import = import.map(|done| ImportState { done, text: "as it is".into() });
+            let import = import.map(|done| ImportState { is_standby: false, done, text: "as it is".into() });
             let confirm = confirm.map(str::to_string);
             let request =
                 Some(TaskRequest { name: "t".into(), uid: "u".into(), confirm, ask: PendingTask::Cutover { failover: false } });

@@ -16,8 +16,8 @@
 //! - a pod is forgotten only when its slot has no member;
 //! - a volume is deleted only when no member of the list wrote on it; old volumes of a task go only when the new store serves, or
 //!   are kept;
-//! - members leave for good only when fewer are wished for, when they have lost their data, or, while all are well, to join again with a
-//!   volume of another storage class.
+//! - members leave for good only when fewer are wished for, when they have lost their data, or, while all are well and a spare member has a volume
+//!   of the new storage class, to join again with one.
 
 mod import;
 mod maintenance;
@@ -31,7 +31,7 @@ mod tests;
 
 use super::step_id::StepId;
 use super::task::{ActiveTask, TaskResult, TaskStage};
-use super::view::{ClusterView, Kind, Member, Operation, Ordinal, Seconds, StatefulSetState};
+use super::view::{ClusterView, DesiredState, Kind, Member, Operation, Ordinal, Seconds, StatefulSetState};
 use crate::names::Reason;
 
 /// How often the leader is asked to hand over before the operator goes on without that.
@@ -344,6 +344,9 @@ fn journal(observed: &ClusterView, verdict: Decision) -> Plan {
 fn decide(observed: &ClusterView) -> Option<Decision> {
     let set = observed.set.as_ref()?;
     let wished = observed.wish.replicas;
+    if let Some(decision) = storage_class::stale_claim(observed, set) {
+        return Some(decision);
+    }
     if !observed.formed {
         return scale::form(observed, set);
     }
@@ -360,6 +363,9 @@ fn decide(observed: &ClusterView) -> Option<Decision> {
             .or_else(|| task::nobody(observed))
             .or_else(|| rollout::wait_for_proof(observed, set));
     };
+    let with_spare = storage_class::needs_spare(observed)
+        .then(|| ClusterView { wish: DesiredState { replicas: wished + 1, ..observed.wish.clone() }, ..observed.clone() });
+    let observed = with_spare.as_ref().unwrap_or(observed);
     let view = PlanInput { observed, set, members };
     scale::cover(&view)
         .or_else(|| rollout::mend(observed, set, members))
@@ -374,7 +380,7 @@ fn decide(observed: &ClusterView) -> Option<Decision> {
         .or_else(|| rollout::next(&view))
         .or_else(|| scale::towards(&view))
         .or_else(|| scale::leaving(&view))
-        .or_else(|| storage_class::next(&view))
+        .or_else(|| if with_spare.is_some() { storage_class::next(&view) } else { storage_class::blocked(observed) })
         .or_else(|| import::cutover(observed))
         .or_else(|| maintenance::asked(&view))
         .or_else(|| maintenance::scheduled(&view).filter(|_| !import::is_open(observed)))

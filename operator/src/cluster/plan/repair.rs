@@ -191,13 +191,11 @@ pub(super) fn forget(kind: Kind, slot: Ordinal, pod: &Pod) -> Decision {
 /// A volume beyond the wished size that no member owns any more.
 pub(super) fn unused_volume(view: &PlanInput<'_>) -> Option<Decision> {
     let observed = view.observed;
-    if !observed.wish.delete_scaled_volumes {
-        return None;
-    }
     let beyond = view.set.replicas.max(observed.wish.replicas);
     let unused = observed.slots.iter().find_map(|(slot, place)| {
         let volume = place.volume.as_ref()?;
         let free = *slot >= beyond && place.pod.is_none() && view.at(*slot).is_none();
+        let free = free && (observed.wish.delete_scaled_volumes || volume.unused);
         (free && volume.ours && !volume.terminating && !owned(view, &volume.uid)).then_some((*slot, volume))
     });
     let (slot, volume) = unused?;

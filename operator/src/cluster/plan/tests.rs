@@ -5,6 +5,7 @@
 
 mod journal;
 mod maintenance;
+mod mistakes;
 mod model;
 mod replays;
 mod tasks;
@@ -12,6 +13,7 @@ mod trouble;
 
 use std::collections::BTreeMap;
 
+use self::mistakes::MISSING_CLASS;
 use self::model::*;
 
 use super::super::maintenance::MaintenancePlan;
@@ -31,7 +33,7 @@ fn random_histories() {
 
 /// One of them. Gives all that was done.
 fn history(seed: u64, journal: fn(&mut Operation)) -> Vec<String> {
-    let mut model = Model { journal, ..Model::new(seed) };
+    let mut model = Model { journal, checks_status: seed.is_multiple_of(4), ..Model::new(seed) };
     for _ in 0..250 {
         model.pass();
         model.ask_for_help();
@@ -49,6 +51,9 @@ fn history(seed: u64, journal: fn(&mut Operation)) -> Vec<String> {
     model.wish.replicas = [1, 3, 5, 7][usize::try_from(model.dice.below(4)).unwrap()];
     if model.broken == Some(model.template) {
         model.template += 1;
+    }
+    if model.class == MISSING_CLASS {
+        model.class = 0;
     }
     let mut rounds = 0;
     loop {
@@ -139,7 +144,7 @@ fn lost_quorum_is_left_alone() {
     let mut model = settled(3);
     for slot in [0, 1] {
         let uid = model.id();
-        model.volumes.insert(slot, ModelVolume { uid, name: uid, terminating: false, disk: Disk::Empty, outdated: false });
+        model.volumes.insert(slot, ModelVolume { uid, name: uid, terminating: false, disk: Disk::Empty, class: 0 });
     }
     for _ in 0..300 {
         model.pass();
@@ -179,12 +184,12 @@ fn other_resources() {
     }
 }
 
-/// For another storage class every member is replaced once, the leader last; while the window is closed none is.
+/// For another storage class every member is replaced once, the leader last, and then the spare leaves; while the window is closed none is.
 #[test]
 fn another_storage_class() {
     let mut model = settled(3);
     let leader = model.leader;
-    model.volumes.values_mut().for_each(|volume| volume.outdated = true);
+    model.class = 1;
     model.wish.update_from = Some(i64::MAX);
     for _ in 0..20 {
         model.pass();
@@ -194,8 +199,8 @@ fn another_storage_class() {
     let steps = steps(&mut model);
     let removed: Vec<u64> =
         steps.iter().filter_map(|step| if let Step::Remove { member } = step { Some(*member) } else { None }).collect();
-    assert_eq!((removed.len(), removed.last()), (3, Some(&leader)), "{steps:?}");
-    assert!(model.volumes.values().all(|volume| !volume.outdated));
+    assert_eq!((removed.len(), removed.get(2)), (4, Some(&leader)), "{steps:?}");
+    assert!(model.volumes.values().all(|volume| volume.class == 1));
 }
 
 /// A member without its volume is replaced with a volume of its own, once the others are a quorum.

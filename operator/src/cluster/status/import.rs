@@ -10,7 +10,7 @@ pub(super) fn not_yet(seen: &StatusInput<'_>) -> Option<ConditionUpdate> {
     let import = seen.observed.import.as_ref().filter(|import| !import.done)?;
     // Before the members serve, that is what is waited for.
     seen.observed.members.as_ref()?;
-    let message = format!("clients are not let in before another store is taken over: {}", import.text);
+    let message = format!("importing from the source; client access is disabled until the cutover: {}", import.text);
     Some(finding("Available", false, Reason::Importing, message))
 }
 

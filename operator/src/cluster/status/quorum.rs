@@ -91,13 +91,21 @@ fn serving(seen: &StatusInput<'_>, ill: &[String]) -> [ConditionUpdate; 3] {
     let available = if seen.survey.stopped {
         let message = "members hold different data and no majority agrees, so all requests are refused: restore a backup, or see docs/operations.md";
         finding("Available", false, Reason::MembersDiffer, message)
+    } else if seen.survey.closed {
+        finding("Available", false, Reason::HandedOver, "another cluster has taken over, so this one rejects writes")
     } else if seen.observed.upkeep.full {
         // Backups are taken of what is available, and this is.
         finding("Available", true, Reason::StoreFull, "reads work; writes that add data are refused: quota exceeded")
     } else {
         finding("Available", true, Reason::QuorumServes, "reads and writes work")
     };
+    let (voters, wanted) =
+        (seen.observed.members.iter().flatten().filter(|member| !member.learner).count(), seen.observed.wish.replicas);
     let [quorum, degraded] = match ill {
+        [] if voters < wanted as usize => [
+            finding("QuorumHealthy", true, Reason::AllHealthy, "all voters are healthy"),
+            finding("Degraded", true, Reason::MembersMissing, format!("{voters} of {wanted} members vote")),
+        ],
         [] => [
             finding("QuorumHealthy", true, Reason::AllHealthy, "all voters are healthy"),
             finding("Degraded", false, Reason::AllHealthy, "all voters are healthy"),
@@ -127,6 +135,12 @@ pub(super) fn locked_out_for(status: &ClusterStatus, seen: &StatusInput<'_>) -> 
     let known = status.conditions.iter().filter(began);
     let since = known.map(|known| known.last_transition_time.0.as_second()).max();
     since.map_or(0, |since| seen.observed.now - since)
+}
+
+/// Returns for how many seconds the quorum has been lost. `quorum` is the new condition QuorumHealthy.
+pub(super) fn lost_for(status: &ClusterStatus, seen: &StatusInput<'_>, quorum: &ConditionUpdate) -> Seconds {
+    let known = status.conditions.iter().find(|known| known.type_ == quorum.kind && known.status == "False");
+    known.filter(|_| quorum.status == Some(false)).map_or(0, |known| seen.observed.now - known.last_transition_time.0.as_second())
 }
 
 fn locked_out_text(ready: usize, seen: &StatusInput<'_>) -> String {
@@ -162,6 +176,24 @@ fn lost_text(status: &ClusterStatus, seen: &StatusInput<'_>) -> String {
         )
     });
     let alone = best.map_or_else(|| "one member".into(), |(slot, _)| seen.cluster.pod(*slot));
+    let voters = || status.members.iter().filter(|member| member.role != MemberRole::Learner.as_str());
+    let has_lost_volume = |member: &&MemberStatus| {
+        let mut written = seen.observed.volumes.iter().filter(|written| format!("{:016x}", written.member) == member.id);
+        written.any(|written| seen.observed.volume(written.slot).is_none_or(|volume| volume.lost || volume.uid != written.volume))
+    };
+    let lost: Vec<_> = voters().filter(has_lost_volume).map(|member| member.name.as_str()).collect();
+    if !lost.is_empty() && voters().count() - lost.len() <= voters().count() / 2 {
+        let recover = if lost.len() < voters().count() {
+            format!(", or continue with {alone} by a QuorateTask of type RecoverQuorum")
+        } else {
+            String::new()
+        };
+        return format!(
+            "{answering} of {needed} needed members answer{reach}. The volumes of {} are gone, so the quorum cannot return by itself: \
+                restore a backup with a QuorateRestore{recover}",
+            lost.join(", ")
+        );
+    }
     format!(
         "{answering} of {needed} needed members answer{reach}{other}. No volume is deleted: bring members back, and nothing is lost. If \
             their data is lost for good, a QuorateTask of type RecoverQuorum continues with {alone} and loses the writes that only the \

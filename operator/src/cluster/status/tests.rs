@@ -37,7 +37,20 @@ fn plan() -> Plan {
 fn told(old: &ClusterStatus, observed: &ClusterView, survey: &ClusterProbe, standing: Option<&CertificateStatus>) -> ClusterStatus {
     let cluster = validate(&sample(), Some("q:1")).unwrap();
     let plan = plan();
-    report(old, Some(1), &StatusInput { cluster: &cluster, observed, survey, plan: &plan, standing, trouble: None, failure: None })
+    report(
+        old,
+        Some(1),
+        &StatusInput {
+            cluster: &cluster,
+            observed,
+            survey,
+            plan: &plan,
+            standing,
+            trouble: None,
+            start_failure: None,
+            failure: None,
+        },
+    )
 }
 
 fn condition(status: &ClusterStatus, kind: &str) -> (String, String) {
@@ -75,7 +88,7 @@ fn one_that_begins_asleep_is_at_rest() {
     seen.wish.replicas = 0;
     assert_eq!(crate::cluster::plan::plan(&seen), plan());
     let status = told(&ClusterStatus::default(), &seen, &ClusterProbe::default(), None);
-    assert_eq!((condition(&status, "Ready"), status.phase.as_deref()), (is("False", "Hibernated"), Some("Hibernated")));
+    assert_eq!((condition(&status, "Ready"), status.phase.as_deref()), (is("True", "Hibernated"), Some("Hibernated")));
     assert!(is_settled(&status));
     seen.wish.replicas = 3;
     seen.founders = 3;
@@ -87,7 +100,7 @@ fn one_that_begins_asleep_is_at_rest() {
 fn imports() {
     let mut seen = observed();
     let mut look = |done| {
-        seen.import = Some(crate::cluster::view::ImportState { done, text: "3 revisions behind".into() });
+        seen.import = Some(crate::cluster::view::ImportState { done, is_standby: false, text: "3 revisions behind".into() });
         told(&ClusterStatus::default(), &seen, &ClusterProbe::default(), None)
     };
     let status = look(false);
@@ -195,6 +208,7 @@ fn given_certificates_that_end_are_told() {
         let standing = CertificateStatus::Given { flaw, not_after, authority_not_after: not_after, handed: None };
         let survey = ClusterProbe::default();
         let seen = StatusInput {
+            start_failure: None,
             cluster: &cluster,
             observed: &observed,
             survey: &survey,

@@ -40,8 +40,8 @@ pub(super) struct ModelVolume {
     pub(super) name: u64,
     pub(super) terminating: bool,
     pub(super) disk: Disk,
-    /// Of another storage class than the one that is wished for.
-    pub(super) outdated: bool,
+    /// Its storage class.
+    pub(super) class: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -80,6 +80,10 @@ pub(super) struct Model {
     pub(super) now: i64,
     pub(super) wish: DesiredState,
     pub(super) template: u64,
+    /// Each round also compares the status with the truth.
+    pub(super) checks_status: bool,
+    /// The storage class in the spec.
+    pub(super) class: u64,
     /// Templates of this number do not start.
     pub(super) broken: Option<u64>,
     /// The newest template differs from the one before in resources alone; and whether Kubernetes lets pods have them.
@@ -131,6 +135,8 @@ impl Model {
             now: 1000,
             wish: DesiredState { replicas, ..DesiredState::default() },
             template: 1,
+            checks_status: false,
+            class: 0,
             broken: None,
             resizes: false,
             resize_works: true,
@@ -229,7 +235,7 @@ impl Model {
                     name,
                     terminating: false,
                     disk: Disk::Empty,
-                    outdated: false,
+                    class: self.class,
                 });
                 let starting = 1 + self.dice.below(4);
                 let pod = ModelPod {
@@ -262,6 +268,13 @@ impl Model {
         }
         let (pods, volumes) = (&self.pods, &mut self.volumes);
         volumes.retain(|slot, volume| !volume.terminating || pods.contains_key(slot));
+        // The claim of a pod that was never scheduled goes at once, and the StatefulSet creates it again.
+        for slot in 0..self.replicas {
+            if self.volumes.get(&slot).is_some_and(|volume| volume.terminating && volume.class == MISSING_CLASS) {
+                let uid = self.id();
+                self.volumes.insert(slot, ModelVolume { uid, name: uid, terminating: false, disk: Disk::Empty, class: self.class });
+            }
+        }
         self.run_pods();
         if !self.formed {
             let all = (0..self.founders).all(|slot| self.pods.get(&slot).is_some_and(|pod| pod.at_gate));
@@ -303,6 +316,10 @@ impl Model {
             let pod = pods.get_mut(&slot).unwrap();
             pod.cut = pod.cut.saturating_sub(1);
             pod.at_gate = false;
+            if volume.class == MISSING_CLASS {
+                pod.starting = 1;
+                continue;
+            }
             if pod.starting > 1 {
                 pod.starting -= 1;
                 continue;
@@ -387,7 +404,9 @@ impl Model {
                 ours: true,
                 name: volume.name.to_string(),
                 size: "8Gi".into(),
-                outdated: volume.outdated,
+                outdated: volume.class != self.class,
+                unused: volume.class == MISSING_CLASS,
+                stale: volume.class == MISSING_CLASS && self.class != MISSING_CLASS,
             });
         }
         let member = |member: &ModelMember| Member {
@@ -447,6 +466,9 @@ impl Model {
         let outside = if self.wish.paused { None } else { self.outside() };
         let observed = ClusterView { outside, ..self.look() };
         let plan = plan(&observed);
+        if self.checks_status {
+            self.judge_status(&observed, &plan);
+        }
         self.record(&observed, &plan);
         if plan.step != Step::Nothing && !dies {
             self.note(format!(
@@ -557,7 +579,8 @@ impl Model {
         let member = self.members[at].clone();
         let lost = !self.holds_data(&member);
         let makes_way = member.learner && !self.healthy(&member) && self.voters().any(|voter| !self.holds_data(voter));
-        let moves = self.volumes.get(&member.slot).is_some_and(|volume| volume.outdated)
+        let moves = self.volumes.get(&member.slot).is_some_and(|volume| volume.class != self.class)
+            && self.voters().count() > self.wish.replicas as usize
             && self.members.iter().all(|one| self.healthy(one));
         self.require(
             lost || makes_way || moves || member.slot >= self.wish.replicas,
@@ -579,7 +602,7 @@ impl Model {
             && self.members.iter().all(|member| !member.learner && member.slot < wished && self.healthy(member));
         let volumes = self.volumes.keys().copied().eq(slots());
         // The only member has nobody to learn from.
-        let moved = wished == 1 || self.volumes.values().all(|volume| !volume.outdated);
+        let moved = wished == 1 || self.volumes.values().all(|volume| volume.class == self.class);
         let asked = self.task.is_some() || self.request.is_some();
         !asked && moved && self.replicas == wished && pods && members && volumes && self.pods.len() == slots().len()
     }

@@ -122,7 +122,7 @@ impl Model {
             TaskStage::Filling if !is_old && !self.withdrawn => {
                 let Some(volume) = known else {
                     let (uid, name) = (self.id(), self.id());
-                    self.volumes.insert(slot, ModelVolume { uid, name, terminating: false, disk: Disk::Empty, outdated: false });
+                    self.volumes.insert(slot, ModelVolume { uid, name, terminating: false, disk: Disk::Empty, class: 0 });
                     return Some(ExternalStep::Busy("fill".into()));
                 };
                 if matches!(volume.disk, Disk::Restored(_)) {
@@ -159,7 +159,7 @@ impl Model {
                         let (uid, name) = (self.id(), old.volume.parse().unwrap());
                         // One that was deleted by hand before it could be put aside is not there.
                         let Some(disk) = self.aside.remove(&name) else { return Some(ExternalStep::Done) };
-                        self.volumes.insert(slot, ModelVolume { uid, name, terminating: false, disk, outdated: false });
+                        self.volumes.insert(slot, ModelVolume { uid, name, terminating: false, disk, class: 0 });
                         Some(ExternalStep::Busy("claim".into()))
                     }
                 }

@@ -85,8 +85,8 @@ impl Model {
                 self.note("withdrawn".into());
             }
             17 => {
-                self.volumes.values_mut().for_each(|volume| volume.outdated = true);
-                self.note("another storage class".into());
+                self.class = [0, 1, 2, MISSING_CLASS][usize::try_from(self.dice.below(4)).unwrap()];
+                self.note(format!("storage class {}", self.class));
             }
             16 => {
                 self.deaf = 1 + self.dice.below(80);

@@ -1,0 +1,30 @@
+//! Reports whether the Secrets and the volume claim of a QuorateBackupStore exist.
+
+use std::time::Duration;
+
+use kube::Api;
+
+use crate::cluster::agent_job::references;
+use crate::cluster::{Error, ReconcileContext};
+use crate::conditions::{self, set_condition};
+use crate::crd::QuorateBackupStore;
+
+/// The referenced objects are not watched.
+const READY_INTERVAL: Duration = Duration::from_secs(300);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Updates the status of one store and returns the time until the next check.
+pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
+    let api: Api<QuorateBackupStore> = Api::namespaced(context.client.clone(), namespace);
+    let Some(store) = api.get_opt(name).await? else { return Ok(READY_INTERVAL) };
+    let missing = references::read(&context.client, namespace, &store.spec, None).await?.missing;
+    let mut status = store.status.clone().unwrap_or_default();
+    status.observed_generation = store.metadata.generation;
+    let (reason, message) = match &missing {
+        Some(missing) => ("ReferenceMissing", missing.as_str()),
+        None => ("ReferencesResolved", "the referenced objects exist; only a backup tests access to the storage"),
+    };
+    set_condition(&mut status.conditions, "Ready", missing.is_none(), reason, message, store.metadata.generation, crate::now());
+    conditions::write(&api, &store, status).await?;
+    Ok(if missing.is_none() { READY_INTERVAL } else { RETRY_INTERVAL })
+}

@@ -1,0 +1,115 @@
+//! Chooses the spec that a reconcile works with.
+//!
+//! A changed spec takes effect only if it is valid and the API server accepts its objects in a dry
+//! run. Otherwise the last valid spec, `status.appliedSpec`, stays in effect, so that repair,
+//! certificate renewal and backups continue.
+
+use kube::ResourceExt;
+
+use super::build::{self, TEMPLATE_ANNOTATION};
+use super::observe::ObservedObjects;
+use super::validate::{ValidatedCluster, ValidationError, step, validate};
+use super::{Error, ReconcileContext, adoption, apply, dry_run, error, inherit, secrets};
+use crate::crd::{QuorateCluster, QuorateClusterSpec};
+use crate::names::Reason;
+
+/// The spec in effect, and the objects that exist.
+pub(super) struct Admitted {
+    pub cluster: ValidatedCluster,
+    pub objects: ObservedObjects,
+    /// Why the current spec is not in effect.
+    pub rejection: Option<(Reason, String)>,
+}
+
+/// Returns the cluster as the other controllers must see it: with the last valid spec, if there is one.
+pub fn in_effect(object: &QuorateCluster, default_image: Option<&str>) -> Result<ValidatedCluster, ValidationError> {
+    validate(last_valid(object).as_ref().unwrap_or(object), default_image)
+}
+
+/// Returns the cluster with its last valid spec. `paused` always applies at once.
+pub fn last_valid(object: &QuorateCluster) -> Option<QuorateCluster> {
+    let status = object.status.as_ref().filter(|status| status.cluster_id.is_some())?;
+    let spec: QuorateClusterSpec = serde_json::from_value(status.applied_spec.clone()?).ok()?;
+    Some(QuorateCluster { spec: QuorateClusterSpec { paused: object.spec.paused, ..spec }, ..object.clone() })
+}
+
+pub(super) async fn admit(context: &ReconcileContext, object: &QuorateCluster) -> Result<Admitted, Error> {
+    let fallback = last_valid(object).filter(|valid| valid.spec != object.spec);
+    let attempt = async {
+        let (cluster, objects) = resolve(context, object).await?;
+        if fallback.is_some() && !object.spec.paused {
+            rehearse(context, &cluster, &objects).await?;
+        }
+        Ok(Admitted { cluster, objects, rejection: None })
+    };
+    match (attempt.await, &fallback) {
+        (Err(failure), Some(valid)) if error::reason_of(&failure).1 => {
+            let (cluster, objects) = resolve(context, valid).await?;
+            let message = format!("{failure}. The last valid spec stays in effect");
+            Ok(Admitted { cluster, objects, rejection: Some((error::reason_of(&failure).0, message)) })
+        }
+        (result, _) => result,
+    }
+}
+
+/// Validates `object`, reads its objects, and fills in what the spec leaves open.
+pub(crate) async fn resolve(
+    context: &ReconcileContext,
+    object: &QuorateCluster,
+) -> Result<(ValidatedCluster, ObservedObjects), Error> {
+    let client = &context.client;
+    let status = object.status.clone().unwrap_or_default();
+    let mut cluster = validate(object, context.default_image.as_deref())?;
+    cluster.listen = context.listen;
+    cluster.volume_node_labels.clone_from(&context.volume_node_labels);
+    if !build::has_server(&cluster) {
+        return Err(ValidationError::NoServer.into());
+    }
+    let adopts = cluster.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes);
+    if adopts && !cluster.spec.paused && status.cluster_id.is_none() {
+        adoption::adopt_pods(client, &cluster).await?;
+    }
+    let objects = ObservedObjects::read(client, &cluster, &status.volumes).await?;
+    inherit::unset_fields(&mut cluster, &objects, status.cluster_id.is_some());
+    // A cluster that has data keeps the user that owns its files.
+    if objects.set.is_none() && status.cluster_id.is_none() && !cluster.has_assigned_user_ids {
+        cluster.has_assigned_user_ids = is_openshift(client).await?;
+    }
+    if status.cluster_id.is_some() || adopts {
+        step(objects.versions(&status).iter().map(String::as_str), &cluster.image)?;
+    }
+    Ok((cluster, objects))
+}
+
+async fn is_openshift(client: &kube::Client) -> kube::Result<bool> {
+    Ok(client.list_api_groups().await?.groups.iter().any(|group| group.name == "security.openshift.io"))
+}
+
+/// Fails if an object of the changed spec would be rejected.
+async fn rehearse(context: &ReconcileContext, cluster: &ValidatedCluster, objects: &ObservedObjects) -> Result<(), Error> {
+    let client = &context.client;
+    secrets::check(client, cluster).await?;
+    let ticket = build::ticket(cluster, false, 0..cluster.replicas());
+    for object in build::surroundings(cluster, &ticket, 0) {
+        match object["kind"].as_str() {
+            // Kubernetes rejects a pod whose account does not exist.
+            Some("ServiceAccount") => drop(apply::apply(client, cluster, &context.applied, &object).await?),
+            _ => apply::rehearse(client, cluster, &object).await?,
+        }
+    }
+    let (mut set, hash) = build::stateful_set(cluster, 0, &cluster.spec.storage.size);
+    if let Some(existing) = objects.set.as_ref().and_then(|set| set.spec.as_ref()) {
+        // The claim template is immutable. A changed one goes into a new StatefulSet.
+        set["spec"]["volumeClaimTemplates"] = serde_json::json!(existing.volume_claim_templates);
+    }
+    apply::rehearse(client, cluster, &set).await?;
+    let claim = objects.claims.values().next();
+    if let Some(claim) = claim.filter(|_| !objects.has_claim_template(cluster)) {
+        let new = build::claim(cluster, "", &objects.claim_size(cluster));
+        dry_run::create(client, cluster, new, dry_run::Replaces::Claim(claim)).await?;
+    }
+    if let Some(pod) = objects.pods.values().find(|pod| pod.annotations().get(TEMPLATE_ANNOTATION) != Some(&hash)) {
+        dry_run::member(client, cluster, Some(pod)).await?;
+    }
+    Ok(())
+}

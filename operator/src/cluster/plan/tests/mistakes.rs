@@ -1,0 +1,102 @@
+//! Mistakes in the spec: a storage class that gives no volume, and pods that never start.
+
+use super::super::super::status::{self, StatusInput};
+use super::super::super::validate::{tests::sample, validate};
+use super::*;
+use crate::crd::ClusterStatus;
+use crate::member_client::ClusterProbe;
+
+/// The class for which no volume is ever provisioned.
+pub(super) const MISSING_CLASS: u64 = 99;
+
+impl Model {
+    /// Reports the status, and compares its conditions with the model's truth.
+    pub(super) fn judge_status(&self, observed: &ClusterView, plan: &Plan) {
+        let (cluster, survey) = (validate(&sample(), Some("q:1")).unwrap(), ClusterProbe::default());
+        let seen = StatusInput {
+            cluster: &cluster,
+            observed,
+            survey: &survey,
+            plan,
+            standing: None,
+            trouble: None,
+            start_failure: None,
+            failure: None,
+        };
+        let status = status::report(&ClusterStatus::default(), Some(1), &seen);
+        let has = |kind: &str, value: &str| status.conditions.iter().any(|known| known.type_ == kind && known.status == value);
+        let healthy = self.voters().filter(|member| self.healthy(member)).count();
+        let wished = self.wish.replicas as usize;
+        self.require(!has("Available", "True") || self.has_quorum(), "Available means that a quorum serves");
+        if observed.members.is_some() {
+            self.require(has("Degraded", "True") || healthy >= wished, "missing or unhealthy voters mean Degraded");
+        }
+        if has("Ready", "True") && wished == 0 {
+            self.require(self.pods.is_empty(), "a hibernated cluster is Ready once its pods are gone");
+        } else if has("Ready", "True") && !self.wish.paused && self.wish.update_from.is_none() {
+            let has_pods = self.pods.values().all(|pod| pod.template == self.template);
+            let has_volumes = self.volumes.iter().all(|(slot, volume)| *slot >= self.replicas || volume.class == self.class);
+            self.require(healthy == wished && has_pods && has_volumes, "Ready means that the cluster matches its spec");
+        }
+    }
+
+    fn run(&mut self, rounds: u32) {
+        for _ in 0..rounds {
+            self.pass();
+            self.operate(false);
+        }
+    }
+}
+
+#[test]
+fn missing_class_removes_no_member_and_its_revert_heals() {
+    for delete_scaled_volumes in [true, false] {
+        let mut model = settled(3);
+        model.wish.delete_scaled_volumes = delete_scaled_volumes;
+        let members = |model: &Model| model.members.iter().map(|member| member.id).collect::<Vec<_>>();
+        let before = members(&model);
+        model.class = MISSING_CLASS;
+        model.run(200);
+        assert_eq!(members(&model), before);
+        model.class = 0;
+        steps(&mut model);
+        assert_eq!(members(&model), before);
+    }
+}
+
+#[test]
+fn corrected_class_lets_a_new_cluster_form() {
+    let mut model = Model::new(3);
+    model.class = MISSING_CLASS;
+    model.run(50);
+    assert!(!model.formed);
+    model.class = 0;
+    steps(&mut model);
+}
+
+/// Nothing fails but the spec, which changes and is reverted at any moment.
+#[test]
+fn mistakes_cost_at_most_one_voter_and_class_changes_cost_none() {
+    for seed in 0..60 {
+        let replicas = [3, 5][seed as usize % 2];
+        let mut model = settled(replicas);
+        model.dice = Model::new(seed).dice;
+        let changes_pods = seed % 4 >= 2;
+        (model.broken, model.checks_status) = (Some(2), true);
+        for _ in 0..300 {
+            match model.dice.below(40) {
+                0 => model.class = MISSING_CLASS,
+                1 | 2 => model.class = model.dice.below(3),
+                3 | 4 if changes_pods => model.template = 1 + model.dice.below(3),
+                _ => {}
+            }
+            model.pass();
+            let dies = model.dice.one_in(8);
+            model.operate(dies);
+            let healthy = model.voters().filter(|member| model.healthy(member)).count();
+            model.require(healthy + usize::from(changes_pods) >= replicas as usize, "enough voters stay healthy");
+        }
+        (model.class, model.template) = (0, 1);
+        steps(&mut model);
+    }
+}
