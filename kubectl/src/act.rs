@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
-use quorate_operator::crd::{QuorateBackup, QuorateCluster, QuorateRestore, QuorateTask};
+use quorate_operator::crd::{QuorateBackup, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateTask};
 use quorate_operator::names::{ImportPhase, Phase};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -87,7 +87,10 @@ impl Place {
                 told = line;
             }
             match Phase::parse(phase) {
-                Some(Phase::Succeeded) if !proof || is_proved(&status) => return Ok(()),
+                Some(Phase::Succeeded) if !proof || verified(&status) == Some("True") => return Ok(()),
+                Some(Phase::Succeeded) if verified(&status) == Some("False") => {
+                    return Err(format!("{kind} {name} failed its verification: {step}").into());
+                }
                 Some(Phase::Failed) => return Err(format!("{kind} {name} failed: {step}").into()),
                 _ => tokio::time::sleep(PAUSE).await,
             }
@@ -96,6 +99,18 @@ impl Place {
 
     async fn cluster(&self, name: &str) -> Result<QuorateCluster, Failure> {
         Ok(self.api::<QuorateCluster>().get(name).await?)
+    }
+
+    /// Fails if a named object does not exist; the operator would wait for it indefinitely.
+    async fn require<K>(&self, name: Option<&str>) -> Result<(), Failure>
+    where
+        K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()> + DeserializeOwned + Clone + std::fmt::Debug,
+    {
+        let Some(name) = name else { return Ok(()) };
+        match self.api::<K>().get(name).await {
+            Err(error) if !quorate_operator::kubernetes::is_rbac_denial(&error) => Err(error.into()),
+            _ => Ok(()),
+        }
     }
 
     /// Asks for the cluster's name after saying what it costs, unless that is known.
@@ -122,9 +137,9 @@ fn message(status: &Value) -> Option<String> {
     Some(find("Verified").or_else(|| find("Complete"))?["message"].as_str()?.to_string())
 }
 
-fn is_proved(status: &Value) -> bool {
-    let mut conditions = status["conditions"].as_array().into_iter().flatten();
-    conditions.any(|condition| condition["type"] == "Verified" && condition["status"] != "Unknown")
+/// Returns the status of the condition Verified.
+fn verified(status: &Value) -> Option<&str> {
+    status["conditions"].as_array()?.iter().find(|condition| condition["type"] == "Verified")?["status"].as_str()
 }
 
 /// A resource for a cluster, under a name of its own.
@@ -137,6 +152,7 @@ fn new(kind: &str, cluster: &str, spec: Value) -> Value {
 impl Backup {
     pub async fn run(&self, place: &Place) -> Result<(), Failure> {
         place.cluster(&self.name).await?;
+        place.require::<QuorateBackupStore>(Some(&self.store)).await?;
         let spec = json!({"clusterRef": {"name": self.name}, "storeRef": {"name": self.store}, "verify": self.verify});
         place.carry_out::<QuorateBackup>(new("QuorateBackup", &self.name, spec), self.verify).await
     }
@@ -159,6 +175,8 @@ impl Restore {
 
     pub async fn run(&self, place: &Place) -> Result<(), Failure> {
         let cluster = place.cluster(&self.name).await?;
+        place.require::<QuorateBackup>(self.backup.as_deref()).await?;
+        place.require::<QuorateBackupStore>(self.store.as_deref()).await?;
         let id = cluster.status.and_then(|status| status.cluster_id);
         let id =
             id.ok_or("the cluster has no data yet: to start from a backup, name it in spec.bootstrap.restore of a new cluster")?;
@@ -179,6 +197,7 @@ pub struct Failover {
 }
 
 pub async fn cutover(place: &Place, name: &str) -> Result<(), Failure> {
+    place.cluster(name).await?;
     let spec = json!({"clusterRef": {"name": name}, "type": "Cutover"});
     place.carry_out::<QuorateTask>(new("QuorateTask", name, spec), false).await
 }
@@ -208,6 +227,7 @@ fn slot(cluster: &str, member: &str) -> Option<u32> {
 
 pub async fn promote(place: &Place, name: &str, member: &str) -> Result<(), Failure> {
     let slot = slot(name, member).ok_or_else(|| format!("{member} is not a member of {name}: give one as {name}-1 or 1"))?;
+    place.cluster(name).await?;
     let spec = json!({"clusterRef": {"name": name}, "type": "MoveLeader", "moveLeader": {"slot": slot}});
     place.carry_out::<QuorateTask>(new("QuorateTask", name, spec), false).await
 }

@@ -2,17 +2,18 @@
 //! the operator does the work.
 
 mod act;
+mod connection;
 mod logs;
 mod report;
 mod status;
 
 use std::io::Write;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
-use kube::config::KubeConfigOptions;
-use kube::{Client, Config};
+use kube::Client;
 
 /// Manages Quorate clusters.
 #[derive(Debug, Parser)]
@@ -21,9 +22,11 @@ struct Arguments {
     /// The clusters' namespace; default: the context's
     #[arg(short, long, global = true, value_name = "NAME")]
     namespace: Option<String>,
-    /// The context of the kubeconfig file
-    #[arg(long, global = true, value_name = "NAME")]
-    context: Option<String>,
+    /// Fail after this time, such as 10m; the operation itself continues. Default: no limit
+    #[arg(long, global = true, value_name = "DURATION", value_parser = connection::parse_duration)]
+    timeout: Option<Duration>,
+    #[command(flatten)]
+    connection: connection::Connection,
     #[command(subcommand)]
     command: Command,
 }
@@ -37,6 +40,9 @@ enum Command {
         /// In all namespaces
         #[arg(short = 'A', long, conflicts_with = "name")]
         all_namespaces: bool,
+        /// Print a list of the clusters and their backup schedules as objects
+        #[arg(short, long, value_name = "FORMAT")]
+        output: Option<status::Format>,
     },
     /// Take a backup now, and wait for it
     Backup(act::Backup),
@@ -104,6 +110,11 @@ fn is_over(failure: &Failure) -> bool {
     failure.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
 }
 
+/// Returns the text of a failure without kube's debug dump.
+fn message(failure: &Failure) -> String {
+    failure.downcast_ref().map_or_else(|| failure.to_string(), quorate_operator::kubernetes::message)
+}
+
 /// The API server, and where clusters are looked for.
 struct Place {
     client: Client,
@@ -117,15 +128,11 @@ async fn run(arguments: Arguments) -> Result<(), Failure> {
         std::io::stdout().write_all(&script)?;
         return Ok(());
     }
-    let options = KubeConfigOptions { context: arguments.context, ..KubeConfigOptions::default() };
-    let config = match options.context {
-        Some(_) => Config::from_kubeconfig(&options).await?,
-        None => Config::infer().await?,
-    };
+    let config = arguments.connection.config().await?;
     let namespace = arguments.namespace.unwrap_or_else(|| config.default_namespace.clone());
     let place = Place { client: Client::try_from(config)?, namespace };
     match arguments.command {
-        Command::Status { name, all_namespaces } => status::show(&place, name.as_deref(), all_namespaces).await,
+        Command::Status { name, all_namespaces, output } => status::show(&place, name.as_deref(), all_namespaces, output).await,
         Command::Backup(backup) => backup.run(&place).await,
         Command::Restore(restore) => restore.run(&place).await,
         Command::Promote { name, member } => act::promote(&place, &name, &member).await,
@@ -150,11 +157,13 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    match runtime.block_on(run(arguments)) {
+    let timeout = arguments.timeout.filter(|timeout| !timeout.is_zero()).unwrap_or(Duration::MAX);
+    let timed_out = |_| Err("timed out; an operation that was started continues: follow it with kubectl quorate status".into());
+    match runtime.block_on(async { tokio::time::timeout(timeout, run(arguments)).await.unwrap_or_else(timed_out) }) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if is_over(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("error: {error}");
+            eprintln!("error: {}", message(&error));
             ExitCode::FAILURE
         }
     }

@@ -34,7 +34,7 @@ where
         Ok::<_, Failure>(())
     };
     if let Err(error) = written.await {
-        eprintln!("leaving out {plural}: {error}");
+        eprintln!("leaving out {plural}: {}", super::message(&error));
     }
 }
 

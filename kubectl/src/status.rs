@@ -4,28 +4,57 @@ use std::fmt::Write;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::ListParams;
+use kube::core::DeserializeGuard;
 use kube::{Api, ResourceExt};
 use quorate_operator::crd::{QuorateBackupSchedule, QuorateCluster};
 use quorate_operator::names::Reason;
+use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use super::{Failure, Place, say};
 
+/// A format for programs.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub enum Format {
+    Json,
+    Yaml,
+}
+
+/// Lists a kind. An object that cannot be read is reported and left out.
+async fn list<K>(place: &Place, all: bool) -> kube::Result<Vec<K>>
+where
+    K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()> + DeserializeOwned + Clone + std::fmt::Debug,
+{
+    let client = place.client.clone();
+    let api: Api<DeserializeGuard<K>> = if all { Api::all(client) } else { Api::namespaced(client, &place.namespace) };
+    let readable = |object: DeserializeGuard<K>| {
+        let name = object.name_any();
+        object.0.inspect_err(|invalid| eprintln!("warning: cannot read {} {name}: {}", K::kind(&()), invalid.error)).ok()
+    };
+    Ok(api.list(&ListParams::default()).await?.into_iter().filter_map(readable).collect())
+}
+
 /// Prints it.
-pub async fn show(place: &Place, name: Option<&str>, all: bool) -> Result<(), Failure> {
-    let client = || place.client.clone();
-    let (clusters, schedules): (Api<QuorateCluster>, Api<QuorateBackupSchedule>) = match all {
-        true => (Api::all(client()), Api::all(client())),
-        false => (Api::namespaced(client(), &place.namespace), Api::namespaced(client(), &place.namespace)),
+pub async fn show(place: &Place, name: Option<&str>, all: bool, format: Option<Format>) -> Result<(), Failure> {
+    let found: Vec<QuorateCluster> = match name {
+        Some(name) => vec![Api::namespaced(place.client.clone(), &place.namespace).get(name).await?],
+        None => list(place, all).await?,
     };
-    let found = match name {
-        Some(name) => vec![clusters.get(name).await?],
-        None => clusters.list(&ListParams::default()).await?.items,
-    };
+    let mut schedules: Vec<QuorateBackupSchedule> = list(place, all).await?;
+    if let Some(format) = format {
+        schedules.retain(|schedule| name.is_none_or(|name| schedule.spec.cluster_ref.name == name));
+        let items: Vec<_> = found.iter().map(|one| json!(one)).chain(schedules.iter().map(|one| json!(one))).collect();
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
+        let text = match format {
+            Format::Json => format!("{list:#}"),
+            Format::Yaml => serde_yaml_ng::to_string(&list)?,
+        };
+        return Ok(say(text.trim_end())?);
+    }
     if found.is_empty() {
         say(format_args!("no QuorateCluster{}", if all { "".into() } else { format!(" in namespace {}", place.namespace) }))?;
         return Ok(());
     }
-    let schedules = schedules.list(&ListParams::default()).await?.items;
     let told: Vec<String> = found.iter().map(|cluster| describe(cluster, &schedules)).collect();
     Ok(say(told.join("\n").trim_end())?)
 }
@@ -37,7 +66,8 @@ fn is_bad(condition: &Condition) -> bool {
         Some(Reason::Hibernated | Reason::Forming | Reason::Waking | Reason::SpecPaused)
     );
     let bad = match condition.type_.as_str() {
-        "Degraded" | "Stalled" => condition.status == "True",
+        "Degraded" => condition.status == "True",
+        "Stalled" => condition.status != "False",
         "Progressing" | "Paused" => false,
         _ => condition.status != "True",
     };
@@ -86,8 +116,11 @@ fn describe(cluster: &QuorateCluster, schedules: &[QuorateBackupSchedule]) -> St
             .and_then(|kept| kept.covered_until.clone())
             .map(|until| format!(", every change until {}", until.0));
         writeln!(out, "  backups by {}: last {last}{}", schedule.name_any(), covered.unwrap_or_default()).expect("text takes text");
-        // It says the same under its old name.
-        let told = known.conditions.iter().filter(|condition| condition.type_ != "Flowing" && is_bad(condition));
+        // These repeat ContinuousBackup and Ready.
+        let told = known
+            .conditions
+            .iter()
+            .filter(|condition| !["Flowing", "Valid", "Stalled"].contains(&condition.type_.as_str()) && is_bad(condition));
         for condition in told {
             writeln!(out, "  ! {} ({}): {}", condition.type_, condition.reason, condition.message).expect("text takes text");
         }
@@ -100,8 +133,6 @@ fn describe(cluster: &QuorateCluster, schedules: &[QuorateBackupSchedule]) -> St
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn condition(kind: &str, status: &str, reason: &str, message: &str) -> serde_json::Value {
