@@ -53,6 +53,8 @@ def rendered(image: str) -> list[Object]:
     values = [f"--set=image.registry={registry}", f"--set=image.repository={path}", f"--set=image.tag={tag}"]
     # OpenShift gives each namespace user ids of its own and refuses others; elsewhere the image names its user.
     values.append("--set=podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null")
+    # This renders the namespaced rules as a Role, which OLM grants only in the target namespaces.
+    values.append(f"--set=watchNamespaces={{{PACKAGE}}}")
     arguments = [helm, "template", PACKAGE, str(CHART), "--namespace", PACKAGE, *values]
     text = subprocess.run(arguments, check=True, stdout=subprocess.PIPE, text=True).stdout
     return [document for document in yaml.safe_load_all(text) if document]
@@ -105,6 +107,7 @@ def version_of_operator(objects: list[Object], image: str) -> Object:
                 "categories": "Database",
                 "containerImage": image,
                 "description": chart["description"],
+                "olm.skipRange": f"<{chart['version']}",
             },
         },
         "spec": {
