@@ -60,7 +60,7 @@ taken_over() {
   import_load &
   within 20 written 20 && k apply -f "$here/objects/imported.yaml" && within 60 is ImportFailed stalled_for && resource '.status.import.error' | grep 'secret old-client is not there' || { shown quoratecluster taker; return 1; }
   (KEYS=$OLD secret_of old-client tls) && k create secret generic old-root --from-literal=username=root --from-literal=password=secret && within 180 caught_up && take_keys &&
-    is 0 clients_led_to && is False condition Ready && import_pod_killed || { shown quoratecluster taker; return 1; }
+    is 0 clients_led_to && is False condition Available && within 30 is True condition Ready && import_pod_killed || { shown quoratecluster taker; return 1; }
   k apply -f - <<<'{"apiVersion": "quorate.io/v1alpha1", "kind": "QuorateTask", "metadata": {"name": "take-over"}, "spec": {"clusterRef": {"name": "taker"}, "type": "Cutover"}}' &&
     within 120 is Succeeded phase_of quoratetask take-over && within 60 settled 3 && is 3 clients_led_to || { shown quoratetask take-over; k logs -l app.kubernetes.io/component=import --tail=20; return 1; }
   within 20 written $(($(wc -l <"$work/import-written") + 20)) && touch "$work/import-stop" && wait $! && pause=$(longest_pause) && echo "longest pause $pause ms; $(resource '.status.import | tojson')" | tee "$work/import-pause" &&

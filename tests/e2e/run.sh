@@ -32,6 +32,8 @@ mkdir -p "$work/keys"
 . "$here/certificates.sh"
 . "$here/import.sh"
 . "$here/users.sh"
+. "$here/isolation.sh"
+. "$here/mistakes.sh"
 . "$here/tenants.sh"
 . "$here/volume_snapshots.sh"
 . "$here/older.sh"
@@ -99,7 +101,17 @@ check "clients write" within 30 more_writes 50
 step "kill the leader's pod" 15 leader_killed
 step "users and roles as resources" 5 users_and_roles
 step "snapshots of volumes" 5 volumes_snapshotted
+step "peers accept only peers" 5 peers_accept_only_peers
+step "a mistyped storage class, and back" 5 mistyped_class_removes_no_member
+step "a rejected spec, and back" 8 rejected_spec_leaves_the_last_valid_one
 if [ "$tier" = full ]; then
+  step "clusters that share an issuer" 5 shared_issuer_keeps_clusters_apart
+  step "revoked credentials, also after a restore" 5 revoked_credentials_stay_revoked
+  step "members that do not start say why" 5 members_that_do_not_start_say_why
+  step "a sidecar, a pod template, a removed limit, and back" 5 pod_changes_are_applied_and_reverted
+  step "a restore is rehearsed before members stop" 5 restore_is_rehearsed_before_members_stop
+  step "Helm and Flux judge every kind correctly" 5 every_kind_is_judged_correctly
+  step "OpenShift assigns the IDs" 5 openshift_assigns_the_ids
   step "scale 3 to 5" 5 grows
   step "scale 5 to 3" 8 shrinks
   step "roll a change, leader last" 5 rolls

@@ -56,6 +56,7 @@ build_lab() {
 
 # The project's own test program changes more often than Kubernetes, so it has a key of its own.
 build_objects() { mkdir -p "$1/bin"; go_build "$here/programs" "$1/bin/" ./objects; }
+build_kstatus() { go_build "$here/programs" "$1/" ./kstatus; }
 
 case ${1:-} in
 '')
@@ -66,9 +67,13 @@ case ${1:-} in
   dir=$(once lab-objects "$(key_of "$here"/programs/go.{mod,sum} "$here"/programs/objects/*.go <(declare -f build_objects))" build_objects)
   echo "$dir/bin/objects"
   ;;
+--kstatus)
+  dir=$(once lab-kstatus "$(key_of "$here"/programs/go.{mod,sum} "$here"/programs/kstatus/main.go <(declare -f build_kstatus))" build_kstatus)
+  echo "$dir/kstatus"
+  ;;
 --snapshots)
   module=$(cd "$here/snapshots" && go mod download -json github.com/kubernetes-csi/external-snapshotter/client/v8 | jq -er .Dir) || die "cannot get the definitions of VolumeSnapshots"
   echo "$module/config/crd"
   ;;
-*) die "usage: build.sh [--objects|--snapshots]" ;;
+*) die "usage: build.sh [--objects|--kstatus|--snapshots]" ;;
 esac

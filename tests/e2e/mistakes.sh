@@ -1,0 +1,110 @@
+# shellcheck shell=bash disable=SC2154,SC2034 # run.sh sets the variables, and ask.sh reads CLUSTER and KEYS.
+# mistakes.sh     steps that make an ordinary mistake, read the status, and revert it. Source it after isolation.sh.
+
+# says TYPE TEXT: the message of the cluster's condition contains TEXT.
+says() { resource ".status.conditions[]? | select(.type == \"$1\") | .message" | grep -F -- "$2"; }
+# verdict_on KIND NAME: prints how Helm and Flux judge the object.
+verdict_on() { k get "$1" "$2" -o json | "$("$here/../kubernetes/build.sh" --kstatus)"; }
+member_ids() { members | jq -r '[.members[].ID] | sort | join(" ")'; }
+
+# Works on the cluster that clients write to.
+mistyped_class_removes_no_member() {
+  local before volumes
+  before=$(member_ids) && volumes=$(volumes) && change '{"storage":{"storageClassName":"shraed"}}' &&
+    within 40 says Stalled '"shraed" not found' && is "$before" member_ids &&
+    change '{"storage":{"storageClassName":null}}' && within 90 settled 3 && within 30 is "$volumes" volumes && is "$before" member_ids
+}
+
+# Works on the cluster that clients write to. No member may restart, and repair and backups continue.
+rejected_spec_leaves_the_last_valid_one() {
+  local before uid overrides
+  before=$(pod_uids) || return 1
+  for overrides in '{"hostNetwork":true}' '{"dnsPolcy":"Default"}' '{"dnsPolicy":"Sometimes"}' '{"containers":[{"name":"quorate","\u0024patch":"delete"}]}'; do
+    change '{"pod":{"overrides":null}}' && within 30 settled 3 && change "{\"pod\":{\"overrides\":$overrides}}" &&
+      within 30 says Stalled 'The last valid spec stays in effect' && ! says Stalled 'Status {' && is True condition Available || return 1
+  done
+  is Failed verdict_on quoratecluster "$CLUSTER" && is "$before" pod_uids && store_here && backed_up despite &&
+    uid=$(uid_of pod "$CLUSTER-1") && k delete pod "$CLUSTER-1" && within 60 replaced pod "$CLUSTER-1" "$uid" && within 60 is 3 ready_pods &&
+    change '{"pod":{"overrides":null}}' && within 60 settled 3 && k delete quoratebackup despite
+}
+
+# cannot_start SPEC TEXT REVERT: a new cluster names the cause, and forms once the mistake is reverted.
+cannot_start() {
+  resource_of QuorateCluster "$CLUSTER" "{replicas: 1, $1}" && within 30 says Ready "$2" && says Stalled "$2" &&
+    change "$3" && within 90 is True condition Ready && change '{"storage":{"whenDeleted":"Delete"}}' && within 30 is_reconciled &&
+    k delete quoratecluster "$CLUSTER" --cascade=foreground && within 60 is '' volumes
+}
+is_reconciled() { is true resource '.status.observedGeneration == .metadata.generation'; }
+members_that_do_not_start_say_why() {
+  local CLUSTER=stuck
+  cannot_start 'storage: {storageClassName: shraed, size: 8Ti}' '"shraed" not found' '{"storage":{"storageClassName":null,"size":"1Gi"}}' &&
+    cannot_start 'image: {tag: nowhere, pullPolicy: Never}' ErrImageNeverPull '{"image":{"tag":null}}' &&
+    cannot_start 'scheduling: {nodeSelector: {a: b}}' "didn't match Pod's node affinity" '{"scheduling":{"nodeSelector":null}}' &&
+    cannot_start 'podTemplate: {spec: {hostPID: true}}' 'violates PodSecurity' '{"podTemplate":null}'
+}
+
+container_names() { k get pod "$CLUSTER-0" -o json | jq -r '[.spec.containers[].name] | join(" ")'; }
+of_server() { k get pod "$CLUSTER-0" -o json | jq -r ".spec.containers[0] | $1"; }
+pod_changes_are_applied_and_reverted() {
+  local CLUSTER=shape KEYS image
+  local sidecar='{"name":"sidecar","image":"localhost/shell:1","command":["sleep","3600"],
+    "securityContext":{"allowPrivilegeEscalation":false,"capabilities":{"drop":["ALL"]}}}'
+  local template='{"metadata":{"labels":{"team":"a"}},"spec":{"terminationGracePeriodSeconds":3,"volumes":[{"name":"extra","emptyDir":{}}],"containers":[
+    {"name":"quorate","env":[{"name":"ROLE","value":"server"}],"volumeMounts":[{"name":"extra","mountPath":"/extra"}]},
+    {"name":"agent","env":[{"name":"ROLE","value":"agent"}],"resources":{"limits":{"memory":4294967296}}}]}}'
+  store_here && own 'replicas=1,resources.limits.cpu=500m,resources.requests.cpu=10m' && take_keys && fill 1 5 && image=$(of_server .image) || return 1
+  change '{"resources":{"limits":null}}' && within 90 is null of_server .resources.limits.cpu && within 60 settled 1 || return 1
+  change "{\"podTemplate\":$template,\"pod\":{\"overrides\":{\"containers\":[$sidecar]}}}" && within 90 is 'quorate sidecar' container_names &&
+    within 60 settled 1 && is 'POD_NAME ROLE' of_server '[.env[].name] | join(" ")' && is 5 keys_held || return 1
+  backed_up shaped && k get job shaped-backup -o json | jq -e '.spec.template |
+    .metadata.labels.team == "a" and (.spec.containers | length == 1 and .[0].env[0].value == "agent" and .[0].resources.limits.memory != null)' || return 1
+  change '{"storage":{"labels":{"tier":"gold"}},"service":{"type":"NodePort","nodePort":32379,"labels":{"tier":"gold"}}}' &&
+    within 30 is gold k get pvc data-shape-0 -o 'jsonpath={.metadata.labels.tier}' &&
+    within 30 is 32379 k get service -l tier=gold -o 'jsonpath={.items[0].spec.ports[0].nodePort}' || return 1
+  change '{"image":{"tag":"nowhere","pullPolicy":"Never"}}' && within 90 says Stalled ErrImageNeverPull &&
+    change '{"image":{"tag":null},"pod":{"overrides":null}}' && within 120 settled 1 && is "$image" of_server .image && is 5 keys_held &&
+    drop && k delete quoratebackup shaped
+}
+
+# The store's limit is below the member's request, and then a policy rejects the pod that would restore.
+restore_is_rehearsed_before_members_stop() {
+  local CLUSTER=careful KEYS before
+  local policy='{"apiVersion":"v1","kind":"LimitRange","metadata":{"name":"small"},"spec":{"limits":[{"type":"PersistentVolumeClaim","max":{"storage":"1Mi"}}]}}'
+  store_here && k patch quoratebackupstore here --type=merge -p '{"spec":{"pods":{"resources":{"limits":{"memory":"256Mi"}}}}}' &&
+    own 'replicas=1,resources.requests.memory=300Mi' && take_keys && fill 1 5 && backed_up five && fill 6 9 && before=$(pod_uids) || return 1
+  k apply -f - <<<"$policy" && restore_of five denied && within 90 is Failed phase_of quoraterestore denied && is Failed verdict_on quoraterestore denied &&
+    is "$before" pod_uids && is 9 keys_held && k delete limitrange small || return 1
+  restore_of five allowed && within 240 is Succeeded phase_of quoraterestore allowed && is Current verdict_on quoraterestore allowed && is 5 keys_held &&
+    drop && k delete quoraterestores denied allowed && k delete quoratebackups five allowed-safety && k delete quoratebackupstore here
+}
+
+every_kind_is_judged_correctly() {
+  local CLUSTER=judged KEYS
+  resource_of QuorateBackupStore late '{s3: {bucket: b, endpoint: "http://127.0.0.1:1", credentialsSecretRef: {name: absent}}}' &&
+    resource_of QuorateBackupSchedule late '{clusterRef: {name: judged}, storeRef: {name: here}, schedule: "@yearly"}' &&
+    resource_of QuorateRole late '{clusterRef: {name: judged}}' && resource_of QuorateUser late '{clusterRef: {name: judged}, deletionPolicy: Retain}' &&
+    resource_of QuorateBackup late '{clusterRef: {name: judged}, storeRef: {name: here}, verify: true}' &&
+    resource_of QuorateTask late '{clusterRef: {name: judged}, type: Compact}' || return 1
+  local kind kinds=(quoratebackupschedule quoraterole quorateuser quoratebackup quoratetask)
+  for kind in quoratebackupstore "${kinds[@]}"; do is InProgress verdict_on "$kind" late || return 1; done
+  store_here && own replicas=1 && within 30 is Current verdict_on quoratebackupstore here || return 1
+  for kind in "${kinds[@]}"; do within 120 is Current verdict_on "$kind" late || return 1; done
+  resource_of QuorateTask wrong '{clusterRef: {name: judged}, type: Compact, confirm: abc, ttlSecondsAfterFinished: 8}' &&
+    k wait --for=condition=Failed quoratetask/wrong --timeout=30s && is Failed verdict_on quoratetask wrong && within 30 gone quoratetask wrong || return 1
+  refused 'not found' kq backup judged --store nope && refused 'cannot list' kq status --as nobody &&
+    kq status judged -o json | jq -e '.items | map(.kind) == ["QuorateCluster", "QuorateBackupSchedule"]' &&
+    refused 'timed out' kq backup judged --store late --timeout 2s || return 1
+  local upgrade=(helm upgrade judged "$here/../../charts/quorate-cluster" -n demo --reuse-values --wait --timeout 60s)
+  "${upgrade[@]}" --set 'update.window.schedule=0 0 29 2 *,update.window.duration=1h,config.logLevel=warn' && is False condition UpToDate &&
+    "${upgrade[@]}" --set replicas=0 && no_pods && k delete quorateuser late --timeout=10s && drop &&
+    k delete quoratebackups --all && k delete quoratebackupstore,quoratebackupschedule,quoraterole,quoratetask late --timeout=60s
+}
+
+# The lab cannot assign IDs, so this checks only that the pods leave them open.
+openshift_assigns_the_ids() {
+  local CLUSTER=shifted KEYS
+  lab exec kubectl apply -f "$here/objects/openshift-crd.yaml" && established securitycontextconstraints.security.openshift.io &&
+    resource_of QuorateCluster shifted '{replicas: 0}' && within 30 k get statefulset shifted &&
+    k get statefulset shifted -o json | jq -e '.spec.template.spec.securityContext | .runAsNonRoot and ([.runAsUser, .runAsGroup, .fsGroup] | all(. == null))' &&
+    k delete quoratecluster shifted && lab exec kubectl delete -f "$here/objects/openshift-crd.yaml"
+}
