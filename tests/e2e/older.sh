@@ -21,7 +21,7 @@ older_release_upgraded() {
     older_cluster replicas=3 && fill 1 50 && store_here && backed_up elder-before && fill 51 60 && before=$(pods -o 'jsonpath={.items[*].metadata.uid}') || return 1
   [ -z "${CERT_MANAGER:-}" ] || { cert_manager_up && (CLUSTER=issued && older_cluster 'replicas=3,tls.mode=CertManager,tls.issuerRef.name=own' && fill 1 10); } || return 1
   helm upgrade quorate-operator "$here/../../charts/quorate-operator" -n quorate-system --wait --timeout 120s --set image.repository=localhost/quorate,image.tag=e2e,image.pullPolicy=Never &&
-    within 90 settled 3 && still 20 is "$before" pods -o 'jsonpath={.items[*].metadata.uid}' && fill 61 70 && is 70 keys_held || { shown quoratecluster elder; return 1; }
+    tr ' ' '\n' <<<"$before" > "$work/uids" && within 240 all_new && within 90 settled 3 && is localhost/quorate:older images_used && rejects 2380 elder-client-tls && fill 61 70 && is 70 keys_held || { shown quoratecluster elder; return 1; }
   if [ -n "${CERT_MANAGER:-}" ]; then
     (CLUSTER=issued KEYS=$work/keys-issued && within 60 is Steady rotation && within 60 settled 3 && is 10 keys_held && take_keys && is 10 keys_held && drop)
     cert_manager_down $? || return 1

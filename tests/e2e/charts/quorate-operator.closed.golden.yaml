@@ -59,6 +59,12 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get, patch]
+  - apiGroups: [quorate.io]
+    resources: [quorateroles, quorateusers]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [quorate.io]
+    resources: [quorateclusters]
+    verbs: [get]
 
 ---
 # Source: quorate-operator/templates/rbac.yaml
@@ -145,8 +151,12 @@ metadata:
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
-    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules, quoratetasks, quoraterestores]
+    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
     verbs: [get, list, watch]
+  # deleted after ttlSecondsAfterFinished
+  - apiGroups: [quorate.io]
+    resources: [quoratetasks, quoraterestores]
+    verbs: [get, list, watch, delete]
   - apiGroups: [quorate.io]
     resources: ["*/status"]
     verbs: [update, patch]
@@ -197,11 +207,11 @@ rules:
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, create, patch]
-  # members that serve are restarted by evicting their pods, others by deletion; both are labelled with their role; pods are made by
-  # StatefulSets alone
+  # members that serve are restarted by evicting their pods, others by deletion; both are labelled with their role; pods are created
+  # only in dry runs, before a member is stopped
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
@@ -215,7 +225,7 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # why a pod of a backup does not start
+  # why a pod does not start
   - apiGroups: [""]
     resources: [events]
     verbs: [list]
@@ -237,8 +247,12 @@ metadata:
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
-    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules, quoratetasks, quoraterestores]
+    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
     verbs: [get, list, watch]
+  # deleted after ttlSecondsAfterFinished
+  - apiGroups: [quorate.io]
+    resources: [quoratetasks, quoraterestores]
+    verbs: [get, list, watch, delete]
   - apiGroups: [quorate.io]
     resources: ["*/status"]
     verbs: [update, patch]
@@ -289,11 +303,11 @@ rules:
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, create, patch]
-  # members that serve are restarted by evicting their pods, others by deletion; both are labelled with their role; pods are made by
-  # StatefulSets alone
+  # members that serve are restarted by evicting their pods, others by deletion; both are labelled with their role; pods are created
+  # only in dry runs, before a member is stopped
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
@@ -307,7 +321,7 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # why a pod of a backup does not start
+  # why a pod does not start
   - apiGroups: [""]
     resources: [events]
     verbs: [list]

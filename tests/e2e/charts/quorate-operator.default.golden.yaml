@@ -35,8 +35,12 @@ rules:
     verbs: [get, patch]
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
-    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules, quoratetasks, quoraterestores]
+    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
     verbs: [get, list, watch]
+  # deleted after ttlSecondsAfterFinished
+  - apiGroups: [quorate.io]
+    resources: [quoratetasks, quoraterestores]
+    verbs: [get, list, watch, delete]
   - apiGroups: [quorate.io]
     resources: ["*/status"]
     verbs: [update, patch]
@@ -87,11 +91,11 @@ rules:
   - apiGroups: [cert-manager.io]
     resources: [certificates]
     verbs: [get, create, patch]
-  # members that serve are restarted by evicting their pods, others by deletion; both are labelled with their role; pods are made by
-  # StatefulSets alone
+  # members that serve are restarted by evicting their pods, others by deletion; both are labelled with their role; pods are created
+  # only in dry runs, before a member is stopped
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
@@ -105,7 +109,7 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # why a pod of a backup does not start
+  # why a pod does not start
   - apiGroups: [""]
     resources: [events]
     verbs: [list]
