@@ -4521,6 +4521,12 @@ spec:
                     x-kubernetes-validations:
                     - message: size is a quantity above zero, such as 8Gi
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
+                  spareMember:
+                    description: |-
+                      False changes the storage class without a spare member. The cluster then lacks one voter during each replacement, and until the
+                      change is reverted if the class does not work. Default: true.
+                    nullable: true
+                    type: boolean
                   storageClassName:
                     description: |-
                       Storage class. Default: the cluster's default class. When it changes, a spare member joins with a volume of the new class, and
@@ -4685,6 +4691,12 @@ spec:
                     format: int64
                     minimum: 10.0
                     type: integer
+                  dryRun:
+                    description: |-
+                      False skips the dry runs of pods, Jobs and claims before a member is stopped. Set it if an admission policy accepts them only from
+                      Kubernetes' own controllers. Default: true.
+                    nullable: true
+                    type: boolean
                   strategy:
                     default: Automatic
                     description: |-
@@ -5294,6 +5306,10 @@ spec:
                 description: Selects the members' pods, for the scale subresource.
                 nullable: true
                 type: string
+              servedWithoutAuth:
+                description: True if the cluster has served under a spec without authentication, so that enabling it could lock clients out.
+                nullable: true
+                type: boolean
               summary:
                 description: Healthy voters of all voters, such as 3/3.
                 nullable: true

@@ -53,6 +53,7 @@ pod_changes_are_applied_and_reverted() {
     {"name":"quorate","env":[{"name":"ROLE","value":"server"}],"volumeMounts":[{"name":"extra","mountPath":"/extra"}]},
     {"name":"agent","env":[{"name":"ROLE","value":"agent"}],"resources":{"limits":{"memory":4294967296}}}]}}'
   store_here && own 'replicas=1,resources.limits.cpu=500m,resources.requests.cpu=10m' && take_keys && fill 1 5 && image=$(of_server .image) || return 1
+  lab exec kubectl apply -f "$here/objects/owned-pods.yaml" || return 1
   change '{"resources":{"limits":null}}' && within 90 is null of_server .resources.limits.cpu && within 60 settled 1 || return 1
   change "{\"podTemplate\":$template,\"pod\":{\"overrides\":{\"containers\":[$sidecar]}}}" && within 90 is 'quorate sidecar' container_names &&
     within 60 settled 1 && is 'POD_NAME ROLE' of_server '[.env[].name] | join(" ")' && is 5 keys_held || return 1
@@ -63,7 +64,7 @@ pod_changes_are_applied_and_reverted() {
     within 30 is 32379 k get service -l tier=gold -o 'jsonpath={.items[0].spec.ports[0].nodePort}' || return 1
   change '{"image":{"tag":"nowhere","pullPolicy":"Never"}}' && within 90 says Stalled ErrImageNeverPull &&
     change '{"image":{"tag":null},"pod":{"overrides":null}}' && within 120 settled 1 && is "$image" of_server .image && is 5 keys_held &&
-    drop && k delete quoratebackup shaped
+    drop && k delete quoratebackup shaped && lab exec kubectl delete -f "$here/objects/owned-pods.yaml"
 }
 
 # The store's limit is below the member's request, and then a policy rejects the pod that would restore.
@@ -98,6 +99,31 @@ every_kind_is_judged_correctly() {
   "${upgrade[@]}" --set 'update.window.schedule=0 0 29 2 *,update.window.duration=1h,config.logLevel=warn' && is False condition UpToDate &&
     "${upgrade[@]}" --set replicas=0 && no_pods && k delete quorateuser late --timeout=10s && drop &&
     k delete quoratebackups --all && k delete quoratebackupstore,quoratebackupschedule,quoraterole,quoratetask late --timeout=60s
+}
+
+# An empty selector is normalized by the API server, and a restore leaves a cluster of one without claims.
+claim_template_survives_a_restore() {
+  local CLUSTER=lone KEYS uid
+  store_here && own 'replicas=1,storage.storageClassName=node-local' && take_keys && fill 1 5 && backed_up lone && uid=$(uid_of statefulset lone) &&
+    change '{"storage":{"storageClassName":null,"selector":{"matchLabels":{}}}}' && within 30 replaced statefulset lone "$uid" && within 30 settled 1 &&
+    uid=$(uid_of statefulset lone) && still 6 is "$uid" uid_of statefulset lone && change '{"storage":{"selector":null}}' && within 30 settled 1 || return 1
+  restore_of lone lone && within 90 is Running phase_of quoraterestore lone && change '{"storage":{"labels":{"a":"b"}}}' &&
+    within 240 is Succeeded phase_of quoraterestore lone && is node-local classes && is 5 keys_held && drop || return 1
+  # A corrected mistake must not keep authentication off.
+  CLUSTER=guarded
+  resource_of QuorateCluster guarded '{replicas: 1, auth: {enabled: true}, storage: {storageClassName: shraed, whenDeleted: Delete}, bootstrap: {restore: {backupRef: {name: lone}}}}' &&
+    within 30 k get pvc data-guarded-0 && change '{"storage":{"storageClassName":"shared"}}' && within 120 is True condition Ready && take_keys &&
+    refused 'permission denied' ctl 0 get /own/ && k delete quoratecluster/guarded quoraterestore/lone quoratebackup/{lone,lone-safety}
+}
+
+# A claim that a backup tool is still filling is left alone.
+pending_adopted_claim_is_kept() {
+  local CLUSTER=late uid
+  k apply -f - <<<'{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{"name":"data-late-0",
+    "labels":{"app.kubernetes.io/name":"quorate","app.kubernetes.io/instance":"late","quorate.io/cluster-uid":"earlier"}},
+    "spec":{"accessModes":["ReadWriteOnce"],"storageClassName":"","selector":{"matchLabels":{"a":"b"}},"resources":{"requests":{"storage":"1Gi"}}}}' &&
+    uid=$(uid_of pvc data-late-0) && sleep 1 && resource_of QuorateCluster late '{replicas: 1, bootstrap: {fromVolumes: true}}' &&
+    within 30 k get pod late-0 && still 10 is "$uid" uid_of pvc data-late-0 && k delete quoratecluster/late pvc/data-late-0
 }
 
 # The lab cannot assign IDs, so this checks only that the pods leave them open.

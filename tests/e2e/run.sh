@@ -111,6 +111,8 @@ if [ "$tier" = full ]; then
   step "a sidecar, a pod template, a removed limit, and back" 5 pod_changes_are_applied_and_reverted
   step "a restore is rehearsed before members stop" 5 restore_is_rehearsed_before_members_stop
   step "Helm and Flux judge every kind correctly" 5 every_kind_is_judged_correctly
+  step "storage settings change around a restore" 5 claim_template_survives_a_restore
+  step "an adopted claim that is pending is kept" 5 pending_adopted_claim_is_kept
   step "OpenShift assigns the IDs" 5 openshift_assigns_the_ids
   step "scale 3 to 5" 5 grows
   step "scale 5 to 3" 8 shrinks

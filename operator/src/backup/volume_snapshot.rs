@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::Outcome;
 use crate::cluster::validate::ValidatedCluster;
-use crate::cluster::volume_snapshot::{REVISION, ReadySnapshot, STORAGE_CLASS, SnapshotState, api, resource, state};
+use crate::cluster::volume_snapshot::{DRIVER, REVISION, ReadySnapshot, SnapshotState, api, resource, state};
 use crate::cluster::{Error, ReconcileContext, observe, secrets, volumes};
 use crate::crd::backup::{BackupStatus, VolumeSnapshotStore};
 use crate::crd::{QuorateBackup, QuorateCluster};
@@ -111,8 +111,8 @@ pub(super) async fn take(
         "labels": {BACKUP: backup.uid(), "app.kubernetes.io/managed-by": "quorate-operator", "app.kubernetes.io/instance": cluster.name},
         "annotations": {REVISION: header.revision.to_string(), CLUSTER: format!("{:016x}", header.cluster_id), VERSION: version},
     });
-    if let Some(class) = volumes::class_of(&claim) {
-        metadata["annotations"][STORAGE_CLASS] = json!(class);
+    if let Some(driver) = volumes::driver_of(&claim) {
+        metadata["annotations"][DRIVER] = json!(driver);
     }
     let mut spec = json!({"source": {"persistentVolumeClaimName": cluster.claim(*slot)}});
     if let Some(class) = &store.class_name {

@@ -97,11 +97,7 @@ async fn rehearse(context: &ReconcileContext, cluster: &ValidatedCluster, object
             _ => apply::rehearse(client, cluster, &object).await?,
         }
     }
-    let (mut set, hash) = build::stateful_set(cluster, 0, &cluster.spec.storage.size);
-    if let Some(existing) = objects.set.as_ref().and_then(|set| set.spec.as_ref()) {
-        // The claim template is immutable. A changed one goes into a new StatefulSet.
-        set["spec"]["volumeClaimTemplates"] = serde_json::json!(existing.volume_claim_templates);
-    }
+    let (set, hash) = objects.applicable_set(cluster, 0);
     apply::rehearse(client, cluster, &set).await?;
     let claim = objects.claims.values().next();
     if let Some(claim) = claim.filter(|_| !objects.has_claim_template(cluster)) {

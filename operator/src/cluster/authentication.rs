@@ -13,18 +13,18 @@ use crate::names::Reason;
 const ROOT: &str = "root";
 
 /// Turns it on or off, as the spec says, once a quorum serves. What hinders it is told; a store that the operator could not enter afterwards
-/// is left as it is. `is_changed` says that the spec was edited since the cluster was created.
+/// is left as it is. `has_clients` says that the cluster has served under a spec without authentication.
 pub async fn ensure(
     cluster: &ValidatedCluster,
     members: &Members,
     survey: &ClusterProbe,
     identity: Option<&Identity>,
-    is_changed: bool,
+    has_clients: bool,
 ) -> Option<(Reason, String)> {
     let wish = cluster.spec.auth.filter(|_| survey.members.is_some() && !cluster.awaits_import)?;
     let has_data = survey.answers.values().any(|answer| answer.header.as_ref().is_some_and(|header| header.revision > 1));
     let has_client_secret = cluster.spec.tls.secret_refs.is_none();
-    let needs_client = is_changed && has_data && has_client_secret && wish.allow_missing_client_user != Some(true);
+    let needs_client = has_clients && has_data && has_client_secret && wish.allow_missing_client_user != Some(true);
     let turned = async { turn(&members.leader(survey)?, identity, wish.enabled, needs_client).await };
     match turned.await {
         Ok(trouble) => trouble,

@@ -20,8 +20,11 @@ pub enum Replaces<'a> {
     Claim(&'a PersistentVolumeClaim),
 }
 
-/// Submits the creation of `object` under a generated name. Passes if the operator's role lacks the verb.
+/// Submits the creation of `object` under a generated name. Passes if the spec opts out or the operator's role lacks the verb.
 pub async fn create(client: &Client, cluster: &ValidatedCluster, mut object: Value, replaces: Replaces<'_>) -> kube::Result<()> {
+    if cluster.spec.update.dry_run == Some(false) {
+        return Ok(());
+    }
     build::merge(&mut object["metadata"], &json!({"name": null, "generateName": cluster.named("dry-run-")}));
     match kubernetes::create(client, &cluster.namespace, &object, &PostParams { dry_run: true, field_manager: None }).await {
         Err(error) if kubernetes::is_rbac_denial(&error) => Ok(()),
@@ -35,9 +38,17 @@ pub async fn create(client: &Client, cluster: &ValidatedCluster, mut object: Val
     }
 }
 
-/// Submits a pod of `template`.
-pub async fn pod(client: &Client, cluster: &ValidatedCluster, mut template: Value, replaces: &[&Pod]) -> kube::Result<()> {
+/// Submits a pod of `template`. Policies often require an owner, so it gets one of this API version and kind.
+pub async fn pod(
+    client: &Client,
+    cluster: &ValidatedCluster,
+    mut template: Value,
+    (api_version, kind): (&str, &str),
+    replaces: &[&Pod],
+) -> kube::Result<()> {
     (template["apiVersion"], template["kind"]) = (json!("v1"), json!("Pod"));
+    template["metadata"]["ownerReferences"] =
+        json!([{"apiVersion": api_version, "kind": kind, "name": cluster.name, "uid": cluster.uid, "controller": true}]);
     create(client, cluster, template, Replaces::Pods(replaces)).await
 }
 
@@ -46,7 +57,8 @@ pub async fn member(client: &Client, cluster: &ValidatedCluster, replaces: Optio
     let mut template = build::member_template(cluster);
     let data = json!({"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": cluster.claim(0)}}]});
     build::merge(&mut template["spec"], &data);
-    pod(client, cluster, template, replaces.as_slice()).await
+    template["metadata"]["labels"]["statefulset.kubernetes.io/pod-name"] = json!(cluster.pod(0));
+    pod(client, cluster, template, ("apps/v1", "StatefulSet"), replaces.as_slice()).await
 }
 
 fn without_generated_name(message: &str, prefix: &str) -> String {

@@ -22,8 +22,10 @@ pub(super) fn unset_fields(cluster: &mut ValidatedCluster, objects: &ObservedObj
     let bound: Vec<_> = claims().filter(|claim| !volumes::is_unused(claim)).filter_map(volumes::class_of).collect();
     let class = match objects.claim_template().map(|template| template.storage_class_name.as_ref()) {
         Some(None) => None,
-        Some(Some(class)) if bound.contains(&class) => Some(class.clone()),
-        _ => bound.first().map(|class| (*class).clone()),
+        // A restore leaves a cluster of one without a bound claim for a while.
+        Some(Some(class)) if bound.contains(&class) || (bound.is_empty() && is_formed) => Some(class.clone()),
+        // Choosing one of several classes would move members.
+        _ => bound.first().filter(|first| bound.iter().all(|class| class == *first)).map(|class| (*class).clone()),
     };
     cluster.image = image.unwrap_or_else(|| cluster.image.clone());
     cluster.spec.storage.storage_class_name = cluster.spec.storage.storage_class_name.take().or(class);

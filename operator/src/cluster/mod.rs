@@ -269,8 +269,7 @@ async fn observe_plan_act(
     let (identity, standing) = secrets::ensure(client, (&context.applied, &context.secrets), object, &cluster, now).await?;
 
     let from_volumes = cluster.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes);
-    let size = objects.claim_size(&cluster);
-    let (_, template) = build::stateful_set(&cluster, 0, &size);
+    let (template, _) = build::hashes(&cluster);
     let members = Members::new(objects.targets(&cluster), identity.as_ref())?;
     // Who asks costs a page of figures: only where somebody wants to know.
     let maintained = &cluster.spec.maintenance;
@@ -299,10 +298,10 @@ async fn observe_plan_act(
     let mut outside = None;
     // Nothing is made for volumes before it is on record whose they are.
     if !paused && matches!(stage, restore::RestoreStage::Filled) {
-        let kept = surroundings::keep_up(context, &cluster, &objects, &observed, (&asked, old.recovery.as_ref(), &size)).await?;
+        let kept = surroundings::keep_up(context, &cluster, &objects, &observed, (&asked, old.recovery.as_ref())).await?;
         (stage, outside, trouble) = (kept.stage, kept.outside, kept.trouble);
-        let is_changed = object.metadata.generation > Some(1);
-        trouble = trouble.or(authentication::ensure(&cluster, &members, &survey, identity.as_ref(), is_changed).await);
+        let has_clients = old.served_without_auth == Some(true);
+        trouble = trouble.or(authentication::ensure(&cluster, &members, &survey, identity.as_ref(), has_clients).await);
         if objects.set.is_none() {
             objects = observe::ObservedObjects::read(client, &cluster, &old.volumes).await?;
         }
@@ -314,6 +313,9 @@ async fn observe_plan_act(
     }
     if rejection.is_none() && !paused {
         old_now.applied_spec = Some(serde_json::json!(object.spec));
+    }
+    if survey.members.is_some() && !cluster.awaits_import && !cluster.spec.auth.is_some_and(|auth| auth.enabled) {
+        old_now.served_without_auth = Some(true);
     }
     old_now.assigned_user_ids = cluster.has_assigned_user_ids.then_some(true);
     let trouble = rejection.or(trouble).or_else(|| import_state::trouble(&old_now)).or_else(window);

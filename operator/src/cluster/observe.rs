@@ -10,6 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use quorate_client::proto::etcdserverpb::StatusResponse;
+use serde_json::json;
 
 use super::build::{self, BootstrapConfig, STAMP_LABEL, TEMPLATE_ANNOTATION, UID_LABEL};
 use super::import_state;
@@ -23,7 +24,7 @@ use super::view::{
     self, ClusterView, DesiredState, Kind, Member, MemberResources, Operation, Ordinal, Seconds, Volume, VolumeOwner,
 };
 use super::volumes::{self, VolumeNode};
-use crate::crd::cluster::{BootstrapSpec, RepairMode, UpdateStrategy, VolumePolicy};
+use crate::crd::cluster::{BootstrapSpec, RepairMode, StorageSpec, UpdateStrategy, VolumePolicy};
 use crate::crd::maintenance::QuotaExceededAction;
 use crate::crd::status::{ClusterStatus, VolumeStatus};
 use crate::cron::Cron;
@@ -181,16 +182,25 @@ impl ObservedObjects {
 
     /// Returns false if the StatefulSet exists with another claim template than the spec asks for.
     pub fn has_claim_template(&self, cluster: &ValidatedCluster) -> bool {
-        let existing = self.set.as_ref().and_then(|set| set.spec.as_ref()?.volume_claim_templates.as_ref()?.first());
-        let (existing, wanted) = (serde_json::json!(existing), build::claim(cluster, "data", &self.claim_size(cluster)));
-        // Entries that an admission webhook has added make no difference.
-        let has_entries = |part: &str| {
-            let mut entries = wanted["metadata"][part].as_object().into_iter().flatten();
-            entries.all(|(key, value)| existing["metadata"][part][key] == *value)
-        };
-        let fields = ["storageClassName", "accessModes", "selector", "volumeAttributesClassName", "resources"];
-        let has_fields = fields.iter().all(|field| existing["spec"][*field] == wanted["spec"][*field]);
-        existing.is_null() || (has_fields && has_entries("labels") && has_entries("annotations"))
+        let (Some(set), Some(existing)) = (&self.set, self.claim_template()) else { return true };
+        let size = existing.resources.as_ref().and_then(|resources| resources.requests.as_ref()?.get("storage"));
+        // The API server normalizes the template, so it cannot be compared itself. An older operator set only its class.
+        let hash = set.annotations().get(build::CLAIM_ANNOTATION).cloned().unwrap_or_else(|| {
+            let storage = StorageSpec { storage_class_name: existing.storage_class_name.clone(), ..StorageSpec::default() };
+            build::claim_hash(&storage)
+        });
+        hash == build::claim_hash(&cluster.spec.storage) && size.is_some_and(|size| size.0 == self.claim_size(cluster))
+    }
+
+    /// Returns the StatefulSet as it can be applied now: an existing one keeps its claim template, which is immutable.
+    pub fn applicable_set(&self, cluster: &ValidatedCluster, replicas: u32) -> (serde_json::Value, String) {
+        let (mut set, hash) = build::stateful_set(cluster, replicas, &self.claim_size(cluster));
+        if let Some(existing) = self.set.as_ref().filter(|_| !self.has_claim_template(cluster)) {
+            set["spec"]["volumeClaimTemplates"] = json!(existing.spec)["volumeClaimTemplates"].take();
+            let annotation = json!({build::CLAIM_ANNOTATION: existing.annotations().get(build::CLAIM_ANNOTATION)});
+            build::merge(&mut set["metadata"]["annotations"], &annotation);
+        }
+        (set, hash)
     }
 
     /// Returns false if the pod predates a `kubectl rollout restart` of the StatefulSet.
@@ -297,7 +307,14 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         let mut volume = volume_view(claim, cluster);
         volume.ours |= status.volumes.iter().any(|known| known.uid == volume.uid);
         let is_older = |set: &StatefulSet| claim.creation_timestamp() < set.creation_timestamp();
-        volume.stale = volume.unused && (volume.outdated || objects.set.as_ref().is_some_and(is_older));
+        // An adopted claim may be waiting for a tool that restores its volume.
+        let is_adopted = cluster.stamp != cluster.uid;
+        let has_selector = claim.spec.as_ref().is_some_and(|spec| spec.selector.is_some());
+        volume.stale = volume.unused
+            && match is_adopted {
+                true => volume.outdated && status.cluster_id.is_some() && !has_selector,
+                false => volume.outdated || objects.set.as_ref().is_some_and(is_older),
+            };
         slots.entry(*slot).or_default().volume = Some(volume);
     }
     let members = survey.members.as_ref().map(|members| members_view(cluster, members, survey));
@@ -334,6 +351,7 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
             update_deadline: spec.update.deadline_seconds,
             automatic_repair: spec.repair.mode == RepairMode::Auto,
             repair_after: spec.repair.after_seconds,
+            spare_member: spec.storage.spare_member != Some(false),
             delete_scaled_volumes: spec.storage.when_scaled == VolumePolicy::Delete,
         },
         formed,

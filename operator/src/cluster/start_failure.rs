@@ -42,7 +42,9 @@ pub(super) async fn find(
             None => rejection(client, cluster, objects, claim.is_none()).await.map(|cause| (cause, true)),
         };
         let Some((cause, needs_action)) = failure else { continue };
-        let failure = StartFailure { message: format!("member {} does not start: {cause}", cluster.pod(slot)), needs_action };
+        let is_spare = slot == cluster.replicas() && objects.claims.values().any(|claim| volumes::is_outdated(claim, cluster));
+        let role = if is_spare { ", the spare for the new storage class (spec.storage.spareMember)," } else { "" };
+        let failure = StartFailure { message: format!("member {}{role} does not start: {cause}", cluster.pod(slot)), needs_action };
         if needs_action {
             return Some(failure);
         }

@@ -367,7 +367,9 @@ fn stalled(status: &ClusterStatus, seen: &StatusInput<'_>, quorum: &ConditionUpd
 fn up_to_date(seen: &StatusInput<'_>) -> ConditionUpdate {
     let (observed, wish) = (seen.observed, &seen.observed.wish);
     let any = |is_old: &dyn Fn(u32) -> bool| (0..observed.replicas()).any(is_old);
-    let message = if any(&|slot| observed.pod(slot).is_some_and(|pod| !pod.current)) {
+    let message = if observed.set.is_none() {
+        "the StatefulSet does not exist yet".to_string()
+    } else if any(&|slot| observed.pod(slot).is_some_and(|pod| !pod.current)) {
         pending_text(wish)
     } else if any(&|slot| observed.volume(slot).is_some_and(|volume| volume.outdated)) {
         let when = match wish.update_from {

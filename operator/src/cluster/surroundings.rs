@@ -27,13 +27,13 @@ pub(super) async fn keep_up(
     cluster: &ValidatedCluster,
     objects: &observe::ObservedObjects,
     observed: &view::ClusterView,
-    (asked, recovery, size): (&requests::PendingRequests, Option<&RecoveryStatus>, &str),
+    (asked, recovery): (&requests::PendingRequests, Option<&RecoveryStatus>),
 ) -> Result<Upkeep, Error> {
     surround(context, cluster, objects, observed, recovery).await?;
     let stage = fill_first_volume(context, cluster, objects, observed).await?;
     let outside = task_outside(context, cluster, observed, asked).await?;
     if matches!(stage, restore::RestoreStage::Filled) {
-        keep_set(context, cluster, objects, observed, size).await?;
+        keep_set(context, cluster, objects, observed).await?;
     }
     Ok(Upkeep { stage, outside, trouble: tend_pods_and_volumes(context, cluster, objects, observed).await })
 }
@@ -141,7 +141,6 @@ async fn keep_set(
     cluster: &ValidatedCluster,
     objects: &observe::ObservedObjects,
     observed: &view::ClusterView,
-    size: &str,
 ) -> Result<(), Error> {
     if let Some(set) = &objects.set
         && !objects.has_claim_template(cluster)
@@ -157,7 +156,7 @@ async fn keep_set(
         None if cluster.replicas() == 0 || foreign || observed.task.is_some() => 0,
         None => observed.founders,
     };
-    let (set, _) = build::stateful_set(cluster, replicas, size);
+    let (set, _) = objects.applicable_set(cluster, replicas);
     apply::apply(&context.client, cluster, &context.applied, &set).await?;
     Ok(())
 }

@@ -89,6 +89,8 @@ pub struct DesiredState {
     pub repair_after: Seconds,
     /// Volumes of members that scale-in removed are deleted.
     pub delete_scaled_volumes: bool,
+    /// A change of the storage class uses a spare member.
+    pub spare_member: bool,
 }
 
 impl Default for DesiredState {
@@ -102,6 +104,7 @@ impl Default for DesiredState {
             automatic_repair: true,
             repair_after: 300,
             delete_scaled_volumes: true,
+            spare_member: true,
         }
     }
 }

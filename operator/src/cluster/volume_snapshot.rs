@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 const GROUP: &str = "snapshot.storage.k8s.io";
 /// The annotation with the revision that the volume had reached at least.
 pub const REVISION: &str = "quorate.io/revision";
-/// The annotation with the storage class of the volume. Only its driver can restore the snapshot.
-pub const STORAGE_CLASS: &str = "quorate.io/storage-class";
+/// The annotation with the driver of the volume. Only that driver can restore the snapshot.
+pub const DRIVER: &str = "quorate.io/storage-provisioner";
 
 /// The VolumeSnapshots of a namespace. Where their definition is not installed there are none, and none can be made.
 pub fn api(client: &Client, namespace: &str) -> Api<DynamicObject> {
@@ -40,8 +40,8 @@ pub struct ReadySnapshot {
     pub taken_at: Option<Time>,
     /// The revision that the volume had reached at least.
     pub revision: Option<i64>,
-    /// The storage class of the volume, if it was recorded.
-    pub storage_class: Option<String>,
+    /// The driver of the volume, if it was recorded.
+    pub driver: Option<String>,
 }
 
 /// How the one of this name is; none when there is none.
@@ -62,16 +62,13 @@ pub fn state(snapshot: &DynamicObject) -> SnapshotState {
         size: status["restoreSize"].as_str().map(str::to_string),
         taken_at: serde_json::from_value(status["creationTime"].clone()).ok(),
         revision: snapshot.annotations().get(REVISION).and_then(|revision| revision.parse().ok()),
-        storage_class: snapshot.annotations().get(STORAGE_CLASS).cloned(),
+        driver: snapshot.annotations().get(DRIVER).cloned(),
     })
 }
 
 /// Makes a claim begin with what a snapshot holds, as large as that wants it.
 pub fn begin_with(claim: &mut Value, name: &str, snapshot: &ReadySnapshot) {
     claim["dataSource"] = json!({"apiGroup": GROUP, "kind": "VolumeSnapshot", "name": name});
-    if let Some(class) = &snapshot.storage_class {
-        claim["storageClassName"] = json!(class);
-    }
     let storage = &mut claim["resources"]["requests"]["storage"];
     let size = |text: Option<&str>| text.and_then(crate::quantity);
     if size(snapshot.size.as_deref()) > size(storage.as_str()) {

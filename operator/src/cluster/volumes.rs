@@ -47,6 +47,11 @@ pub fn class_of(claim: &PersistentVolumeClaim) -> Option<&String> {
     claim.spec.as_ref()?.storage_class_name.as_ref()
 }
 
+/// Returns the driver that provisioned the claim's volume.
+pub fn driver_of(claim: &PersistentVolumeClaim) -> Option<&String> {
+    claim.annotations().get("volume.kubernetes.io/storage-provisioner")
+}
+
 /// Returns true if the claim never had a volume and is not being restored from anything.
 pub fn is_unused(claim: &PersistentVolumeClaim) -> bool {
     let is_pending = claim.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Pending"));

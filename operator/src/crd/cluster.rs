@@ -242,6 +242,10 @@ pub struct StorageSpec {
     /// data of a removed member cannot join.
     #[serde(default = "delete_volumes")]
     pub when_scaled: VolumePolicy,
+    /// False changes the storage class without a spare member. The cluster then lacks one voter during each replacement, and until the
+    /// change is reverted if the class does not work. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spare_member: Option<bool>,
     /// Labels of the claims. The operator's own take precedence. Existing claims keep labels that are removed here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
@@ -277,6 +281,7 @@ impl Default for StorageSpec {
             storage_class_name: None,
             when_deleted,
             when_scaled,
+            spare_member: None,
             labels: BTreeMap::new(),
             annotations: BTreeMap::new(),
             access_modes: Vec::new(),

@@ -105,6 +105,9 @@ pub struct ClusterStatus {
     /// True if the platform (OpenShift) assigns the user and group IDs of the pods.
     #[serde(default, rename = "assignedUserIDs", skip_serializing_if = "Option::is_none")]
     pub assigned_user_ids: Option<bool>,
+    /// True if the cluster has served under a spec without authentication, so that enabling it could lock clients out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub served_without_auth: Option<bool>,
     /// The `clusterID` of the data from which deleted users and roles were last removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revocations_applied_to: Option<String>,

@@ -19,11 +19,15 @@ pub struct UpdateSpec {
     /// When members may be restarted for a change. Default: at any time. Broken members are repaired at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<UpdateWindow>,
+    /// False skips the dry runs of pods, Jobs and claims before a member is stopped. Set it if an admission policy accepts them only from
+    /// Kubernetes' own controllers. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dry_run: Option<bool>,
 }
 
 impl Default for UpdateSpec {
     fn default() -> Self {
-        Self { strategy: UpdateStrategy::Automatic, deadline_seconds: ten_minutes(), window: None }
+        Self { strategy: UpdateStrategy::Automatic, deadline_seconds: ten_minutes(), window: None, dry_run: None }
     }
 }
 

@@ -146,7 +146,10 @@ async fn prepare(
     if !good {
         return Ok((Phase::Failed, format!("cannot restore the source: {told}; nothing was changed")));
     }
-    if let Some(why) = rehearsal::obstacle(context, restore, cluster, &source).await? {
+    // Once is enough, and the safety backup's pod would count against the quota.
+    if status.safety_backup.is_none()
+        && let Some(why) = rehearsal::obstacle(context, restore, cluster, &source).await?
+    {
         return Ok((
             Phase::Failed,
             format!("the restore could not finish after the members have stopped: {why}; nothing was changed"),

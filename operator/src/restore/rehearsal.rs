@@ -32,6 +32,15 @@ pub(super) async fn obstacle(
         return Ok(Some(format!("no member has a volume of storage class {class} yet: complete or revert that change first")));
     }
 
+    let driver = objects.claims.values().filter(|claim| !volumes::is_outdated(claim, &cluster)).find_map(volumes::driver_of);
+    if let Some((needed, driver)) =
+        snapshot.and_then(|snapshot| snapshot.driver.as_ref()).zip(driver).filter(|(one, other)| one != other)
+    {
+        return Ok(Some(format!(
+            "only the driver {needed} can restore this snapshot, and the cluster's storage class uses {driver}"
+        )));
+    }
+
     let inputs = references::read(client, &cluster.namespace, &source.store, None).await?;
     let filling = VolumeRestore { source: &request.spec.source, job: cluster.named("restore"), token: &cluster.uid, bump: None };
     let job = restore::restore_job(context, &cluster, &filling, (&source.store, &inputs), &source.location);
@@ -39,7 +48,14 @@ pub(super) async fn obstacle(
     let requests = async {
         dry_run::create(client, &cluster, claim, objects.claims.get(&0).map_or(Replaces::Nothing, Replaces::Claim)).await?;
         dry_run::create(client, &cluster, job.clone(), Replaces::Nothing).await?;
-        dry_run::pod(client, &cluster, job["spec"]["template"].clone(), &objects.pods.values().collect::<Vec<_>>()).await?;
+        dry_run::pod(
+            client,
+            &cluster,
+            job["spec"]["template"].clone(),
+            ("batch/v1", "Job"),
+            &objects.pods.values().collect::<Vec<_>>(),
+        )
+        .await?;
         dry_run::member(client, &cluster, member).await
     };
     match requests.await {

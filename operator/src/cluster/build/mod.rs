@@ -22,7 +22,7 @@ pub use bootstrap_config::{BootstrapConfig, Recovery, ticket};
 pub use certificates::{certificates, issued_name};
 pub use merge::{merge, merge_template};
 pub use pod::{EVICTABLE, has_server, resources, template as member_template, whereabouts};
-pub use stateful_set::{claim, hashes, stateful_set};
+pub use stateful_set::{claim, claim_hash, hashes, stateful_set};
 
 /// Label of volume claims of a cluster that went on with another's volumes: what their disks are stamped with.
 pub const STAMP_LABEL: &str = "quorate.io/disk-stamp";
@@ -32,7 +32,9 @@ pub const UID_LABEL: &str = "quorate.io/cluster-uid";
 pub const ROLE_LABEL: &str = "quorate.io/role";
 /// The annotation of pods that names the template they were made from.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.io/template";
-/// Names the same without its resources, which a pod may get while it runs.
+/// The annotation of the StatefulSet with the hash of its claim template.
+pub const CLAIM_ANNOTATION: &str = "quorate.io/claim-template";
+/// Names the template without its resources, which a pod may get while it runs.
 pub const SHAPE_ANNOTATION: &str = "quorate.io/template-without-resources";
 
 /// Labels that select everything of a cluster, in this namespace.

@@ -6,8 +6,8 @@
 use serde_json::{Value, json};
 
 use super::super::validate::ValidatedCluster;
-use super::{SHAPE_ANNOTATION, TEMPLATE_ANNOTATION, labels, merge, metadata, pod, pod_template, selector};
-use crate::crd::cluster::QuorateClusterSpec;
+use super::{CLAIM_ANNOTATION, SHAPE_ANNOTATION, TEMPLATE_ANNOTATION, labels, merge, metadata, pod, pod_template, selector};
+use crate::crd::cluster::{QuorateClusterSpec, StorageSpec};
 
 /// The StatefulSet with this many pods. `size` is the volume size that it was first made with: Kubernetes does not let it change,
 /// so that later growth happens on the claims themselves.
@@ -17,7 +17,7 @@ pub fn stateful_set(cluster: &ValidatedCluster, replicas: u32, size: &str) -> (V
     template["metadata"]["annotations"][TEMPLATE_ANNOTATION] = json!(hash);
     template["metadata"]["annotations"][SHAPE_ANNOTATION] = json!(shape);
     let claim = claim(cluster, "data", size);
-    let set = json!({
+    let mut set = json!({
         "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata(cluster, &cluster.name),
         "spec": {
             "replicas": replicas,
@@ -30,7 +30,15 @@ pub fn stateful_set(cluster: &ValidatedCluster, replicas: u32, size: &str) -> (V
             "volumeClaimTemplates": [claim],
         },
     });
+    set["metadata"]["annotations"] = json!({CLAIM_ANNOTATION: claim_hash(&cluster.spec.storage)});
     (set, hash)
+}
+
+/// Returns a hash of what the claim template is made from, except its size.
+pub fn claim_hash(storage: &StorageSpec) -> String {
+    let StorageSpec { storage_class_name, labels, annotations, access_modes, selector, volume_attributes_class_name, .. } = storage;
+    let fields = json!([storage_class_name, labels, annotations, access_modes, selector, volume_attributes_class_name]);
+    crate::short_hash(fields.to_string().as_bytes())
 }
 
 /// A member's volume claim.

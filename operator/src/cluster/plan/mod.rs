@@ -363,28 +363,42 @@ fn decide(observed: &ClusterView) -> Option<Decision> {
             .or_else(|| task::nobody(observed))
             .or_else(|| rollout::wait_for_proof(observed, set));
     };
-    let with_spare = storage_class::needs_spare(observed)
-        .then(|| ClusterView { wish: DesiredState { replicas: wished + 1, ..observed.wish.clone() }, ..observed.clone() });
-    let observed = with_spare.as_ref().unwrap_or(observed);
     let view = PlanInput { observed, set, members };
-    scale::cover(&view)
-        .or_else(|| rollout::mend(observed, set, members))
-        .or_else(|| maintenance::heal(&view))
-        .or_else(|| repair::learner(&view))
-        .or_else(|| repair::lost_member(&view))
-        .or_else(|| repair::empty_slot(&view))
-        .or_else(|| scale::drop_unused(&view))
-        .or_else(|| repair::stray_pod(&view))
-        .or_else(|| repair::unused_volume(&view))
-        .or_else(|| rollout::resize(&view))
-        .or_else(|| rollout::next(&view))
-        .or_else(|| scale::towards(&view))
-        .or_else(|| scale::leaving(&view))
-        .or_else(|| if with_spare.is_some() { storage_class::next(&view) } else { storage_class::blocked(observed) })
-        .or_else(|| import::cutover(observed))
-        .or_else(|| maintenance::asked(&view))
-        .or_else(|| maintenance::scheduled(&view).filter(|_| !import::is_open(observed)))
-        .or_else(|| maintenance::hopeless(&view))
+    if !storage_class::needs_spare(observed) {
+        return with_quorum(&view, storage_class::without_spare);
+    }
+    let with_spare = ClusterView { wish: DesiredState { replicas: wished + 1, ..observed.wish.clone() }, ..observed.clone() };
+    let decision = with_quorum(&PlanInput { observed: &with_spare, set, members }, storage_class::next)?;
+    // A spare that does not start must not hold up other work.
+    let waits_for_spare = decision.slot == Some(wished) && decision.id == StepId::WaitForPod;
+    let other = || rollout::resize(&view).or_else(|| rollout::next(&view)).or_else(|| requested_or_due(&view));
+    waits_for_spare.then(other).flatten().or(Some(decision))
+}
+
+fn with_quorum(view: &PlanInput<'_>, move_volume: fn(&PlanInput<'_>) -> Option<Decision>) -> Option<Decision> {
+    scale::cover(view)
+        .or_else(|| rollout::mend(view.observed, view.set, view.members))
+        .or_else(|| maintenance::heal(view))
+        .or_else(|| repair::learner(view))
+        .or_else(|| repair::lost_member(view))
+        .or_else(|| repair::empty_slot(view))
+        .or_else(|| scale::drop_unused(view))
+        .or_else(|| repair::stray_pod(view))
+        .or_else(|| repair::unused_volume(view))
+        .or_else(|| rollout::resize(view))
+        .or_else(|| rollout::next(view))
+        .or_else(|| scale::towards(view))
+        .or_else(|| scale::leaving(view))
+        .or_else(|| move_volume(view))
+        .or_else(|| requested_or_due(view))
+}
+
+/// The cutover of an import, and maintenance.
+fn requested_or_due(view: &PlanInput<'_>) -> Option<Decision> {
+    import::cutover(view.observed)
+        .or_else(|| maintenance::asked(view))
+        .or_else(|| maintenance::scheduled(view).filter(|_| !import::is_open(view.observed)))
+        .or_else(|| maintenance::hopeless(view))
 }
 
 /// A world whose members are known.

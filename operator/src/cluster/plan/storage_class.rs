@@ -23,7 +23,7 @@ fn is_due(observed: &ClusterView) -> bool {
 
 /// Returns true if the cluster needs a spare member. One on a volume of the wrong class must leave first.
 pub(super) fn needs_spare(observed: &ClusterView) -> bool {
-    observed.members.is_some() && is_due(observed) && !is_outdated(observed, observed.wish.replicas)
+    observed.wish.spare_member && observed.members.is_some() && is_due(observed) && !is_outdated(observed, observed.wish.replicas)
 }
 
 /// Deletes a claim that never had a volume and predates the current claim template.
@@ -38,8 +38,13 @@ pub(super) fn stale_claim(observed: &ClusterView, set: &StatefulSetState) -> Opt
     Some(Decision::act(kind, Some(slot), StepId::DeleteUnusedClaim, Step::DeleteVolume { slot, uid: volume.uid.clone() }, text))
 }
 
-/// Reports a retained volume that keeps the spare member from starting.
-pub(super) fn blocked(observed: &ClusterView) -> Option<Decision> {
+/// Decides when the cluster has no spare member: moves a member if the spec opts out of one, or reports a
+/// retained volume in the spare's slot.
+pub(super) fn without_spare(view: &PlanInput<'_>) -> Option<Decision> {
+    let observed = view.observed;
+    if !observed.wish.spare_member {
+        return is_due(observed).then(|| next(view))?;
+    }
     let slot = observed.wish.replicas;
     let is_retained = !observed.wish.delete_scaled_volumes && observed.volume(slot).is_some_and(|volume| !volume.terminating);
     (is_due(observed) && is_retained).then(|| {
@@ -50,11 +55,10 @@ pub(super) fn blocked(observed: &ClusterView) -> Option<Decision> {
     })
 }
 
-/// Removes the next member, which then joins again like one that lost its volume. `view` includes the spare.
+/// Removes the next member, which then joins again like one that lost its volume. `view` includes the spare, if any.
 pub(super) fn next(view: &PlanInput<'_>) -> Option<Decision> {
     let observed = view.observed;
-    let spare = view.at(observed.wish.replicas - 1)?;
-    if spare.learner || !view.calm() {
+    if view.voters().count() < observed.wish.replicas as usize || !view.calm() {
         return None;
     }
     let outdated = |member: &&Member| member.slot.is_some_and(|slot| is_outdated(observed, slot));

@@ -65,6 +65,23 @@ fn missing_class_removes_no_member_and_its_revert_heals() {
 }
 
 #[test]
+fn spare_that_does_not_start_holds_up_no_rollout() {
+    let mut model = settled(3);
+    model.class = MISSING_CLASS;
+    model.run(50);
+    model.template += 1;
+    model.run(200);
+    assert!(model.pods.values().all(|pod| pod.template == model.template), "{:?}", model.pods);
+}
+
+#[test]
+fn class_changes_without_a_spare_if_the_spec_opts_out() {
+    let mut model = settled(3);
+    (model.class, model.wish.spare_member) = (1, false);
+    assert!(!steps(&mut model).iter().any(|step| matches!(step, Step::SetReplicas(_))));
+}
+
+#[test]
 fn corrected_class_lets_a_new_cluster_form() {
     let mut model = Model::new(3);
     model.class = MISSING_CLASS;

@@ -580,7 +580,7 @@ impl Model {
         let lost = !self.holds_data(&member);
         let makes_way = member.learner && !self.healthy(&member) && self.voters().any(|voter| !self.holds_data(voter));
         let moves = self.volumes.get(&member.slot).is_some_and(|volume| volume.class != self.class)
-            && self.voters().count() > self.wish.replicas as usize
+            && (self.voters().count() > self.wish.replicas as usize || !self.wish.spare_member)
             && self.members.iter().all(|one| self.healthy(one));
         self.require(
             lost || makes_way || moves || member.slot >= self.wish.replicas,
