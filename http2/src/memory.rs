@@ -196,7 +196,8 @@ impl ConnectionAccount {
     /// Runs the connection's `task`. After the account has demanded memory from other connections, the
     /// task yields once, so that they free it before this one takes more.
     pub async fn run<F: Future>(&self, task: F) -> F::Output {
-        let (mut task, mut seen) = (pin!(task), self.total.sheddings.load(Relaxed));
+        // A new task counts as having missed the last demand: thousands can start before one is served.
+        let (mut task, mut seen) = (pin!(task), self.total.sheddings.load(Relaxed).wrapping_sub(self.total.is_exhausted().into()));
         poll_fn(|cx| {
             let sheddings = self.total.sheddings.load(Relaxed);
             if std::mem::replace(&mut seen, sheddings) != sheddings && !self.has_excess() {
@@ -395,6 +396,15 @@ mod tests {
         let light = account.open(None).request(MIB / 16);
         let heavy: Vec<_> = (0..40).map(|_| account.open(None).request(MIB)).collect();
         assert!(heavy[0].connection.has_excess() && !light.connection.has_excess());
+    }
+
+    #[test]
+    fn new_task_yields_to_connections_that_must_free_memory() {
+        let account = MemoryAccount::new(16 * MIB, || true);
+        let first_poll = || pin!(account.open(None).run(async {})).poll(&mut Context::from_waker(Waker::noop()));
+        assert!(first_poll().is_ready());
+        let _heavy = account.open(None).request(20 * MIB);
+        assert!(first_poll().is_pending());
     }
 
     #[test]
