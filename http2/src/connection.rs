@@ -37,6 +37,8 @@ const TURNS: usize = 8;
 const SHARE: usize = 64 << 10;
 /// The time after which a connection stops handling frames or streams and lets other connections run.
 const TIME_SLICE: Duration = Duration::from_millis(1);
+/// Reading the clock costs as much as a cheap frame.
+const FRAMES_PER_CLOCK_READ: usize = 4;
 /// The most that a window may be.
 const MAX_WINDOW: i64 = (1 << 31) - 1;
 /// A header block longer than this costs more to decode than any request is worth.
@@ -343,6 +345,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
     fn take_frames(&mut self) {
         let (mut input, slice) = (std::mem::take(&mut self.input), TimeSlice::start());
         self.has_frames = false;
+        let mut frames = 0;
         while self.phase != Phase::Over
             && let Some(head) = FrameHead::peek(&input)
         {
@@ -361,7 +364,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
                 self.fail(reason);
             }
             input.advance(HEAD + head.length);
-            if !input.is_empty() && self.must_pause(slice) {
+            frames += 1;
+            if !input.is_empty() && (self.memory.has_excess() || (frames % FRAMES_PER_CLOCK_READ == 0 && slice.is_over())) {
                 self.has_frames = true;
                 break;
             }

@@ -420,7 +420,8 @@ impl ApiContext {
             return work(&self.context.store).map_err(read_status);
         }
         let store = self.context.store.clone();
-        match admission::run_blocking(move || work(&store)).await {
+        // Boxed, because every small read would copy this large future.
+        match Box::pin(admission::run_blocking(move || work(&store))).await {
             Ok(result) => result.map_err(read_status),
             Err(error) => Err(Status::unknown(format!("read did not finish: {error}"))),
         }
