@@ -1,18 +1,18 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # run.sh sets the variables, and ask.sh reads CLUSTER and KEYS.
 # mistakes.sh     steps that make an ordinary mistake, read the status, and revert it. Source it after isolation.sh.
 
-# says TYPE TEXT: the message of the cluster's condition contains TEXT.
-says() { resource ".status.conditions[]? | select(.type == \"$1\") | .message" | grep -F -- "$2"; }
+# condition_says TYPE TEXT: the message of the cluster's condition contains TEXT.
+condition_says() { resource ".status.conditions[]? | select(.type == \"$1\") | .message" | grep -F -- "$2"; }
 # verdict_on KIND NAME: prints how Helm and Flux judge the object.
 verdict_on() { k get "$1" "$2" -o json | "$("$here/../kubernetes/build.sh" --kstatus)"; }
-member_ids() { members | jq -r '[.members[].ID] | sort | join(" ")'; }
+sorted_member_ids() { members | jq -r '[.members[].ID] | sort | join(" ")'; }
 
 # Works on the cluster that clients write to.
 mistyped_class_removes_no_member() {
   local before volumes
-  before=$(member_ids) && volumes=$(volumes) && change '{"storage":{"storageClassName":"shraed"}}' &&
-    within 40 says Stalled '"shraed" not found' && is "$before" member_ids &&
-    change '{"storage":{"storageClassName":null}}' && within 90 settled 3 && within 30 is "$volumes" volumes && is "$before" member_ids
+  before=$(sorted_member_ids) && volumes=$(volumes) && change '{"storage":{"storageClassName":"shraed"}}' &&
+    within 40 condition_says Stalled '"shraed" not found' && is "$before" sorted_member_ids &&
+    change '{"storage":{"storageClassName":null}}' && within 90 settled 3 && within 30 is "$volumes" volumes && is "$before" sorted_member_ids
 }
 
 # Works on the cluster that clients write to. No member may restart, and repair and backups continue.
@@ -21,7 +21,7 @@ rejected_spec_leaves_the_last_valid_one() {
   before=$(pod_uids) || return 1
   for overrides in '{"hostNetwork":true}' '{"dnsPolcy":"Default"}' '{"dnsPolicy":"Sometimes"}' '{"containers":[{"name":"quorate","\u0024patch":"delete"}]}'; do
     change '{"pod":{"overrides":null}}' && within 30 settled 3 && change "{\"pod\":{\"overrides\":$overrides}}" &&
-      within 30 says Stalled 'The last valid spec stays in effect' && ! says Stalled 'Status {' && is True condition Available || return 1
+      within 30 condition_says Stalled 'The last valid spec stays in effect' && ! condition_says Stalled 'Status {' && is True condition Available || return 1
   done
   is Failed verdict_on quoratecluster "$CLUSTER" && is "$before" pod_uids && store_here && backed_up despite &&
     uid=$(uid_of pod "$CLUSTER-1") && k delete pod "$CLUSTER-1" && within 60 replaced pod "$CLUSTER-1" "$uid" && within 60 is 3 ready_pods &&
@@ -30,7 +30,7 @@ rejected_spec_leaves_the_last_valid_one() {
 
 # cannot_start SPEC TEXT REVERT: a new cluster names the cause, and forms once the mistake is reverted.
 cannot_start() {
-  resource_of QuorateCluster "$CLUSTER" "{replicas: 1, $1}" && within 30 says Ready "$2" && says Stalled "$2" &&
+  resource_of QuorateCluster "$CLUSTER" "{replicas: 1, $1}" && within 30 condition_says Ready "$2" && condition_says Stalled "$2" &&
     change "$3" && within 90 is True condition Ready && change '{"storage":{"whenDeleted":"Delete"}}' && within 30 is_reconciled &&
     k delete quoratecluster "$CLUSTER" --cascade=foreground && within 60 is '' volumes
 }
@@ -62,7 +62,7 @@ pod_changes_are_applied_and_reverted() {
   change '{"storage":{"labels":{"tier":"gold"}},"service":{"type":"NodePort","nodePort":32379,"labels":{"tier":"gold"}}}' &&
     within 30 is gold k get pvc data-shape-0 -o 'jsonpath={.metadata.labels.tier}' &&
     within 30 is 32379 k get service -l tier=gold -o 'jsonpath={.items[0].spec.ports[0].nodePort}' || return 1
-  change '{"image":{"tag":"nowhere","pullPolicy":"Never"}}' && within 90 says Stalled ErrImageNeverPull &&
+  change '{"image":{"tag":"nowhere","pullPolicy":"Never"}}' && within 90 condition_says Stalled ErrImageNeverPull &&
     change '{"image":{"tag":null},"pod":{"overrides":null}}' && within 120 settled 1 && is "$image" of_server .image && is 5 keys_held &&
     drop && k delete quoratebackup shaped && lab exec kubectl delete -f "$here/objects/owned-pods.yaml"
 }
@@ -133,4 +133,17 @@ openshift_assigns_the_ids() {
     resource_of QuorateCluster shifted '{replicas: 0}' && within 30 k get statefulset shifted &&
     k get statefulset shifted -o json | jq -e '.spec.template.spec.securityContext | .runAsNonRoot and ([.runAsUser, .runAsGroup, .fsGroup] | all(. == null))' &&
     k delete quoratecluster shifted && lab exec kubectl delete -f "$here/objects/openshift-crd.yaml"
+}
+
+# watch_namespaces LIST: reconfigures the operator.
+watch_namespaces() { helm upgrade quorate-operator "$here/../../charts/quorate-operator" -n quorate-system --reuse-values --wait --timeout 120s --set-json "watchNamespaces=$1"; }
+# Deleting a namespace also deletes the operator's Role in it.
+watched_namespace_with_a_user_is_deleted() {
+  local result
+  lab exec kubectl create namespace brief && watch_namespaces '["demo","brief"]' &&
+    lab exec kubectl -n brief apply -f "$here/objects/user.yaml" &&
+    within 60 is '["quorate.io/store"]' lab exec kubectl -n brief get quorateuser app -o 'jsonpath={.metadata.finalizers}' &&
+    lab exec kubectl -n brief delete role quorate-operator && lab exec kubectl delete namespace brief --timeout=90s
+  result=$?
+  watch_namespaces '[]' && return $result
 }

@@ -114,6 +114,7 @@ if [ "$tier" = full ]; then
   step "storage settings change around a restore" 5 claim_template_survives_a_restore
   step "an adopted claim that is pending is kept" 5 pending_adopted_claim_is_kept
   step "OpenShift assigns the IDs" 5 openshift_assigns_the_ids
+  step "a watched namespace with a user is deleted" 5 watched_namespace_with_a_user_is_deleted
   step "scale 3 to 5" 5 grows
   step "scale 5 to 3" 8 shrinks
   step "roll a change, leader last" 5 rolls
