@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::cluster::admission::in_effect;
-use crate::cluster::revocations::{self, Revocations};
+use crate::cluster::secrets::revocations::{self, Revocations};
 use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::view::Seconds;
 use crate::cluster::{Error, ReconcileContext, observe, secrets};
@@ -139,17 +139,18 @@ pub async fn reconcile<K: StoreObject>(context: &ReconcileContext, name: &str, n
     let contact = contact(context, namespace, object.cluster()).await?;
     // What is in the store must be found again when the object is deleted.
     let object = if is_held(&object) == object.is_retained() { hold(&api, &object, !object.is_retained()).await? } else { object };
-    let rival = rival(context, &object).await?;
+    let conflict = conflicting_object(context, &object).await?;
     let uid = object.uid().unwrap_or_default();
     let (finding, id) = match &contact {
         Contact::Gone(_) if going => return hold(&api, &object, false).await.map(|_| PACE),
         Contact::Gone(finding) | Contact::Closed(finding) => (finding.clone(), None),
-        Contact::Open(store) if going => match revoke(context, store, &object, rival.is_none()).await {
+        Contact::Open(store) if going => match revoke(context, store, &object, conflict.is_none()).await {
             Ok(()) => return hold(&api, &object, false).await.map(|_| PACE),
             Err(error) => (refusal(context, &uid, error)?, None),
         },
-        Contact::Open(_) if rival.is_some() => {
-            let why = format!("{} {} already manages the name {}", K::kind(&()), rival.unwrap_or_default(), object.stored_name());
+        Contact::Open(_) if conflict.is_some() => {
+            let why =
+                format!("{} {} already manages the name {}", K::kind(&()), conflict.unwrap_or_default(), object.stored_name());
             (Finding::lacks(Reason::NameConflict, why), None)
         }
         Contact::Open(store) => match keep(context, store, &object).await {
@@ -175,7 +176,7 @@ pub async fn reconcile<K: StoreObject>(context: &ReconcileContext, name: &str, n
 }
 
 /// Returns the oldest object of the same kind that claims the same name, unless that is `object`.
-async fn rival<K: StoreObject>(context: &ReconcileContext, object: &K) -> kube::Result<Option<String>> {
+async fn conflicting_object<K: StoreObject>(context: &ReconcileContext, object: &K) -> kube::Result<Option<String>> {
     let api = Api::namespaced(context.client.clone(), &object.namespace().unwrap_or_default());
     let all: Vec<K> = list_readable(api, &ListParams::default()).await?;
     let claims = all.iter().filter(|other| other.cluster() == object.cluster() && other.stored_name() == object.stored_name());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kube::ResourceExt;
 
 use super::{Finding, Store, StoreObject, store};
-use crate::cluster::revocations::Revocations;
+use crate::cluster::secrets::revocations::Revocations;
 use crate::cluster::{Error, ReconcileContext};
 use crate::crd::QuorateRole;
 use crate::crd::access::DeletionPolicy;

@@ -11,7 +11,7 @@ use rand::distr::{Alphanumeric, SampleString};
 
 use super::{Finding, Store, StoreObject, store};
 use crate::cluster::certificates::{self, Data};
-use crate::cluster::revocations::{self, Revocations};
+use crate::cluster::secrets::revocations::{self, Revocations};
 use crate::cluster::{Error, ReconcileContext, apply, secrets};
 use crate::crd::QuorateUser;
 use crate::crd::access::DeletionPolicy;

@@ -1,10 +1,11 @@
-//! `spec.auth`: whether a store asks who its clients are.
+//! Enables or disables authentication as `spec.auth` says, and keeps revoked users and roles deleted.
 
 use quorate_client::proto::authpb::UserAddOptions;
 use quorate_client::proto::etcdserverpb::{self as pb, AuthDisableRequest, AuthEnableRequest, AuthStatusRequest};
-use quorate_client::{Client, Error};
+use quorate_client::{Client, Error, EtcdError};
 
 use super::certificates;
+use super::secrets::revocations;
 use super::validate::ValidatedCluster;
 use crate::member_client::{ClusterProbe, Identity, Members};
 use crate::names::Reason;
@@ -30,6 +31,22 @@ pub async fn ensure(
         Ok(trouble) => trouble,
         Err(error) => Some((Reason::MemberFailed, format!("spec.auth cannot be brought about: {error}"))),
     }
+}
+
+/// Deletes the revoked users and roles from the cluster's data.
+pub(super) async fn delete_revoked(client: &kube::Client, cluster: &ValidatedCluster, store: &Client) -> Result<(), super::Error> {
+    let revoked = revocations::update(client, cluster, |_| ()).await?;
+    let unless_absent = |result: Result<(), Error>| match result {
+        Err(error) if matches!(error.etcd(), Some(EtcdError::UserNotFound | EtcdError::RoleNotFound)) => Ok(()),
+        other => other,
+    };
+    for name in revoked.users {
+        unless_absent(store.user_delete(pb::AuthUserDeleteRequest { name }).await.map(drop))?;
+    }
+    for role in revoked.roles {
+        unless_absent(store.role_delete(pb::AuthRoleDeleteRequest { role }).await.map(drop))?;
+    }
+    Ok(())
 }
 
 async fn turn(

@@ -5,12 +5,10 @@
 
 use kube::ResourceExt;
 
+use super::build::IMAGE_ANNOTATION;
 use super::observe::ObservedObjects;
 use super::validate::ValidatedCluster;
 use super::volumes;
-
-/// The annotation of a volume claim with the last image in which all members were ready.
-pub const IMAGE_ANNOTATION: &str = "quorate.io/image";
 
 pub(super) fn unset_fields(cluster: &mut ValidatedCluster, objects: &ObservedObjects, is_formed: bool) {
     let adopts = cluster.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes);

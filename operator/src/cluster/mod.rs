@@ -28,7 +28,6 @@ pub mod requests;
 mod resize;
 pub mod resting;
 pub mod restore;
-pub mod revocations;
 pub mod secrets;
 mod start_failure;
 mod status;
@@ -245,7 +244,7 @@ async fn enforce_revocations(
     if survey.members.is_none() || cluster.awaits_import || id == status.revocations_applied_to {
         return None;
     }
-    let enforced = async { revocations::enforce(client, cluster, &members.leader(survey)?).await };
+    let enforced = async { authentication::delete_revoked(client, cluster, &members.leader(survey)?).await };
     match enforced.await {
         Ok(()) => status.revocations_applied_to = id,
         Err(error) if error::reason_of(&error).1 => return Some((error::reason_of(&error).0, error.to_string())),

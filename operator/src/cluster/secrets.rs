@@ -11,9 +11,9 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
 use super::apply::{self, Applied, put_secret};
+use super::build;
 use super::validate::ValidatedCluster;
 use super::view::Seconds;
-use super::{build, revocations};
 use crate::cluster::certificates::{self, Authority, Data, leaves};
 use crate::crd::QuorateCluster;
 use crate::crd::cluster::TlsMode;
@@ -21,6 +21,7 @@ use crate::member_client::Identity;
 use standing::{Shown, given};
 
 mod issued;
+pub mod revocations;
 mod standing;
 
 pub use standing::{CertificateStatus, Flaw};
@@ -234,7 +235,7 @@ async fn self_signed(
 }
 
 /// A Secret of this cluster, if it is there. One that a deleted cluster has left for this one is taken over.
-pub(super) async fn ours(api: &Api<Secret>, name: &str, cluster: &ValidatedCluster) -> Result<Option<Secret>, Error> {
+async fn ours(api: &Api<Secret>, name: &str, cluster: &ValidatedCluster) -> Result<Option<Secret>, Error> {
     let Some(mut known) = api.get_opt(name).await? else { return Ok(None) };
     apply::is_ours(cluster, "Secret", &known.metadata)?;
     if apply::is_adopted(cluster, &known.metadata) {

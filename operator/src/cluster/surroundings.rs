@@ -3,7 +3,7 @@
 
 use kube::ResourceExt;
 
-use super::inherit::IMAGE_ANNOTATION;
+use super::build::IMAGE_ANNOTATION;
 use super::task::{ExternalStep, TaskStage};
 use super::validate::ValidatedCluster;
 use super::{Error, ReconcileContext, apply, build, observe, requests, restore, status, view, volume_retention, volumes};

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::apply::gone;
 use super::build;
-use super::inherit::IMAGE_ANNOTATION;
+use super::build::IMAGE_ANNOTATION;
 use super::validate::ValidatedCluster;
 use crate::crd::cluster::RepairMode;
 

@@ -32,6 +32,12 @@ pub const UID_LABEL: &str = "quorate.io/cluster-uid";
 pub const ROLE_LABEL: &str = "quorate.io/role";
 /// The annotation of pods that names the template they were made from.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.io/template";
+/// The annotation of a volume claim with the last image in which all members were ready.
+pub const IMAGE_ANNOTATION: &str = "quorate.io/image";
+/// The ending of the name of the Secret with the revocations.
+pub const REVOKED: &str = "revoked";
+/// The entry of that Secret that members read.
+pub const CRL: &str = "crl.pem";
 /// The annotation of the StatefulSet with the hash of its claim template.
 pub const CLAIM_ANNOTATION: &str = "quorate.io/claim-template";
 /// Names the template without its resources, which a pod may get while it runs.

@@ -7,8 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::super::validate::ValidatedCluster;
 use super::pod_template::{self, SERVER};
-use super::{labels, merge, merge_template, selector};
-use crate::cluster::revocations;
+use super::{CRL, REVOKED, labels, merge, merge_template, selector};
 use crate::crd::cluster::{AntiAffinity, AutoCompaction, CompactionMode, LogLevel, TlsMode};
 
 const DATA: &str = "/var/lib/quorate";
@@ -127,7 +126,7 @@ fn arguments(cluster: &ValidatedCluster) -> Vec<String> {
         args.push(format!("--peer-cert-allowed-hostname={}", cluster.host(&cluster.pod(0))));
     }
     if cluster.spec.tls.mode == TlsMode::SelfSigned {
-        args.push(format!("--client-crl-file={TLS}/revoked/{}", revocations::CRL));
+        args.push(format!("--client-crl-file={TLS}/revoked/{CRL}"));
     }
     let config = &cluster.spec.config;
     let numbers = [
@@ -169,9 +168,7 @@ fn volumes(cluster: &ValidatedCluster) -> Vec<Value> {
         volumes.push(json!({"name": "peer-tls", "secret": {"secretName": peer, "defaultMode": 0o440}}));
     }
     if cluster.spec.tls.mode == TlsMode::SelfSigned {
-        volumes.push(
-            json!({"name": "revoked-tls", "secret": {"secretName": cluster.named(revocations::ENDING), "defaultMode": 0o440}}),
-        );
+        volumes.push(json!({"name": "revoked-tls", "secret": {"secretName": cluster.named(REVOKED), "defaultMode": 0o440}}));
     }
     volumes
 }

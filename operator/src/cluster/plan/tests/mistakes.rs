@@ -11,7 +11,7 @@ pub(super) const MISSING_CLASS: u64 = 99;
 
 impl Model {
     /// Reports the status, and compares its conditions with the model's truth.
-    pub(super) fn judge_status(&self, observed: &ClusterView, plan: &Plan) {
+    pub(super) fn check_status(&self, observed: &ClusterView, plan: &Plan) {
         let (cluster, survey) = (validate(&sample(), Some("q:1")).unwrap(), ClusterProbe::default());
         let seen = StatusInput {
             cluster: &cluster,
@@ -26,17 +26,17 @@ impl Model {
         let status = status::report(&ClusterStatus::default(), Some(1), &seen);
         let has = |kind: &str, value: &str| status.conditions.iter().any(|known| known.type_ == kind && known.status == value);
         let healthy = self.voters().filter(|member| self.healthy(member)).count();
-        let wished = self.wish.replicas as usize;
+        let replicas = self.wish.replicas as usize;
         self.require(!has("Available", "True") || self.has_quorum(), "Available means that a quorum serves");
         if observed.members.is_some() {
-            self.require(has("Degraded", "True") || healthy >= wished, "missing or unhealthy voters mean Degraded");
+            self.require(has("Degraded", "True") || healthy >= replicas, "missing or unhealthy voters mean Degraded");
         }
-        if has("Ready", "True") && wished == 0 {
+        if has("Ready", "True") && replicas == 0 {
             self.require(self.pods.is_empty(), "a hibernated cluster is Ready once its pods are gone");
         } else if has("Ready", "True") && !self.wish.paused && self.wish.update_from.is_none() {
             let has_pods = self.pods.values().all(|pod| pod.template == self.template);
             let has_volumes = self.volumes.iter().all(|(slot, volume)| *slot >= self.replicas || volume.class == self.class);
-            self.require(healthy == wished && has_pods && has_volumes, "Ready means that the cluster matches its spec");
+            self.require(healthy == replicas && has_pods && has_volumes, "Ready means that the cluster matches its spec");
         }
     }
 

@@ -467,7 +467,7 @@ impl Model {
         let observed = ClusterView { outside, ..self.look() };
         let plan = plan(&observed);
         if self.checks_status {
-            self.judge_status(&observed, &plan);
+            self.check_status(&observed, &plan);
         }
         self.record(&observed, &plan);
         if plan.step != Step::Nothing && !dies {

@@ -7,22 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
-use quorate_client::EtcdError;
-use quorate_client::proto::etcdserverpb::{AuthRoleDeleteRequest, AuthUserDeleteRequest};
 use rcgen::{CertificateRevocationListParams, Issuer, KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber};
 use serde::{Deserialize, Serialize};
 
-use super::apply::put_secret;
-use super::certificates::{self, Data};
-use super::secrets::{self, Error};
-use super::validate::ValidatedCluster;
-use super::view::Seconds;
+use crate::cluster::apply::put_secret;
+use crate::cluster::build::{CRL, REVOKED};
+use crate::cluster::certificates::{self, Data};
+use crate::cluster::secrets::{self, Error};
+use crate::cluster::validate::ValidatedCluster;
+use crate::cluster::view::Seconds;
 use crate::crd::cluster::TlsMode;
 
-/// The ending of the Secret's name.
-pub const ENDING: &str = "revoked";
-/// The entry that members read.
-pub const CRL: &str = "crl.pem";
 const RECORD: &str = "revoked.json";
 
 /// What is revoked.
@@ -44,7 +39,7 @@ pub async fn update(
     change: impl FnOnce(&mut Revocations),
 ) -> Result<Revocations, Error> {
     let api: Api<Secret> = Api::namespaced(client.clone(), &cluster.namespace);
-    let name = cluster.named(ENDING);
+    let name = cluster.named(REVOKED);
     let stored = secrets::ours(&api, &name, cluster).await?;
     let data = secrets::data_of(stored.as_ref());
     let old: Revocations = data.get(RECORD).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
@@ -86,24 +81,4 @@ fn revocation_list(authority: &Data, revoked: &Revocations, now: Seconds) -> Res
         key_identifier_method: KeyIdMethod::Sha256,
     };
     list.signed_by(&issuer)?.pem()
-}
-
-/// Deletes the revoked users and roles from the cluster's data.
-pub(super) async fn enforce(
-    client: &Client,
-    cluster: &ValidatedCluster,
-    store: &quorate_client::Client,
-) -> Result<(), super::Error> {
-    let revoked = update(client, cluster, |_| ()).await?;
-    let unless_absent = |result: Result<(), quorate_client::Error>| match result {
-        Err(error) if matches!(error.etcd(), Some(EtcdError::UserNotFound | EtcdError::RoleNotFound)) => Ok(()),
-        other => other,
-    };
-    for name in revoked.users {
-        unless_absent(store.user_delete(AuthUserDeleteRequest { name }).await.map(drop))?;
-    }
-    for role in revoked.roles {
-        unless_absent(store.role_delete(AuthRoleDeleteRequest { role }).await.map(drop))?;
-    }
-    Ok(())
 }
