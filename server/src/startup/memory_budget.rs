@@ -61,8 +61,13 @@ pub(super) fn keeps_freed_for(config: &Config) -> Duration {
 const FIXED: u64 = 32 * MIB;
 
 /// Returns the size of the clients' account, given the value of `--memory-limit`.
-pub(super) fn client_bytes(flag: Option<u64>) -> usize {
+fn client_bytes(flag: Option<u64>) -> usize {
     usize::try_from(limit_or_available(flag).saturating_sub(FIXED).max(FIXED) / 3).unwrap_or(usize::MAX)
+}
+
+/// Returns the memory in which one list may be sorted. The minimum suffices for 250,000 keys.
+pub(super) fn selection_bytes(flag: Option<u64>) -> usize {
+    client_bytes(flag).max(16 * MIB as usize)
 }
 
 /// Returns the account of the client ports.

@@ -67,7 +67,7 @@ impl Services {
             sign_in,
             tracer,
         };
-        context.store.set_max_selection_bytes(memory_budget::client_bytes(config.memory_limit_bytes));
+        context.store.set_max_selection_bytes(memory_budget::selection_bytes(config.memory_limit_bytes));
         let (routes, kv) = api::routes(context, limits(config));
         let grpc = routes.into_axum_router();
         status_pages::observe(config, metrics, node, &member.hub, &counters, &member.peers);
