@@ -13,7 +13,7 @@ mod trouble;
 
 use std::collections::BTreeMap;
 
-use self::mistakes::MISSING_CLASS;
+use self::mistakes::{MISSING_CLASS, Rejections};
 use self::model::*;
 
 use super::super::maintenance::MaintenancePlan;

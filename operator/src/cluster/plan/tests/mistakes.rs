@@ -1,13 +1,42 @@
-//! Mistakes in the spec: a storage class that gives no volume, and pods that never start.
+//! Mistakes in the spec: a storage class that gives no volume, pods that never start, and objects
+//! that the API server rejects.
 
 use super::super::super::status::{self, StatusInput};
 use super::super::super::validate::{tests::sample, validate};
 use super::*;
 use crate::crd::ClusterStatus;
 use crate::member_client::ClusterProbe;
+use crate::names::Reason;
 
 /// The class for which no volume is ever provisioned.
 pub(super) const MISSING_CLASS: u64 = 99;
+
+/// What the API server rejects. All but `spec` get past the dry run, as under a policy or quota that is added later.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Rejections {
+    /// The dry run of the current spec fails, so the model's desired state is the last valid one.
+    pub(super) spec: bool,
+    /// The pods of this template.
+    pub(super) pods_of: Option<u64>,
+    /// New volume claims.
+    pub(super) claims: bool,
+    /// The operator's changes to StatefulSets, pods and claims.
+    pub(super) changes: bool,
+}
+
+impl Rejections {
+    pub(super) fn covers(self, step: &Step) -> bool {
+        self.changes
+            && matches!(
+                step,
+                Step::SetReplicas(_)
+                    | Step::DeletePod { .. }
+                    | Step::ResizePod { .. }
+                    | Step::ForcePod { .. }
+                    | Step::DeleteVolume { .. }
+            )
+    }
+}
 
 impl Model {
     /// Reports the status, and compares its conditions with the model's truth.
@@ -19,7 +48,7 @@ impl Model {
             survey: &survey,
             plan,
             standing: None,
-            trouble: None,
+            trouble: self.rejections.spec.then(|| (Reason::InvalidSpec, "the API server rejects the pod".into())),
             start_failure: None,
             failure: None,
         };
@@ -28,6 +57,7 @@ impl Model {
         let healthy = self.voters().filter(|member| self.healthy(member)).count();
         let replicas = self.wish.replicas as usize;
         self.require(!has("Available", "True") || self.has_quorum(), "Available means that a quorum serves");
+        self.require(!self.rejections.spec || (has("Stalled", "True") && !has("Ready", "True")), "a rejected spec is reported");
         if observed.members.is_some() {
             self.require(has("Degraded", "True") || healthy >= replicas, "missing or unhealthy voters mean Degraded");
         }
@@ -116,4 +146,46 @@ fn mistakes_cost_at_most_one_voter_and_class_changes_cost_none() {
         (model.class, model.template) = (0, 1);
         steps(&mut model);
     }
+}
+
+/// The API server also rejects objects, from any moment and for any time.
+#[test]
+fn rejected_objects_cost_at_most_one_voter_and_the_cluster_heals() {
+    for seed in 0..120 {
+        let replicas = [3, 5][seed as usize % 2];
+        let mut model = settled(replicas);
+        model.dice = Model::new(seed).dice;
+        (model.broken, model.checks_status, model.resizes) = (Some(2), true, seed % 3 == 0);
+        for _ in 0..400 {
+            let rejections = &mut model.rejections;
+            match model.dice.below(80) {
+                0 => model.class = MISSING_CLASS,
+                1 | 2 => model.class = model.dice.below(3),
+                3..=5 => model.template = 1 + model.dice.below(4),
+                6 => rejections.spec ^= true,
+                7 => rejections.pods_of = Some(1 + model.dice.below(4)),
+                8 => rejections.claims = true,
+                9 => rejections.changes = true,
+                10 | 11 => *rejections = Rejections::default(),
+                _ => {}
+            }
+            model.pass();
+            let dies = model.dice.one_in(8);
+            model.operate(dies);
+            let healthy = model.voters().filter(|member| model.healthy(member)).count();
+            model.require(healthy + 1 >= replicas as usize, "enough voters stay healthy");
+        }
+        (model.class, model.template, model.rejections) = (0, 1, Rejections::default());
+        steps(&mut model);
+    }
+}
+
+#[test]
+fn rejected_claims_remove_no_member() {
+    let mut model = settled(3);
+    (model.class, model.rejections.claims) = (1, true);
+    model.run(200);
+    assert_eq!(model.voters().filter(|member| model.healthy(member)).count(), 3);
+    model.rejections.claims = false;
+    steps(&mut model);
 }

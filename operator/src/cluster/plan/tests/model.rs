@@ -86,6 +86,7 @@ pub(super) struct Model {
     pub(super) class: u64,
     /// Templates of this number do not start.
     pub(super) broken: Option<u64>,
+    pub(super) rejections: Rejections,
     /// The newest template differs from the one before in resources alone; and whether Kubernetes lets pods have them.
     pub(super) resizes: bool,
     pub(super) resize_works: bool,
@@ -138,6 +139,7 @@ impl Model {
             checks_status: false,
             class: 0,
             broken: None,
+            rejections: Rejections::default(),
             resizes: false,
             resize_works: true,
             replicas,
@@ -228,6 +230,9 @@ impl Model {
             if self.pods.contains_key(&slot) || self.volumes.get(&slot).is_some_and(|volume| volume.terminating) {
                 continue;
             }
+            if self.rejections.claims && !self.volumes.contains_key(&slot) {
+                continue;
+            }
             if self.dice.one_in(3) {
                 let (uid, volume, name) = (self.id(), self.id(), self.id());
                 self.volumes.entry(slot).or_insert(ModelVolume {
@@ -237,6 +242,9 @@ impl Model {
                     disk: Disk::Empty,
                     class: self.class,
                 });
+                if self.rejections.pods_of == Some(self.template) {
+                    continue;
+                }
                 let starting = 1 + self.dice.below(4);
                 let pod = ModelPod {
                     uid,
@@ -470,7 +478,7 @@ impl Model {
             self.check_status(&observed, &plan);
         }
         self.record(&observed, &plan);
-        if plan.step != Step::Nothing && !dies {
+        if plan.step != Step::Nothing && !dies && !self.rejections.covers(&plan.step) {
             self.note(format!(
                 "{:?} for {:?}",
                 plan.step,
