@@ -98,6 +98,8 @@ pub struct Parsed {
     given: Vec<&'static str>,
     /// Those of them that the environment gave.
     inherited: Vec<&'static str>,
+    /// The flags of the command line with their values as written, in order.
+    pub occurrences: Vec<(&'static str, String)>,
     /// Words that are no flags.
     pub words: Vec<Bytes>,
     /// How many words came before `--`, if it was there.
@@ -188,6 +190,7 @@ impl Parsed {
             Some(short) => format!("-{short}, --{}", flag.name),
             None => format!("--{}", flag.name),
         };
+        self.occurrences.push((flag.name, value.clone()));
         self.set(flag, value.clone())
             .map_err(|why| format!("invalid argument {} for \"{shown}\" flag: {why}", go_format::quote(value.as_bytes())))
     }

@@ -34,8 +34,11 @@ pub const ETCD_PREFIX: Flag =
 pub const LIMIT: Flag = flag("limit", Kind::Uint, "most groups and keys to show").or("20");
 
 /// Of `snapshot objects`.
-pub const OBJECTS: &[Flag] =
-    &[flag("namespace", Kind::Text, "everything in this namespace, and the namespace").short('n'), ETCD_PREFIX];
+pub const OBJECTS: &[Flag] = &[
+    flag("namespace", Kind::Text, "everything in this namespace, and the namespace").short('n'),
+    flag("rev", Kind::Int, "revision to read the objects at (0: the newest)"),
+    ETCD_PREFIX,
+];
 
 /// Of `migrate`.
 pub const MIGRATE: &[Flag] = &[

@@ -19,11 +19,12 @@ impl Sum for pb::Calls {
         self.written_bytes += other.written_bytes;
         self.reads += other.reads;
         self.slow += other.slow;
+        self.failed += other.failed;
     }
 
     fn weight(&self) -> u64 {
         // A write without bytes and a read count, too.
-        self.written_bytes + 100 * self.writes + self.reads
+        self.written_bytes + 100 * (self.writes + self.failed) + self.reads
     }
 }
 
@@ -97,6 +98,7 @@ impl Report<'_> {
         if self.whole {
             (out["reads"], out["readsPerSecond"], out["slow"]) =
                 (json!(calls.reads), json!(self.rate(calls.reads)), json!(calls.slow));
+            out["failed"] = json!(calls.failed);
         }
         out
     }
@@ -147,7 +149,7 @@ impl Report<'_> {
         let words = headings.len();
         headings.extend(["WRITES/S", "BYTES/S"]);
         if self.whole {
-            headings.extend(["READS/S", "SLOW", "WATCHES"]);
+            headings.extend(["READS/S", "SLOW", "WATCHES", "FAILED"]);
         }
         let named = |text: &[u8]| if text.is_empty() { "-".to_string() } else { shown(text) };
         let row = |group: &pb::GroupCalls| {
@@ -163,6 +165,7 @@ impl Report<'_> {
             row.extend([self.rate(calls.writes).to_string(), size(self.rate(calls.written_bytes) as u64)]);
             if self.whole {
                 row.extend([self.rate(calls.reads).to_string(), calls.slow.to_string(), group.watchers.to_string()]);
+                row.push(calls.failed.to_string());
             }
             row
         };

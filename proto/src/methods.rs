@@ -4,10 +4,11 @@
 pub const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// Methods that take a stream of requests.
-pub const CLIENT_STREAMS: [&str; 4] = [
+pub const CLIENT_STREAMS: [&str; 5] = [
     "/etcdserverpb.Watch/Watch",
     "/etcdserverpb.Lease/LeaseKeepAlive",
     "/quorate.migration.v1.Migration/Import",
+    "/quorate.migration.v1.Migration/Replay",
     "/quorate.peer.v1.Peer/Snapshot",
 ];
 

@@ -74,7 +74,7 @@ fn main() -> ExitCode {
             config::Level::Warn | config::Level::Unknown => tracing::warn!(setting = warning.setting, "{}", warning.message),
         }
     }
-    if let Err(failure) = quorate::tools::take_up(&config) {
+    if let Err(failure) = quorate::tools::convert_etcd_data(&config).and_then(|()| quorate::tools::take_up(&config)) {
         tracing::error!("{}", failure.text);
         eprintln!("quorate: {}", failure.text);
         return ExitCode::from(failure.code as u8);
@@ -98,7 +98,7 @@ fn check(config: &Config, warnings: &[config::Warning]) -> ExitCode {
     for warning in warnings {
         eprintln!("quorate: {warning}");
     }
-    if let Err(failure) = startup::check(config) {
+    if let Err(failure) = quorate::tools::check_etcd_data(config).and_then(|()| startup::check(config)) {
         eprintln!("quorate: {}", failure.text);
         return ExitCode::from(failure.code as u8);
     }

@@ -1,5 +1,5 @@
-//! Space that came back: the leader clears the no-space alarm by itself once the store is well below its quota again. One that somebody
-//! raised while there was space stays until somebody clears it.
+//! Clears the NOSPACE alarm once the store is well below its quota again. An alarm that a client
+//! raised stays until a client clears it.
 
 use crate::node::{NodeHandle, ProposeError};
 use quorate_proto::entry::{Alarm, AlarmAction, AlarmKind, Command, command::Op};
@@ -10,30 +10,30 @@ const EVERY: Duration = Duration::from_secs(1);
 /// Part of the quota, in percent, at or below which the alarm is cleared: far enough below it not to come back with the next write.
 const LOW_WATER: u64 = 90;
 
-/// What a member has seen of the store's size; each keeps watch, as any may come to lead.
+/// Every member tracks the usage, because any of them may become the leader.
 struct Watch {
     quota: u64,
-    /// The store was near its quota, and the alarm has been on since or is still to come.
-    was_full: bool,
+    /// The highest usage since the alarm was last off. An alarm from before the start has the maximum.
+    peak: u64,
 }
 
 impl Watch {
-    /// Takes note of a look, and says whether an alarm that is on is to be cleared.
+    /// Records `usage`. Returns true if the `alarm` is on and space has become free since it was raised.
     fn look(&mut self, usage: u64, alarm: bool) -> bool {
-        let low = usage <= self.quota / 100 * LOW_WATER;
-        self.was_full = !low || (self.was_full && alarm);
-        low && self.was_full
+        self.peak = if alarm { self.peak.max(usage) } else { usage };
+        usage < self.peak && usage <= self.quota / 100 * LOW_WATER
     }
 }
 
 /// Runs until the node stops.
 pub async fn run(node: NodeHandle, quota: Option<u64>) {
-    let Some(quota) = quota else { return };
-    let mut watch = Watch { quota, was_full: false };
+    let quota = quota.unwrap_or(u64::MAX);
+    let (mut watch, mut ticks) = (Watch { quota, peak: u64::MAX }, tokio::time::interval(EVERY));
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        tokio::time::sleep(EVERY).await;
+        ticks.tick().await;
         let usage = node.store().quota_usage();
-        if !watch.look(usage, node.shared().has_alarm(AlarmKind::Nospace)) || !node.status().is_leader {
+        if !watch.look(usage, node.shared().has_automatic_nospace_alarm()) || !node.status().is_leader {
             continue;
         }
         let mut alarm = Alarm { member: 0, ..Default::default() };
@@ -51,20 +51,21 @@ pub async fn run(node: NodeHandle, quota: Option<u64>) {
 mod tests {
     use super::*;
 
-    /// The alarm is cleared when there is space again, not at its edge; one that did not come from a full store is left alone.
     #[test]
-    fn who_clears() {
-        let mut watch = Watch { quota: 1000, was_full: false };
+    fn alarm_is_cleared_after_space_became_free_or_a_restart() {
+        let mut watch = Watch { quota: 1000, peak: u64::MAX };
         for (usage, alarm, clears) in [
+            (100, true, true),
             (100, false, false),
-            (100, true, false),
             (950, false, false),
             (1000, true, false),
             (901, true, false),
             (900, true, true),
             (900, true, true),
-            (900, false, false),
-            (900, true, false),
+            (800, false, false),
+            // One large write did not fit.
+            (800, true, false),
+            (700, true, true),
         ] {
             assert_eq!(watch.look(usage, alarm), clears, "{usage} {alarm}");
         }

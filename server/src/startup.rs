@@ -33,11 +33,10 @@ use crate::env::files::{Files, RealFiles};
 use crate::env::memory;
 use crate::membership::{self, removal, version_monitor};
 use crate::net::{ListenerSet, NetThreads};
-use crate::node::{Node, StartError};
+use crate::node::{Node, REPLACEMENT_ADVICE, StartError};
 use crate::peer::Transport;
 use crate::telemetry::Metrics;
 use crate::telemetry::trace::Exporter;
-use crate::wal::WalError;
 use crate::watch::WatchHub;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -60,16 +59,12 @@ impl ExitError {
 
 impl From<StartError> for ExitError {
     fn from(e: StartError) -> Self {
-        let rebuild = "; the other members are not affected: remove this member from the cluster and add it again with an empty data directory";
-        let disk = "; the disk fails to return data: if this repeats, remove this member from the cluster and add it again with an empty \
-            data directory on a healthy disk; the other members are not affected";
-        // These end with the same advice.
-        let advises =
-            matches!(e, StartError::LostData { .. } | StartError::NoLog { .. } | StartError::Wal(WalError::Corrupt { .. }));
         let hint = match &e {
-            e if e.is_unreadable() => disk,
-            e if e.wants_rebuild() && !advises => rebuild,
-            _ => "",
+            e if e.is_unreadable() => {
+                format!("; the disk fails to return data. If this repeats, {REPLACEMENT_ADVICE}, on a healthy disk")
+            }
+            e if e.wants_rebuild() => format!("; {REPLACEMENT_ADVICE}"),
+            _ => String::new(),
         };
         Self::new(e.exit_code(), format!("{e}{hint}"))
     }
@@ -199,10 +194,10 @@ async fn stop_node(node: Node) {
 mod tests {
     use super::*;
     use crate::engine::EngineError;
+    use crate::wal::WalError;
 
-    /// Whoever has to make a member anew is told so once, whichever part of the server found it out.
     #[test]
-    fn advice_is_given_once() {
+    fn unusable_data_gets_the_advice_to_keep_it_once() {
         let path = PathBuf::from("x");
         let corrupt = WalError::Corrupt { file: path.clone(), offset: 1, reason: "y".into() };
         let (torn, why) = (String::new(), String::new());
@@ -214,7 +209,8 @@ mod tests {
             StartError::BadIdentity { path, why },
         ] {
             let told = ExitError::from(error).text;
-            assert_eq!(told.matches("add it again").count(), 1, "{told}");
+            assert_eq!(told.matches(REPLACEMENT_ADVICE).count(), 1, "{told}");
+            assert!(!told.contains("empty"), "{told}");
         }
     }
 }

@@ -329,3 +329,37 @@ async fn off_by_default() {
     let member = Alone::start(&[]).await;
     assert_eq!(member.send(GET, "/foo", "", None).await.status(), 404);
 }
+
+#[tokio::test]
+async fn clients_discover_the_members_and_the_leader() {
+    let member = Alone::start(&["--enable-v2"]).await;
+    let url = member.0.port.url();
+    let config = Config::new([url.clone()]);
+    let page = async |path| quorate_client::page(&config, &url, path).await.expect("a page");
+    let json = async |path| serde_json::from_str::<Value>(&page(path).await).expect("JSON");
+    assert_eq!(page("/v2/machines").await, url);
+    let listed = json("/v2/members").await["members"][0].clone();
+    assert_eq!(listed["clientURLs"], json!([url]));
+    assert_eq!(json("/v2/stats/self").await["leaderInfo"]["leader"], listed["id"]);
+    assert_eq!(json("/v2/members/leader").await, listed);
+}
+
+#[tokio::test]
+async fn refresh_of_a_large_directory_moves_all_its_nodes() {
+    const NODES: usize = 300;
+    let member = Alone::start(&["--enable-v2"]).await;
+    member.ask(Method::PUT, "/dir", "dir=true&ttl=1000").await;
+    for n in 0..NODES {
+        member.ask(Method::PUT, &format!("/dir/{n}"), "value=v").await;
+    }
+    let client = member.client(None);
+    let old = client.lease_leases(pb::LeaseLeasesRequest {}).await.expect("leases").leases[0].id;
+    let refreshed = member.ask(Method::PUT, "/dir", "dir=true&ttl=2000&refresh=true&prevExist=true").await;
+    assert_eq!(refreshed.status, 200, "{}", refreshed.body);
+    client.lease_revoke(pb::LeaseRevokeRequest { id: old }).await.expect("a revocation");
+    assert_eq!(member.ask(Method::GET, "/dir", "").await.body["node"]["nodes"].as_array().map(Vec::len), Some(NODES));
+    let new = client.lease_leases(pb::LeaseLeasesRequest {}).await.expect("leases").leases[0].id;
+    client.lease_revoke(pb::LeaseRevokeRequest { id: new }).await.expect("a revocation");
+    let all = pb::RangeRequest { key: "/_v2/keys".into(), range_end: "/_v2/keyt".into(), ..Default::default() };
+    assert_eq!(client.range(all).await.expect("a range").count, 0);
+}

@@ -27,6 +27,8 @@ pub struct SignIn {
     pub tokens: TokenKind,
     /// Whether a verified client certificate's common name is a user.
     pub certificates: bool,
+    /// Whether a client without credentials on a Unix socket is the user root.
+    pub unix_clients_are_root: bool,
     /// 4 to 31; one more doubles the time.
     bcrypt_cost: u32,
     turns: Arc<Semaphore>,
@@ -35,7 +37,7 @@ pub struct SignIn {
 impl SignIn {
     pub fn new(tokens: TokenKind, certificates: bool, bcrypt_cost: u32) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, |n| n.get());
-        Self { tokens, certificates, bcrypt_cost, turns: Arc::new(Semaphore::new(cores.div_ceil(2))) }
+        Self { tokens, certificates, unix_clients_are_root: false, bcrypt_cost, turns: Arc::new(Semaphore::new(cores.div_ceil(2))) }
     }
 
     /// What is kept of a password.

@@ -78,6 +78,10 @@ places! {
     FoundBeforeRename = "found-before-rename",
     /// A founding member has its name, which is not durable.
     FoundAfterRename = "found-after-rename",
+    /// A converted member is complete, and the original is still in place.
+    ConvertBeforeExchange = "convert-before-exchange",
+    /// The converted member is in place, and the original is in the staging directory.
+    ConvertAfterExchange = "convert-after-exchange",
     /// A recovered member's rows stand alone; its log and identity are the lost cluster's.
     RecoverRows = "recover-rows",
     /// Its new log is ready beside the old one.

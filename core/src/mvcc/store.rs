@@ -12,7 +12,6 @@ use super::{
 };
 use crate::engine::schema::sys;
 use crate::engine::{Engine, EngineError};
-use crate::env::in_progress::InProgress;
 use crate::env::scheduling;
 use crate::types::{KeyRange, Revision};
 use arc_swap::ArcSwap;
@@ -21,7 +20,7 @@ use quorate_proto::RawKv;
 use quorate_proto::entry;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The store of revisions.
@@ -33,7 +32,8 @@ pub struct Store {
     holds: GcHolds,
     journal: Arc<MetaChangeLog>,
     pub stats: Arc<Stats>,
-    reclaiming: Arc<AtomicBool>,
+    /// 0: idle. 1: a reclaim is running. 2: another one follows it. The thread that leaves 0 starts the worker.
+    reclaims: AtomicU8,
     closing: AtomicBool,
 }
 
@@ -57,7 +57,7 @@ impl Store {
             holds,
             journal: Arc::default(),
             stats,
-            reclaiming: Arc::default(),
+            reclaims: AtomicU8::new(0),
             closing: AtomicBool::new(false),
         })
     }
@@ -85,28 +85,41 @@ impl Store {
         self.rows.load().base.clone()
     }
 
-    /// Begins to give the space of deleted rows back to the disk, on a thread of its own, and tells how long it took; does nothing
-    /// while that is under way. Reads and writes go on.
-    pub fn begin_reclaim(&self, done: impl FnOnce(Duration) + Send + 'static) {
-        let Some(busy) = InProgress::begin(&self.reclaiming) else { return };
-        let base = self.base();
+    /// Frees the disk space of deleted rows on another thread, after the sweep of the latest compaction.
+    /// Calls `done` with the duration of each pass. A call during a pass queues another one.
+    pub fn begin_reclaim(self: &Arc<Self>, done: impl Fn(Duration) + Send + 'static) {
+        if self.reclaims.fetch_update(Ordering::AcqRel, Ordering::Acquire, |count| Some(2.min(count + 1))) != Ok(0) {
+            return;
+        }
+        let store = self.clone();
         let work = move || {
-            let _busy = busy;
             scheduling::run_as_batch();
-            let began = Instant::now();
-            match base.reclaim() {
-                Ok(()) => done(began.elapsed()),
-                Err(error) => tracing::warn!(%error, "cannot free the space of deleted rows"),
+            loop {
+                let (began, compacted) = (Instant::now(), store.compact_revision());
+                while store.swept_revision() < compacted && !store.is_closing() {
+                    std::thread::sleep(Duration::from_millis(20));
+                }
+                if store.is_closing() {
+                    return;
+                }
+                match store.base().reclaim() {
+                    Ok(()) => done(began.elapsed()),
+                    Err(error) => tracing::warn!(%error, "cannot free the space of deleted rows"),
+                }
+                if store.reclaims.fetch_sub(1, Ordering::AcqRel) == 1 {
+                    return;
+                }
             }
         };
         if let Err(error) = std::thread::Builder::new().name("reclaim".into()).spawn(work) {
+            self.reclaims.store(0, Ordering::Release);
             tracing::warn!(%error, "cannot free the space of deleted rows: cannot start a thread");
         }
     }
 
     /// Free space is being given back.
     pub fn is_reclaiming(&self) -> bool {
-        self.reclaiming.load(Ordering::Acquire)
+        self.reclaims.load(Ordering::Acquire) > 0
     }
 
     // === reads ===

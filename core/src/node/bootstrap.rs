@@ -28,6 +28,8 @@ pub struct BootstrapPlan {
     /// The cluster exists already and lists this member: everything comes from there.
     pub joins: bool,
     pub stamp: VolumeOwner,
+    /// The lowest Raft term of a new cluster. Clients may take a lower term under a known cluster ID for a stale member.
+    pub term: u64,
 }
 
 impl BootstrapPlan {
@@ -43,9 +45,9 @@ impl BootstrapPlan {
 
 /// What a founding member's log begins with. The cluster's log begins after a snapshot that every founding member makes for itself,
 /// so that one that starts empty later can only join by a real snapshot.
-pub(super) fn first_group(conf: &ConfState) -> Group {
+pub(super) fn first_group(conf: &ConfState, term: u64) -> Group {
     Group {
-        hard_state: Some(LogHardState { term: 1, vote: 0, commit: 1 }),
+        hard_state: Some(LogHardState { term: term.max(1), vote: 0, commit: 1 }),
         snapshot: Some(SnapshotMark { index: 1, term: 1, conf: conf.encode_to_vec().into() }),
         must_sync: true,
         ..Default::default()
@@ -76,7 +78,7 @@ pub(super) fn found_in_place(
     let identity = Identity { cluster: founding.cluster_id, member: founding.member_id };
     let mut wal = Wal::create_with(dir, identity, files, options)?;
     if !founding.joins {
-        wal.append(&[first_group(&conf)])?;
+        wal.append(&[first_group(&conf, founding.term)])?;
     }
     wal.close()?;
     found_rows(store, founding, &conf)
@@ -111,7 +113,7 @@ pub(super) fn found(
         _ => Wal::create(&new.wal, identity, files.clone())?,
     };
     if !founding.joins {
-        wal.append(&[first_group(&conf)])?;
+        wal.append(&[first_group(&conf, founding.term)])?;
     }
     wal.close()?;
     rows(&new.db())?;

@@ -375,9 +375,7 @@ impl Checkpointer {
 pub(super) fn give_up(e: &EngineError) -> ! {
     match e {
         EngineError::Corrupt(_) => {
-            tracing::error!(
-                "its data is damaged: remove this member from the cluster and add it again, with an empty data directory"
-            );
+            tracing::error!("its data is damaged: {}", super::REPLACEMENT_ADVICE);
             abort::damaged()
         }
         _ => abort::process(),

@@ -200,7 +200,7 @@ impl CorruptionMonitor {
         {
             tracing::error!(difference = %evidence, %evidence, "members hold different data and no majority agrees; cannot tell which one is corrupt");
             let kind = AlarmKind::Corrupt.into();
-            ops.push(Op::Alarm(entry::Alarm { action: AlarmAction::Raise.into(), member: 0, kind }));
+            ops.push(Op::Alarm(entry::Alarm { action: AlarmAction::Raise.into(), member: 0, kind, is_manual: false }));
         }
         if let Some(evidence) = judgement.open
             && self.warned.is_none_or(|at| now.saturating_sub(at) >= TOLD_AGAIN)

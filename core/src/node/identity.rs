@@ -89,6 +89,13 @@ pub(super) fn write_identity(member: &Path, id: Identity, stamp: &VolumeOwner) -
     std::fs::File::open(member).and_then(|f| f.sync_all()).map_err(io(member))
 }
 
+/// Returns true if `data_dir` is etcd's. An etcd that fails to start on Quorate's directory leaves an
+/// empty database there, which does not count.
+pub fn holds_etcd_data(data_dir: &Path) -> bool {
+    let has = |name| data_dir.join("member").join(name).exists();
+    has("snap/db") && !has("identity") && !has("db")
+}
+
 /// The identity in a data folder; `None` when it holds no member.
 pub fn read_identity(data_dir: &Path) -> Result<Option<Identity>, StartError> {
     Ok(read_stamped(data_dir)?.map(|(identity, _)| identity))
@@ -108,6 +115,9 @@ pub fn read_stamped(data_dir: &Path) -> Result<Option<(Identity, VolumeOwner)>, 
         },
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
             let member = data_dir.join("member");
+            if holds_etcd_data(data_dir) {
+                return Err(StartError::EtcdData { dir: data_dir.to_path_buf() });
+            }
             if member.exists() {
                 let why = "the directory has data but no identity file (does another program use it?)".into();
                 return Err(StartError::BadIdentity { path, why });

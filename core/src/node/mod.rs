@@ -51,7 +51,7 @@ pub use corruption::CorruptionSettings;
 pub use defragment::{Defragmented, defragment};
 pub use force_new_cluster::stand_alone;
 pub use handle::{LeaderLeaseState, NodeHandle, ProposeError, Renewal, Status};
-pub use identity::{VolumeOwner, read_identity, read_stamped};
+pub use identity::{VolumeOwner, holds_etcd_data, read_identity, read_stamped};
 pub use member_rows::is_member;
 pub use neighbours::refuse_foreign;
 pub use observer::NodeObserver;
@@ -60,5 +60,5 @@ pub use recover::{MemberDiskState, OfflineMember, RecoveryOptions, open_still, r
 pub use restore::{open_damaged_snapshot, open_snapshot, restore, verify_snapshot};
 pub use settings::NodeSettings;
 pub use start::{Node, NodeBuilder};
-pub use start_error::StartError;
+pub use start_error::{REPLACEMENT_ADVICE, StartError};
 pub use timeline::Phase;

@@ -13,7 +13,7 @@ use crate::snapshot::{self, ReplayResult, RestoreOptions, Restoring, SnapshotErr
 use crate::state::{FEATURE_LEVEL, StateMachine};
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::entry::{Batch, Proposal};
+use quorate_proto::entry::Batch;
 use quorate_proto::state::Applied;
 use std::path::Path;
 use std::sync::Arc;
@@ -46,11 +46,8 @@ pub fn restore(
     files: &Arc<dyn Files>,
 ) -> Result<ReplayResult, StartError> {
     if settings.data_dir.join("member").exists() {
-        let path = settings.data_dir.join("member");
-        return Err(StartError::BadIdentity {
-            path,
-            why: "it already holds a member; restore into an empty data directory".into(),
-        });
+        let dir = settings.data_dir.display();
+        return Err(SnapshotError::Refused(format!("{dir} already holds a member; restore into another directory")).into());
     }
     let mut reached = ReplayResult::default();
     let made = found(settings, founding, files, |db| {
@@ -122,8 +119,8 @@ fn take_up(
     let store = Arc::new(Store::open(rows.base.clone(), settings.delta)?);
     let mut machine = StateMachine::open(store.clone())?;
     for (request, index) in requests.into_iter().zip(1..) {
-        let Some(command) = read(request).map_err(refused)? else { continue };
-        let proposals = vec![Proposal { command: Some(command), ..Default::default() }];
+        let Some(proposal) = read(request).map_err(refused)? else { continue };
+        let proposals = vec![proposal];
         machine.apply(index, 1, Batch { version: 1, time_ms: 0, proposals }.encode_to_vec().into(), &())?;
         if machine.settle(false) {
             store.checkpoint(false)?;

@@ -516,8 +516,7 @@ mod tests {
 
     fn found(disk: &MemDisk) {
         let members = vec![Member { id: 7, ..Default::default() }];
-        disk.found(&SETTINGS, &BootstrapPlan { cluster_id: 1, member_id: 7, members, joins: false, stamp: Default::default() })
-            .unwrap();
+        disk.found(&SETTINGS, &BootstrapPlan { cluster_id: 1, member_id: 7, members, ..Default::default() }).unwrap();
     }
 
     /// The loop of a lone member applies a write itself when nothing else waits for it, and leaves it to apply otherwise.

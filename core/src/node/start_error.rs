@@ -5,6 +5,10 @@ use crate::snapshot::SnapshotError;
 use crate::wal::WalError;
 use std::path::{Path, PathBuf};
 
+/// The advice for a member whose data is unusable. That member cannot know whether another copy exists.
+pub const REPLACEMENT_ADVICE: &str = "keep this member's files, which may be the only copy. If the other members have a quorum, remove \
+    this member from the cluster and add it again with a new data directory; otherwise restore a backup into a new directory";
+
 /// Why a member does not start. Nothing on disk was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -16,6 +20,13 @@ pub enum StartError {
     Io { path: PathBuf, error: std::io::Error },
     #[error("{path} is not a valid member identity: {why}; nothing was changed")]
     BadIdentity { path: PathBuf, why: String },
+    #[error(
+        "{} holds etcd's data; nothing was changed. To convert a single-member etcd in place, start with --convert-etcd-data or \
+            QUORATE_CONVERT_ETCD_DATA=true. etcd and Quorate members cannot be mixed: move a larger cluster with `quoratectl migrate`, \
+            or stop it and use `quorate snapshot export` and `quorate snapshot restore`",
+        dir.display()
+    )]
+    EtcdData { dir: PathBuf },
     #[error("{path} was written by a newer version; this one reads formats up to {known}: start the member with the newer version")]
     NewerIdentity { path: PathBuf, known: u32 },
     #[error(
@@ -25,8 +36,7 @@ pub enum StartError {
     Foreign { path: PathBuf, name: String, whose: &'static str },
     #[error(
         "this member has lost acknowledged data: its database is at entry {applied}, its log begins after entry {mark} and ends at \
-            {last}{torn}, and entry {committed} was committed. It does not start, since the cluster could lose writes: remove it from the \
-            cluster and add it again, with an empty data directory"
+            {last}{torn}, and entry {committed} was committed. It does not start, since the cluster could lose writes"
     )]
     LostData { applied: u64, mark: u64, last: u64, torn: String, committed: u64 },
     #[error(
@@ -36,8 +46,7 @@ pub enum StartError {
     HalfRecovered { id: String, path: PathBuf },
     #[error(
         "the write-ahead log of this member is missing from {}: check that its disk is mounted and that --wal-dir is the one the member \
-            was created with. If the log is lost, acknowledged data may be lost with it: remove this member from the cluster and add it \
-            again, with an empty data directory",
+            was created with. If the log is lost, acknowledged data may be lost with it",
         dir.display()
     )]
     NoLog { dir: PathBuf },
@@ -55,6 +64,7 @@ impl StartError {
             StartError::Wal(WalError::Corrupt { .. } | WalError::Foreign { .. } | WalError::Version { .. }) => 4,
             StartError::Base(EngineError::Corrupt(_) | EngineError::Newer(_))
             | StartError::BadIdentity { .. }
+            | StartError::EtcdData { .. }
             | StartError::Foreign { .. }
             | StartError::HalfRecovered { .. }
             | StartError::NewerIdentity { .. }
@@ -78,11 +88,12 @@ impl StartError {
         }
     }
 
-    /// Whether the member's data are of no more use, so that it is to be removed from its cluster and added again empty.
+    /// Returns true if the member cannot start on its data again and must be replaced.
     pub fn wants_rebuild(&self) -> bool {
         let sound = matches!(
             self,
             StartError::Foreign { .. }
+                | StartError::EtcdData { .. }
                 | StartError::HalfRecovered { .. }
                 | StartError::NewerIdentity { .. }
                 | StartError::Snapshot(_)

@@ -54,6 +54,8 @@ pub struct ReplayResult {
     pub time_ms: i64,
     /// Files of deltas that were used.
     pub deltas: usize,
+    /// The restored store has a NOSPACE alarm.
+    pub has_nospace_alarm: bool,
 }
 
 fn damaged(text: impl Into<String>) -> SnapshotError {
@@ -77,7 +79,7 @@ pub(super) fn replay(
     applied: &mut Applied,
     deltas: &ChangeFiles,
 ) -> Result<ReplayResult, SnapshotError> {
-    let full = ReplayResult { revision: applied.revision, time_ms: applied.time_ms, deltas: 0 };
+    let full = ReplayResult { revision: applied.revision, time_ms: applied.time_ms, deltas: 0, has_nospace_alarm: false };
     match deltas.until {
         ReplayTarget::Revision(wanted) if wanted < full.revision => {
             return Err(SnapshotError::Refused(format!(

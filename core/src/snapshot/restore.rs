@@ -8,13 +8,13 @@ use crate::engine::schema::sys;
 use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::entry::{AlarmKind, Command};
+use quorate_proto::entry::{AlarmKind, Proposal};
 use quorate_proto::state::{Applied, SnapshotHeader};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Reads a request of etcd's log: the command it stands for, if it changes data, or what it is that is not done here.
-pub type ReadRequest = fn(Bytes) -> Result<Option<Command>, String>;
+/// Reads a request of etcd's log: the proposal it stands for, if it changes data, or what it is that is not done here.
+pub type ReadRequest = fn(Bytes) -> Result<Option<Proposal>, String>;
 
 /// How a restored store differs from the saved one.
 #[derive(Clone, Debug, Default)]
@@ -191,10 +191,10 @@ impl Restoring {
             batch.put(ColumnFamilyId::Sys, sys::single(sys::COMPACT), Bytes::copy_from_slice(&applied.revision.to_be_bytes()));
         }
         batch.put(ColumnFamilyId::Sys, sys::single(sys::APPLIED), applied.encode_to_vec());
-        refuse_nothing(base.as_ref(), &mut batch)?;
+        let has_nospace_alarm = drop_corrupt_alarms(base.as_ref(), &mut batch)?;
         base.write(batch)?;
         base.flush()?;
-        Ok(reached)
+        Ok(ReplayResult { has_nospace_alarm, ..reached })
     }
 }
 
@@ -217,18 +217,20 @@ fn own_rows(path: &Path, base: &dyn Engine, skip_hash: bool) -> Result<(u64, App
     Ok((contents.header.cluster, applied))
 }
 
-/// Lets go of the alarms of differing members: all members of the new cluster begin with these rows, and with such an alarm they would
-/// serve nobody. One for want of space stays true.
-fn refuse_nothing(base: &dyn Engine, batch: &mut Batch) -> Result<(), SnapshotError> {
+/// Deletes the CORRUPT alarms, under which the new cluster would serve no client. Returns true if a
+/// NOSPACE alarm remains.
+fn drop_corrupt_alarms(base: &dyn Engine, batch: &mut Batch) -> Result<bool, SnapshotError> {
     let (lower, upper) = sys::tag_range(sys::ALARM);
-    let mut cursor = base.cursor(ColumnFamilyId::Sys, &lower, Some(&upper))?;
+    let (mut cursor, mut has_nospace_alarm) = (base.cursor(ColumnFamilyId::Sys, &lower, Some(&upper))?, false);
     while let Some((key, _)) = cursor.row() {
-        if sys::alarm_of(key).is_some_and(|(kind, _)| kind == AlarmKind::Corrupt as i32) {
+        let kind = sys::alarm_of(key).map(|(kind, _)| kind);
+        if kind == Some(AlarmKind::Corrupt as i32) {
             batch.delete(ColumnFamilyId::Sys, Bytes::copy_from_slice(key));
         }
+        has_nospace_alarm |= kind == Some(AlarmKind::Nospace as i32);
         cursor.advance()?;
     }
-    Ok(())
+    Ok(has_nospace_alarm)
 }
 
 fn is_kept(key: &[u8]) -> bool {

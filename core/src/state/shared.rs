@@ -32,6 +32,8 @@ pub struct Shared {
     pub(super) term_before: AtomicU64,
     pub(super) time_ms: AtomicI64,
     pub(super) no_space: AtomicBool,
+    /// Stored before `no_space`.
+    pub(super) manual_no_space: AtomicBool,
     /// Raised without a fence: it concerns the whole cluster.
     pub(super) corrupt: AtomicBool,
     pub(super) fences: ArcSwap<Fences>,
@@ -88,6 +90,11 @@ impl Shared {
             AlarmKind::Corrupt => self.corrupt.load(Ordering::Acquire) || self.is_importing(),
             AlarmKind::None => false,
         }
+    }
+
+    /// Returns true if a NOSPACE alarm is on and no client raised one.
+    pub fn has_automatic_nospace_alarm(&self) -> bool {
+        self.has_alarm(AlarmKind::Nospace) && !self.manual_no_space.load(Ordering::Acquire)
     }
 
     /// Users, roles, and who is signed in.

@@ -497,7 +497,9 @@ impl StateMachine {
         let touched: Vec<AlarmEntry> = match a.action() {
             AlarmAction::Raise if a.kind() == AlarmKind::None => Vec::new(),
             AlarmAction::Raise => {
-                self.store.put_sys(sys::alarm(a.kind, a.member), Some(Bytes::new()));
+                let is_manual = a.is_manual && a.kind() == AlarmKind::Nospace;
+                let row = if is_manual { Bytes::from_static(sys::MANUAL_ALARM) } else { Bytes::new() };
+                self.store.put_sys(sys::alarm(a.kind, a.member), Some(row));
                 vec![AlarmEntry { member: a.member, kind: a.kind() }]
             }
             AlarmAction::Clear => {
@@ -521,12 +523,14 @@ impl StateMachine {
 
     fn publish_alarms(&self) -> Result<(), EngineError> {
         let (lower, upper) = sys::tag_range(sys::ALARM);
-        let mut alarms = Vec::new();
-        for (key, _) in self.store.sys_scan(&lower, &upper, usize::MAX)? {
+        let (mut alarms, mut is_manual) = (Vec::new(), false);
+        for (key, row) in self.store.sys_scan(&lower, &upper, usize::MAX)? {
+            is_manual |= row == sys::MANUAL_ALARM;
             let (kind, member) = sys::alarm_of(&key).ok_or_else(|| EngineError::Corrupt("an alarm row".into()))?;
             alarms.push(AlarmEntry { member, kind: AlarmKind::try_from(kind).unwrap_or(AlarmKind::None) });
         }
         let on = |kind| alarms.iter().any(|a: &AlarmEntry| a.kind == kind);
+        self.shared.manual_no_space.store(is_manual, Ordering::Release);
         self.shared.no_space.store(on(AlarmKind::Nospace), Ordering::Release);
         self.shared.corrupt.store(on(AlarmKind::Corrupt), Ordering::Release);
         alarms.extend(fences::alarms(&self.shared.fences()));

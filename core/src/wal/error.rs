@@ -18,11 +18,7 @@ pub enum WalError {
     #[error("{} holds no log", dir.display())]
     Missing { dir: PathBuf },
     /// Bytes that were once durable are wrong or gone. Nothing on disk was changed.
-    #[error(
-        "log file {} is corrupt at offset {offset}: {reason}; to rebuild this member, remove it from the cluster, empty its data directory \
-            and add it again",
-        file.display()
-    )]
+    #[error("log file {} is corrupt at offset {offset}: {reason}", file.display())]
     Corrupt { file: PathBuf, offset: u64, reason: String },
     /// The log belongs to another cluster or member: the data directory is the wrong one.
     #[error("log file {} belongs to {found}, this is {wanted}", file.display())]

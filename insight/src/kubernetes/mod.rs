@@ -1,10 +1,13 @@
-//! Objects as API servers store them: built-in ones as protobuf, custom ones as JSON, some encrypted.
+//! Objects as API servers store them: built-in ones as protobuf, custom ones as JSON or CBOR, some encrypted.
 
+mod cbor;
 pub mod changes;
 mod protobuf;
+mod recreate;
 mod types;
 pub mod yaml;
 
+pub use recreate::make_anew;
 use serde_json::{Map, Value, json};
 
 /// What stored protobuf begins with.
@@ -44,6 +47,10 @@ pub fn read(value: &[u8], revision: i64) -> Stored {
             Ok(object) => object,
             Err(why) => return Stored::Unreadable(why),
         },
+        None if value.starts_with(cbor::PREFIX) => match cbor::object(value) {
+            Ok(object) => object,
+            Err(why) => return Stored::Unreadable(why),
+        },
         None => match serde_json::from_slice::<Value>(value) {
             Ok(object) if object["apiVersion"].is_string() && object["kind"].is_string() => object,
             _ => return Stored::Other,
@@ -74,27 +81,5 @@ fn of_protobuf(stored: &[u8]) -> Result<Value, String> {
 pub fn hide_managed_fields(object: &mut Value) {
     if let Some(metadata) = metadata(object) {
         metadata.remove("managedFields");
-    }
-}
-
-/// Leaves out what belongs to the one object that was stored, so that another can be made of it. Its owners go, too: under one that is not there any
-/// more it would be removed at once.
-pub fn make_anew(object: &mut Value) {
-    const OWN: &[&str] = &[
-        "uid",
-        "resourceVersion",
-        "generation",
-        "creationTimestamp",
-        "managedFields",
-        "selfLink",
-        "deletionTimestamp",
-        "deletionGracePeriodSeconds",
-        "ownerReferences",
-    ];
-    if let Some(fields) = object.as_object_mut() {
-        fields.remove("status");
-    }
-    if let Some(metadata) = metadata(object) {
-        metadata.retain(|name, _| !OWN.contains(&name.as_str()));
     }
 }

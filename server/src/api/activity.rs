@@ -70,8 +70,14 @@ impl Touches<pb::TxnResponse> for pb::TxnRequest {
     fn touched<'a>(&'a self, answer: Option<&pb::TxnResponse>, changes: &mut Vec<(&'a [u8], insight::Calls)>) {
         use pb::{request_op::Request as Asked, response_op::Response as Answered};
         let Some(answer) = answer else {
-            // What it would have done is not known; that it was asked is, and that it may have been slow.
-            changes.extend(self.compare.iter().take(1).map(|compare| (&compare.key[..], insight::Calls::default())));
+            // A failed transaction counts for its first key.
+            let written = self.success.iter().filter_map(|op| match op.request.as_ref()? {
+                Asked::RequestPut(put) => Some(&put.key),
+                Asked::RequestDeleteRange(delete) => Some(&delete.key),
+                _ => None,
+            });
+            let first = self.compare.iter().map(|compare| &compare.key).chain(written).next();
+            changes.extend(first.map(|key| (&key[..], insight::Calls::default())));
             return;
         };
         let branch = if answer.succeeded { &self.success } else { &self.failure };
@@ -130,6 +136,7 @@ impl ApiContext {
         followed.request.touched(answer, &mut changes);
         if let Some((_, first)) = changes.first_mut() {
             first.slow += u64::from(slow);
+            first.failed += u64::from(answer.is_none());
         }
         self.listeners.count(&Arc::new(Client { user, address: address.unwrap_or_default() }), &changes);
     }

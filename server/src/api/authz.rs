@@ -19,6 +19,7 @@ pub struct Caller(Option<Arc<Credentials>>);
 enum Credentials {
     Token(String),
     CommonName(String),
+    UnixSocket,
 }
 
 impl Caller {
@@ -32,7 +33,8 @@ impl Caller {
             return Caller(Some(Arc::new(Credentials::Token(token))));
         }
         let name = call.client.and_then(|client| client.common_name.clone());
-        Caller(name.map(|name| Arc::new(Credentials::CommonName(name))))
+        let is_unix = call.client.is_some_and(|client| matches!(client.remote, crate::net::Remote::Unix));
+        Caller(name.map(Credentials::CommonName).or(is_unix.then_some(Credentials::UnixSocket)).map(Arc::new))
     }
 }
 
@@ -54,7 +56,7 @@ fn demand(method: Method) -> RequiredRole {
         M::LeaseGrant | M::LeaseRevoke | M::LeaseTimeToLive | M::MemberList | M::MaintenanceStatus => RequiredRole::User,
         M::Compact | M::MemberAdd | M::MemberRemove | M::MemberUpdate | M::MemberPromote => RequiredRole::Root,
         M::Defragment | M::Hash | M::HashKv | M::Snapshot | M::MoveLeader | M::Downgrade => RequiredRole::Root,
-        M::Deltas | M::Stored | M::Hold | M::Import | M::Takeover | M::Usage | M::Activity => RequiredRole::Root,
+        M::Deltas | M::Stored | M::Hold | M::Import | M::Replay | M::Takeover | M::Usage | M::Activity => RequiredRole::Root,
         // Judged when they are applied, or by whom they are about.
         M::AuthEnable | M::AuthDisable | M::AuthStatus | M::Authenticate => RequiredRole::Later,
         M::UserAdd | M::UserGet | M::UserList | M::UserDelete | M::UserChangePassword => RequiredRole::Later,
@@ -80,6 +82,9 @@ impl ApiContext {
             Some(Credentials::Token(token)) => token,
             Some(Credentials::CommonName(name)) if sign_in.certificates => {
                 return Ok(Identity { user: name.as_str().into(), revision: realm.table().revision() });
+            }
+            Some(Credentials::UnixSocket) if sign_in.unix_clients_are_root => {
+                return Ok(Identity { user: "root".into(), revision: realm.table().revision() });
             }
             _ => return Ok(Identity::default()),
         };

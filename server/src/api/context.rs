@@ -287,6 +287,14 @@ impl ApiContext {
         self.propose_for(user, auth_revision, op).await
     }
 
+    /// Works like [`ApiContext::propose`] without the request limit. Returns the result and its revision.
+    pub async fn propose_of_any_size(&self, caller: &Caller, op: entry::command::Op) -> Result<(ApplyResult, i64), Status> {
+        let who = self.identity(caller).await?;
+        let response = self.propose_large(entry::Command { op: Some(op) }, who.user.to_string(), who.revision, &mut None).await?;
+        let ApplyResponse { revision, result, .. } = response.map_err(|error| proposal_status(error, true))?;
+        Ok((result.map_err(apply_status)?, revision))
+    }
+
     /// As [`ApiContext::propose`], for a user who was looked at when users and roles were at `auth_revision`.
     pub async fn propose_for(
         &self,

@@ -121,6 +121,7 @@ methods! {
     Hold => "quorate.migration.v1.Migration", "Hold", "unary";
     Takeover => "quorate.migration.v1.Migration", "Takeover", "unary";
     Import => "quorate.migration.v1.Migration", "Import", "client_stream";
+    Replay => "quorate.migration.v1.Migration", "Replay", "client_stream";
     Usage => "quorate.insight.v1.Insight", "Usage", "server_stream";
     Activity => "quorate.insight.v1.Insight", "Activity", "server_stream";
 }

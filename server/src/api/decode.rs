@@ -97,6 +97,11 @@ pub fn txn(request: pb::TxnRequest, max_ops: usize) -> Result<entry::Txn, ApiErr
     Ok(txn)
 }
 
+/// Decodes a transaction that another cluster has committed. Its limits and overlap rules were that cluster's.
+pub fn accepted_txn(request: pb::TxnRequest) -> Result<entry::Txn, ApiError> {
+    txn_level(request, usize::MAX, 0)
+}
+
 fn txn_level(request: pb::TxnRequest, max_ops: usize, depth: usize) -> Result<entry::Txn, ApiError> {
     let used = request.compare.len().max(request.success.len()).max(request.failure.len());
     if used > max_ops || depth > MAX_TXN_DEPTH {

@@ -3,7 +3,7 @@
 use super::decode;
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::entry::{self, Command, command::Op};
+use quorate_proto::entry::{self, Command, Proposal, command::Op};
 use quorate_proto::etcdserverpb as pb;
 
 /// A request as etcd's log has it; one of the fields is set. What concerns the cluster and not its data is not named here.
@@ -25,6 +25,8 @@ struct Request {
     alarm: Option<pb::AlarmRequest>,
     #[prost(message, optional, tag = "11")]
     lease_checkpoint: Option<pb::LeaseCheckpointRequest>,
+    #[prost(message, optional, tag = "100")]
+    header: Option<Header>,
     #[prost(bytes = "bytes", optional, tag = "1000")]
     auth_enable: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = "1011")]
@@ -49,6 +51,15 @@ struct Request {
     role_revoke_permission: Option<Bytes>,
 }
 
+/// The sender of a request.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Header {
+    #[prost(string, tag = "2")]
+    user: String,
+    #[prost(uint64, tag = "3")]
+    auth_revision: u64,
+}
+
 impl Request {
     /// Whether users, roles or what they may do change.
     fn is_of_auth(&self) -> bool {
@@ -66,11 +77,11 @@ struct PreviousValue {
     method: Bytes,
 }
 
-/// The command that an entry of etcd's log stands for; `None` for one that changes no data.
+/// Returns the proposal that an entry of etcd's log stands for, or `None` for one that changes no data.
 ///
 /// # Errors
 /// When the bytes are no request, or one that is not done here.
-pub fn command(data: Bytes) -> Result<Option<Command>, String> {
+pub fn proposal(data: Bytes) -> Result<Option<Proposal>, String> {
     let old = PreviousValue::decode(data.clone()).map_err(|e| e.to_string())?.method;
     if old.first().is_some_and(u8::is_ascii_uppercase) {
         return Ok(None);
@@ -85,8 +96,7 @@ pub fn command(data: Bytes) -> Result<Option<Command>, String> {
     } else if let Some(delete) = request.delete_range {
         Op::DeleteRange(decode::delete_range(delete).map_err(refused)?)
     } else if let Some(txn) = request.txn {
-        // Its size was judged by the etcd that took it.
-        Op::Txn(decode::txn(txn, usize::MAX).map_err(refused)?)
+        Op::Txn(decode::accepted_txn(txn).map_err(refused)?)
     } else if let Some(compaction) = request.compaction {
         Op::Compact(entry::Compact { revision: compaction.revision })
     } else if let Some(grant) = request.lease_grant {
@@ -102,11 +112,19 @@ pub fn command(data: Bytes) -> Result<Option<Command>, String> {
             pb::alarm_request::AlarmAction::Activate => entry::AlarmAction::Raise,
             pb::alarm_request::AlarmAction::Deactivate => entry::AlarmAction::Clear,
         };
-        Op::Alarm(entry::Alarm { action: action.into(), member: alarm.member_id, kind: alarm.alarm })
+        Op::Alarm(entry::Alarm { action: action.into(), member: alarm.member_id, kind: alarm.alarm, is_manual: false })
     } else {
         return Ok(None);
     };
-    Ok(Some(Command { op: Some(op) }))
+    // etcd checks permissions when it applies an entry, so its log also has the writes that it denied.
+    // A proposal is checked if it has an origin.
+    let Header { user, auth_revision } = request.header.unwrap_or_default();
+    let is_checked = match op {
+        Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_) => true,
+        Op::LeaseRevoke(_) => !user.is_empty(),
+        _ => false,
+    };
+    Ok(Some(Proposal { origin: is_checked.into(), sequence: 0, command: Some(Command { op: Some(op) }), user, auth_revision }))
 }
 
 #[cfg(test)]
@@ -116,18 +134,18 @@ mod tests {
     /// A request becomes the command that a client's would be; what changes no data is passed over, and users are not dropped silently.
     #[test]
     fn requests_of_the_log() {
-        let read = |request: Request| command(request.encode_to_vec().into());
+        let read = |request: Request| proposal(request.encode_to_vec().into());
         let put = pb::PutRequest { key: "k".into(), value: "v".into(), lease: 7, ..Default::default() };
         let found = read(Request { put: Some(put), ..Default::default() }).unwrap().unwrap();
         let wanted = entry::Put { key: "k".into(), value: "v".into(), lease: 7, ..Default::default() };
-        assert_eq!(found.op, Some(Op::Put(wanted)));
+        assert_eq!(found.command.unwrap().op, Some(Op::Put(wanted)));
         assert_eq!(read(Request::default()), Ok(None));
         assert!(read(Request { put: Some(pb::PutRequest::default()), ..Default::default() }).is_err(), "a put without a key");
         assert!(read(Request { auth_enable: Some(Bytes::new()), ..Default::default() }).is_err());
         assert!(read(Request { user_revoke_role: Some(Bytes::new()), ..Default::default() }).is_err());
         // As etcd 3.4 keeps its members' names: method, path and value stand where a range and a put have their places.
         let old = b"\x12\x03PUT\x1a\x02/0\x22\x02{}";
-        assert_eq!(command(Bytes::from_static(old)), Ok(None));
-        assert!(command(Bytes::from_static(b"\x22")).is_err());
+        assert_eq!(proposal(Bytes::from_static(old)), Ok(None));
+        assert!(proposal(Bytes::from_static(b"\x22")).is_err());
     }
 }

@@ -107,7 +107,7 @@ pub async fn alarm(ctx: &ApiContext, caller: Caller, request: pb::AlarmRequest) 
         AlarmAction::Activate => entry::AlarmAction::Raise,
         _ => entry::AlarmAction::Clear,
     };
-    let command = entry::Alarm { action: action.into(), member: request.member_id, kind: kind.into() };
+    let command = entry::Alarm { action: action.into(), member: request.member_id, kind: kind.into(), is_manual: true };
     match ctx.propose(&caller, entry::command::Op::Alarm(command)).await? {
         (ApplyResult::Alarm(alarms), header) => {
             Ok(pb::AlarmResponse { header: Some(header), alarms: alarms.into_iter().map(alarm_member).collect() })

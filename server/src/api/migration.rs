@@ -5,17 +5,22 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use quorate_proto::{entry, migration as pb};
+use prost::Message;
+use quorate_http2::Charge;
+use quorate_proto::{entry, etcdserverpb::TxnRequest, migration as pb};
 use tokio::io::AsyncWriteExt;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{ApiContext, Method, context::LearnerPolicy, status::ApiError};
-use crate::state::{IMPORT_LEVEL, TAKEOVER_LEVEL};
+use super::{ApiContext, Method, context::LearnerPolicy, decode, quota, status::ApiError};
+use crate::state::{ApplyResult, IMPORT_LEVEL, TAKEOVER_LEVEL};
 
 /// By how much the revision rises in a takeover: more than any cluster writes before somebody notices that it is gone.
 const RAISE: i64 = 1_000_000_000;
 /// The longest that leases are held at a time.
 const LONGEST_HOLD: i64 = 24 * 3600;
+/// The largest replayed transaction, unless `--max-request-bytes` is larger. Any of its values fits in a
+/// message of a snapshot transfer.
+const MAX_REPLAY_BYTES: usize = 30 << 20;
 /// Bytes written at once.
 const BUFFER: usize = 1 << 20;
 
@@ -76,12 +81,30 @@ impl pb::migration_server::Migration for Migration {
             .unary(Method::Hold, request, refuses, |request, caller| async move {
                 self.leads()?;
                 let shared = &self.0.context.shared;
-                if !request.only_again || shared.lease_hold_ms() > 0 {
+                // A hold would overwrite the record of a takeover.
+                if shared.taken_over_at() == 0 && (!request.only_again || shared.lease_hold_ms() > 0) {
                     self.0.context.imports.prepare(IMPORT_LEVEL).await?;
                     let seconds = request.seconds.clamp(0, LONGEST_HOLD);
                     self.0.propose(&caller, entry::command::Op::LeaseHold(entry::LeaseHold { seconds })).await?;
                 }
                 Ok(pb::HoldResponse { taken_over_at: shared.taken_over_at() })
+            })
+            .await
+    }
+
+    async fn replay(&self, request: Request<Streaming<pb::ReplayRequest>>) -> Result<Response<pb::ReplayResponse>, Status> {
+        self.0
+            .unary(Method::Replay, request, refuses, |pieces, caller| async move {
+                self.leads()?;
+                if self.0.context.shared.lease_hold_ms() == 0 {
+                    return Err(Status::failed_precondition("this cluster follows no other cluster"));
+                }
+                let mut charge = Charge::current();
+                let txn = receive_txn(pieces, MAX_REPLAY_BYTES.max(self.0.limits.max_request_bytes), &mut charge).await?;
+                self.0.check_quota(quota::txn_cost(&txn)).await?;
+                let op = entry::command::Op::Txn(decode::accepted_txn(txn)?);
+                let (result, revision) = self.0.propose_of_any_size(&caller, op).await?;
+                Ok(pb::ReplayResponse { succeeded: matches!(result, ApplyResult::Txn(outcome) if outcome.succeeded), revision })
             })
             .await
     }
@@ -124,6 +147,27 @@ impl Migration {
     fn leads(&self) -> Result<(), ApiError> {
         if self.0.context.node.status().is_leader { Ok(()) } else { Err(ApiError::NotLeader) }
     }
+}
+
+async fn receive_txn(
+    mut pieces: Streaming<pb::ReplayRequest>,
+    max_bytes: usize,
+    charge: &mut Charge,
+) -> Result<TxnRequest, Status> {
+    let mut bytes = Vec::new();
+    while let Some(piece) = pieces.message().await? {
+        if bytes.len() + piece.txn.len() > max_bytes {
+            let advice = "give this cluster the source's --max-request-bytes";
+            return Err(Status::invalid_argument(format!("the transaction is larger than {max_bytes} bytes: {advice}")));
+        }
+        bytes.extend_from_slice(&piece.txn);
+        charge.set(bytes.capacity());
+    }
+    // Decoding takes far more memory than the bytes of a small field.
+    if !crate::net::grpc::cover_txn(&bytes, charge) {
+        return Err(Status::invalid_argument("the transaction has too many operations for this member's --memory-limit"));
+    }
+    TxnRequest::decode(bytes::Bytes::from(bytes)).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 async fn receive(mut pieces: Streaming<pb::ImportRequest>, place: PathBuf) -> Result<(), Status> {

@@ -47,7 +47,12 @@ impl ApiContext {
         let raised =
             self.context.shared.alarms().iter().any(|alarm| alarm.member == member && alarm.kind == entry::AlarmKind::Nospace);
         if !raised {
-            let alarm = entry::Alarm { action: entry::AlarmAction::Raise.into(), member, kind: entry::AlarmKind::Nospace.into() };
+            let alarm = entry::Alarm {
+                action: entry::AlarmAction::Raise.into(),
+                member,
+                kind: entry::AlarmKind::Nospace.into(),
+                is_manual: false,
+            };
             if let Err(error) = self.propose_for(String::new(), 0, entry::command::Op::Alarm(alarm)).await {
                 tracing::warn!(%error, "the space quota is exceeded, but the no-space alarm could not be raised");
             }

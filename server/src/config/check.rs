@@ -144,6 +144,9 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         },
         grpc_gateway: s.bool("enable-grpc-gateway")?,
         enable_v2: s.bool("enable-v2")?,
+        converts_etcd_data: s.bool("convert-etcd-data")?,
+        unix_clients_are_root: s.bool("unix-clients-as-root")?,
+        removed_membership_setting: s.removed_membership_setting(),
         extensive_metrics: metrics(s, warnings),
         log: log::settings(s, warnings)?,
         tracing: tracing::settings(s, warnings)?,
@@ -330,8 +333,13 @@ fn auto_compaction(mode: &str, retention: &str, warnings: &mut Vec<Warning>) -> 
     let periodic = match mode {
         "periodic" => true,
         "revision" => false,
-        "" => return Err(ConfigError::refused("auto-compaction-mode", "undefined auto-compaction-mode")),
-        other => return Err(ConfigError::refused("auto-compaction-mode", format!("unknown auto-compaction-mode {other:?}"))),
+        "" => return Err(ConfigError::refused("auto-compaction-mode", "undefined auto-compaction-mode; use periodic or revision")),
+        other => {
+            return Err(ConfigError::refused(
+                "auto-compaction-mode",
+                format!("unknown auto-compaction-mode {other:?}; use periodic or revision"),
+            ));
+        }
     };
     let retention = if retention.is_empty() { "0" } else { retention };
     let refuse = |reason: String| ConfigError::refused(FLAG, format!("{retention:?}: {reason}"));

@@ -73,6 +73,13 @@ impl Config {
     /// # Errors
     /// When the list is bad, lacks this member, or gives it other URLs than `--initial-advertise-peer-urls`.
     pub fn first_start(&self) -> Result<BootstrapSource, ConfigError> {
+        if let Some(name) = self.removed_membership_setting {
+            let advice = super::flags::removed(name).unwrap_or_default();
+            return Err(ConfigError::refused(
+                name,
+                format!("this setting was removed, and ignoring it could form a separate cluster: {advice}"),
+            ));
+        }
         let members = parse_initial_cluster(&self.initial_cluster)?;
         if members.is_empty() {
             return Err(ConfigError::refused(FLAG, "the initial cluster is empty; list the members as name=url"));

@@ -141,6 +141,8 @@ pub(super) static FLAGS: &[Flag] = &[
     row("bootstrap-config", Group::Own, Kind::Text, "", Effect::Honoured, "JSON file that lists the first members; replaces --initial-cluster"),
     row("check-config", Group::Own, Kind::Bool, "false", Effect::Honoured, "Check all settings and the files they name, then exit"),
     row("enable-v2", Group::Own, Kind::Bool, "false", Effect::Honoured, "Serve the keys API of etcd's v2 under /v2/keys, on v3 data below the prefix /_v2/"),
+    row("convert-etcd-data", Group::Own, Kind::Bool, "false", Effect::Honoured, "Convert a single-member etcd's data directory at startup, and keep etcd's files in member.etcd"),
+    row("unix-clients-as-root", Group::Own, Kind::Bool, "false", Effect::Honoured, "Treat clients without credentials on a Unix socket as the user root"),
     row("cert-scope", Group::Own, Kind::Text, "", Effect::Honoured, "This cluster's domain NAME-peer.NAMESPACE.svc; certificates issued for another such domain are rejected"),
     row("memory-limit", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Memory that all caches and buffers are sized for; 0 means the limit of the cgroup or the host"),
     row("snapshot-rate", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Rate limit for snapshots sent to followers, in bytes a second; 0 means no limit"),
@@ -164,16 +166,20 @@ pub(super) static FLAGS: &[Flag] = &[
 /// Names of before, which still work.
 pub(super) static RENAMED: &[(&str, &str)] = &[("boot-ticket", "bootstrap-config")];
 
-/// Flags of older releases whose successor has another name, or none. The other --experimental-* flags only lost their prefix.
+/// Switches of etcd 3.5, without their prefix `experimental-`, and the feature gates that they set.
+pub(super) static GATE_ALIASES: &[(&str, &str)] = &[
+    ("initial-corrupt-check", "InitialCorruptCheck"),
+    ("compact-hash-check-enabled", "CompactHashCheck"),
+    ("enable-lease-checkpoint", "LeaseCheckpoint"),
+    ("enable-lease-checkpoint-persist", "LeaseCheckpointPersist"),
+    ("stop-grpc-service-on-defrag", "StopGRPCServiceOnDefrag"),
+    ("txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer"),
+    ("set-member-localaddr", "SetMemberLocalAddr"),
+];
+
+/// Flags of older releases that have no alias, and what to use instead.
 #[rustfmt::skip]
 pub(super) static REMOVED: &[(&str, &str)] = &[
-    ("experimental-initial-corrupt-check", "use --feature-gates=InitialCorruptCheck=true"),
-    ("experimental-compact-hash-check-enabled", "use --feature-gates=CompactHashCheck=true"),
-    ("experimental-enable-lease-checkpoint", "use --feature-gates=LeaseCheckpoint=true"),
-    ("experimental-enable-lease-checkpoint-persist", "use --feature-gates=LeaseCheckpoint=true,LeaseCheckpointPersist=true"),
-    ("experimental-stop-grpc-service-on-defrag", "use --feature-gates=StopGRPCServiceOnDefrag=true"),
-    ("experimental-txn-mode-write-with-shared-buffer", "use --feature-gates=TxnModeWriteWithSharedBuffer=true"),
-    ("experimental-set-member-localaddr", "use --feature-gates=SetMemberLocalAddr=true"),
     ("experimental-enable-v2v3", "use --enable-v2, which keeps its data below the v3 prefix /_v2/"),
     ("proxy", "the v2 proxy is gone"),
     ("proxy-failure-wait", "the v2 proxy is gone"),

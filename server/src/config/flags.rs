@@ -31,11 +31,7 @@ pub(super) fn removed(name: &str) -> Option<String> {
     if let Some((_, advice)) = REMOVED.iter().find(|(old, _)| *old == name) {
         return Some((*advice).to_owned());
     }
-    let rest = name.strip_prefix("experimental-")?;
-    Some(match find(rest) {
-        Some(_) => format!("use --{rest}"),
-        None => "etcd 3.7 has no --experimental-* flags, and this one has no successor".to_owned(),
-    })
+    name.starts_with("experimental-").then(|| "etcd 3.7 has no --experimental-* flags, and this one has no successor".to_owned())
 }
 
 /// A hint at the known flag nearest to a mistyped one.

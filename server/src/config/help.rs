@@ -35,9 +35,11 @@ pub fn help_text() -> String {
          Starts a server that speaks etcd's v3 API. Each flag may also be given as a variable: ETCD_DATA_DIR for --data-dir,\n\
          QUORATE_ for flags that etcd does not have. The command line wins over the environment. With --config-file all\n\
          settings come from that file. Durations are written 100ms, 5m or 1h30m.\n\n\
-         Commands on data that no server uses (each says its flags when it is given none):\n\
+         Commands on data that no server uses (--help lists their flags):\n\
          \x20 quorate snapshot status|restore    show a snapshot; make a data directory from it\n\
+         \x20 quorate snapshot export            write a snapshot or a data directory in etcd's format\n\
          \x20 quorate recover                    rebuild a cluster that lost its quorum from the most complete data directory\n\
+         \x20 quorate convert-to-etcd            convert a single member's data directory for etcd\n\
          \x20 quorate etcdutl                    etcdutl's commands; also under a link named etcdutl\n\n\
          Servers between clients and members (--help lists their flags):\n\
          \x20 quorate gateway start              hands connections on\n\

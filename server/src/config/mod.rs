@@ -9,14 +9,15 @@
 //!                    table + rows: one line a flag drives all of them, and the help
 //! ```
 //!
-//! The flags are etcd 3.7's. Those whose subject does not exist here are accepted with a note; those of older releases are refused
-//! with what to use instead.
+//! The flags are etcd 3.7's. Those whose subject does not exist here are accepted with a note; etcd 3.5's `--experimental-*` flags are
+//! aliases, and other flags of older releases are refused with what to use instead.
 
 mod auth;
 mod check;
 pub mod cluster;
 mod discovery;
 mod error;
+mod experimental;
 mod feature_gates;
 mod flag;
 mod flag_list;
@@ -108,6 +109,7 @@ impl Config {
             }
             None => settings.read_env(&env, &mut warnings)?,
         }
+        settings.apply_aliases(&mut warnings);
         let config = check::config(&settings, find_host, &mut warnings)?;
         let config = Box::new(config);
         Ok(if checks { Parsed::Check(config, warnings) } else { Parsed::Run(config, warnings) })
@@ -121,7 +123,8 @@ fn warn_ignored(settings: &Settings, env: &BTreeMap<String, OsString>, path: &st
         .iter()
         .map(Flag::env_name)
         .filter(|name| name != "ETCD_CONFIG_FILE" && env.get(name).is_some_and(|v| !v.is_empty()));
-    for setting in flags_set.chain(variables) {
+    let old_variables = env.keys().filter(|name| name.starts_with("ETCD_EXPERIMENTAL_")).cloned();
+    for setting in flags_set.chain(settings.alias_names()).chain(variables).chain(old_variables) {
         warnings.push(Warning::warn(setting, format!("ignored, since all settings come from the config file {path:?}")));
     }
 }

@@ -98,6 +98,10 @@ pub struct Config {
     pub grpc_gateway: bool,
     /// The keys API of etcd's v2.
     pub enable_v2: bool,
+    pub converts_etcd_data: bool,
+    pub unix_clients_are_root: bool,
+    /// A removed setting, such as `discovery`, without which a first start would form the wrong cluster.
+    pub removed_membership_setting: Option<&'static str>,
     /// Latency histograms for each RPC.
     pub extensive_metrics: bool,
     pub log: LogSettings,

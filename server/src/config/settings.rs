@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::error::{ConfigError, Origin, Warning};
+use super::experimental::Alias;
 use super::flag::{Flag, Kind};
 use super::flags;
 use super::url::Url;
@@ -25,6 +26,10 @@ struct Setting {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Settings {
     values: BTreeMap<&'static str, Setting>,
+    /// Settings under old names, with the names as written. The command line's come first.
+    aliases: Vec<(String, Alias, Setting)>,
+    /// Removed settings that were given a value, by flag name.
+    removed: BTreeMap<String, String>,
 }
 
 /// How the command line ended.
@@ -54,6 +59,48 @@ impl Settings {
         Ok(())
     }
 
+    /// Records a value under an old name, to be applied by [`Settings::apply_aliases`].
+    pub(super) fn set_alias(&mut self, alias: Alias, value: &str, origin: Origin, setting: &str) -> Result<(), ConfigError> {
+        let text = alias.text(value);
+        Self::default().set(alias.flag, text.clone(), origin, setting)?;
+        self.aliases.push((setting.to_owned(), alias, Setting { text, origin }));
+        Ok(())
+    }
+
+    pub(super) fn alias_names(&self) -> impl Iterator<Item = String> {
+        self.aliases.iter().map(|(name, ..)| name.clone())
+    }
+
+    /// Applies the old names with a warning each. Today's name wins over an old one, the command line
+    /// over the environment, and a later flag over an earlier one.
+    pub(super) fn apply_aliases(&mut self, warnings: &mut Vec<Warning>) {
+        let mut aliases = std::mem::take(&mut self.aliases);
+        aliases.reverse();
+        aliases.sort_by_key(|(.., old)| old.origin != Origin::Flag);
+        for (name, alias, old) in aliases {
+            warnings.push(Warning::warn(name, alias.advice()));
+            match self.values.get_mut(alias.flag.name) {
+                // Of two values for one gate, the later one counts.
+                Some(gates) if alias.flag.kind == Kind::Gates => gates.text = format!("{},{}", old.text, gates.text),
+                Some(set) if set.origin == Origin::Flag || old.origin != Origin::Flag => {}
+                _ => drop(self.values.insert(alias.flag.name, old)),
+            }
+        }
+    }
+
+    pub(super) fn set_removed(&mut self, name: &str, value: &str) {
+        self.removed.insert(name.to_owned(), value.to_owned());
+    }
+
+    /// Returns a removed setting that would have determined this member's cluster.
+    pub(super) fn removed_membership_setting(&self) -> Option<&'static str> {
+        let is_given = |name: &str| self.removed.get(name).is_some_and(|value| !["", "off", "false"].contains(&value.as_str()));
+        let lists_members = ["initial-cluster", "bootstrap-config"].iter().any(|name| !self.text(name).is_empty());
+        ["proxy", "discovery", "peers", "peers-file"]
+            .into_iter()
+            .find(|name| is_given(name) && (*name == "proxy" || !lists_members))
+    }
+
     /// Reads the command line as Go's flag package does: one or two dashes, `=value` or the next argument, switches alone.
     pub(super) fn read_args(&mut self, args: impl Iterator<Item = OsString>) -> Result<Action, ConfigError> {
         let mut args = args.map(|arg| {
@@ -81,17 +128,22 @@ impl Settings {
                 Some((name, value)) => (name, Some(value.to_owned())),
                 None => (body, None),
             };
+            let read_value = |is_switch: bool| match value {
+                Some(value) => Ok(value),
+                None if is_switch => Ok("true".to_owned()),
+                None => args.next().ok_or_else(|| ConfigError::MissingValue { flag: name.to_owned() })?,
+            };
+            if let Some(alias) = Alias::find(name) {
+                self.set_alias(alias, &read_value(alias.is_switch())?, Origin::Flag, &format!("--{name}"))?;
+                continue;
+            }
             let Some(flag) = flags::find(name).filter(|flag| !flag.file_only) else {
                 if name == "h" || name == "help" {
                     return Ok(Action::Help);
                 }
                 return Err(unknown(name));
             };
-            let value = match value {
-                Some(value) => value,
-                None if flag.kind.is_switch() => "true".to_owned(),
-                None => args.next().ok_or_else(|| ConfigError::MissingValue { flag: name.to_owned() })??,
-            };
+            let value = read_value(flag.kind.is_switch())?;
             self.set(flag, value, Origin::Flag, &format!("--{name}"))?;
         }
         Ok(Action::Run)
@@ -117,6 +169,14 @@ impl Settings {
             }
             let Some(flag) = flags::of_variable(key) else {
                 let name = key.trim_start_matches("ETCD_").trim_start_matches("QUORATE_").to_ascii_lowercase().replace('_', "-");
+                let value = value.to_string_lossy();
+                if let Some(alias) = Alias::find(&name).filter(|_| key.starts_with("ETCD_")) {
+                    if !value.is_empty() {
+                        self.set_alias(alias, &value, Origin::Environment, key)?;
+                    }
+                    continue;
+                }
+                self.set_removed(&name, &value);
                 // Of a Service named etcd Kubernetes tells every pod in variables like these, ETCD_PORT among them.
                 let near = flags::nearest(&name).filter(|_| name != "port").and_then(flags::find);
                 warnings.push(match (flags::removed(&name), near) {

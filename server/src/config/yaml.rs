@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_yaml_ng::{Deserializer, Number, Value};
 
 use super::error::{ConfigError, Origin, Warning};
+use super::experimental::Alias;
 use super::flag::{Flag, Kind};
 use super::flags;
 use super::settings::Settings;
@@ -69,10 +70,20 @@ pub(super) fn read(path: &str, text: &str, warnings: &mut Vec<Warning>) -> Resul
     // Of several documents the first counts, as in etcd.
     let first = Deserializer::from_str(text).next();
     let value = first.map_or(Ok(Value::Null), Value::deserialize);
-    let map = match value.map_err(|e| fail(format!("not valid YAML: {e}")))? {
-        Value::Mapping(map) => map,
-        Value::Null => return Ok(settings),
-        _ => return Err(fail("expected a map of settings".to_owned())),
+    let is_assignment = |line: &str| line.trim_start().trim_start_matches("export ").starts_with("ETCD_") && line.contains('=');
+    let map = match value {
+        Ok(Value::Mapping(map)) => map,
+        Ok(Value::Null) => return Ok(settings),
+        _ if text.lines().any(is_assignment) => {
+            let advice = "load it into the environment instead, for example with systemd's EnvironmentFile";
+            return Err(fail(format!("expected a YAML map of settings, but the file looks like environment variables: {advice}")));
+        }
+        Ok(_) => return Err(fail("expected a map of settings in YAML".to_owned())),
+        // The parser leaves this position out of its message.
+        Err(e) if e.location().is_some_and(|at| at.index() == 0) => {
+            return Err(fail(format!("not valid YAML: {e} at line 1 column 1")));
+        }
+        Err(e) => return Err(fail(format!("not valid YAML: {e}"))),
     };
     for (key, value) in &map {
         let key = key_text(key).ok_or_else(|| fail("expected setting names as keys".to_owned()))?;
@@ -143,7 +154,20 @@ fn put(settings: &mut Settings, label: &str, name: &str, value: &Value, warnings
     if value.is_null() {
         return Ok(());
     }
+    let text = |kind: Kind| {
+        text_of(value, kind).ok_or_else(|| ConfigError::BadValue {
+            setting: label.to_owned(),
+            value: serde_yaml_ng::to_string(value).unwrap_or_default().trim_end().to_owned(),
+            origin: Origin::File,
+            reason: format!("expected {}", kind.label()),
+        })
+    };
+    if let Some(alias) = Alias::find(name) {
+        let kind = if alias.is_switch() { Kind::Bool } else { alias.flag.kind };
+        return settings.set_alias(alias, &text(kind)?, Origin::File, label);
+    }
     let Some(flag) = flags::find(name).filter(|flag| is_setting(flag)) else {
+        settings.set_removed(name, &text(Kind::List).unwrap_or_default());
         let known = flags::flags().iter().filter(|flag| is_setting(flag)).map(|flag| flag.name).chain(SECTIONS);
         warnings.push(match flags::removed(name) {
             Some(advice) => Warning::warn(label, format!("this setting was removed: {advice}; ignored")),
@@ -156,13 +180,7 @@ fn put(settings: &mut Settings, label: &str, name: &str, value: &Value, warnings
         warnings.push(Warning::note(label, "has no effect: there is no v2 store to deprecate"));
         return Ok(());
     }
-    let text = text_of(value, flag.kind).ok_or_else(|| ConfigError::BadValue {
-        setting: label.to_owned(),
-        value: serde_yaml_ng::to_string(value).unwrap_or_default().trim_end().to_owned(),
-        origin: Origin::File,
-        reason: format!("expected {}", flag.kind.label()),
-    })?;
-    settings.set(flag, text, Origin::File, label)
+    settings.set(flag, text(flag.kind)?, Origin::File, label)
 }
 
 /// The value as it would stand on the command line; `None` when its shape does not fit the kind.

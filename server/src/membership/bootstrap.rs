@@ -8,6 +8,7 @@
 use crate::config::{self, Bootstrap, BootstrapSource, Config, InitialCluster};
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::node::{BootstrapPlan, VolumeOwner};
+use crate::peer::etcd::{MIXED_CLUSTER, is_etcd};
 use crate::peer::{Dial, ask_members};
 use quorate_proto::state::Member;
 use std::sync::Arc;
@@ -33,6 +34,8 @@ pub struct BootstrapMembers {
 pub enum PeerProbe {
     /// It does not answer, or says nothing of use.
     Silent(String),
+    /// It is an etcd. The text says so.
+    Etcd(String),
     /// It has no cluster either.
     Empty,
     /// It serves a cluster.
@@ -104,13 +107,14 @@ pub fn decide(plan: &BootstrapMembers, heard: &[PeerProbe]) -> BootstrapDecision
                 members: members.clone(),
                 joins: true,
                 stamp: plan.stamp.clone(),
+                term: 0,
             }),
         };
     }
     let silent: Vec<&str> = heard
         .iter()
         .filter_map(|h| match h {
-            PeerProbe::Silent(why) => Some(why.as_str()),
+            PeerProbe::Silent(why) | PeerProbe::Etcd(why) => Some(why.as_str()),
             _ => None,
         })
         .collect();
@@ -118,6 +122,11 @@ pub fn decide(plan: &BootstrapMembers, heard: &[PeerProbe]) -> BootstrapDecision
         return BootstrapDecision::Wait(format!("{url} still runs the old cluster from before recovery {id}; not joining it"));
     }
     let Some(form) = &plan.form else {
+        if let Some(PeerProbe::Etcd(why)) = heard.iter().find(|h| matches!(h, PeerProbe::Etcd(_))) {
+            return BootstrapDecision::Refuse(format!(
+                "{why}. If this member was added to that cluster, undo that with `member remove`"
+            ));
+        }
         return BootstrapDecision::Wait(format!("none of the listed members serves a cluster to join ({})", reasons(&silent)));
     };
     let listed = plan.others.len() + 1;
@@ -149,7 +158,14 @@ fn founding(bootstrap: Bootstrap, stamp: &VolumeOwner) -> BootstrapPlan {
     // A member tells its name itself, once it serves.
     let member = |m: config::BootstrapMember| Member { id: m.id, peer_urls: texts(&m.peer_urls), ..Default::default() };
     let members = bootstrap.members.into_iter().map(member).collect();
-    BootstrapPlan { cluster_id: bootstrap.cluster_id, member_id: bootstrap.local_id, members, joins: false, stamp: stamp.clone() }
+    BootstrapPlan {
+        cluster_id: bootstrap.cluster_id,
+        member_id: bootstrap.local_id,
+        members,
+        joins: false,
+        stamp: stamp.clone(),
+        term: 0,
+    }
 }
 
 fn others(members: &InitialCluster, own: &str) -> Vec<(String, Vec<String>)> {
@@ -240,6 +256,9 @@ async fn ask(dial: &Arc<dyn Dial>, name: &str, urls: &[String], boot: u64) -> Pe
                 };
             }
             Ok(_) => reason = format!("{name} at {url} does not report its cluster id"),
+            Err(_) if is_etcd(dial, url, ANSWER).await => {
+                return PeerProbe::Etcd(format!("{name} at {url} is an etcd: {MIXED_CLUSTER}"));
+            }
             Err(status) => reason = format!("{name} at {url}: {}", status.message()),
         }
     }

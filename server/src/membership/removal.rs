@@ -42,7 +42,7 @@ pub fn notice(data_dir: &Path) -> String {
     let written = std::fs::read_to_string(marker(data_dir)).unwrap_or_default();
     let reason = Some(written.trim_end()).filter(|r| !r.is_empty()).unwrap_or(REMOVED);
     format!(
-        "{reason}; its data is kept in {}. To use this machine again, add a new member and start it with an empty data directory",
+        "{reason}; its data is kept in {}. To use this machine again, add a new member and start it with a new data directory",
         data_dir.display()
     )
 }

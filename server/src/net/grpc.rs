@@ -27,6 +27,16 @@ const MIN_COUNTED_BYTES: usize = 1 << 10;
 /// The nesting that prost decodes.
 const MAX_DEPTH: usize = 100;
 
+/// Adds the decoded form of the encoded `TxnRequest` to `charge`. Returns false if it exceeds the account.
+pub fn cover_txn(txn: &[u8], charge: &mut quorate_http2::Charge) -> bool {
+    let decoded = count_txn_fields(txn, 0).saturating_mul(super::request_body::FIELD_BYTES);
+    let fits = charge.connection().is_none_or(|connection| decoded <= connection.total().limit());
+    if fits {
+        charge.set(charge.bytes() + decoded);
+    }
+    fits
+}
+
 pub(super) fn is_endless(path: &str) -> bool {
     ENDLESS.contains(&path)
 }

@@ -22,7 +22,7 @@ const PACE_AFTER_BYTES: usize = 8 << 10;
 /// The fixed charge of a request covers a message of this size.
 const MAX_UNCHARGED_BYTES: usize = 2 << 10;
 /// The memory that one decoded field of a message can take, however few bytes encode it.
-const FIELD_BYTES: usize = 256;
+pub(super) const FIELD_BYTES: usize = 256;
 
 pub struct BodyReader {
     /// Received and not read yet.

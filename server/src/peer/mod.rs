@@ -19,6 +19,7 @@ mod change;
 mod counts;
 mod decode;
 mod dial;
+pub mod etcd;
 mod framed_stream;
 mod hash;
 mod lease;
@@ -235,7 +236,7 @@ impl Transport {
 
     /// The receiving side of raft's messages, for the same listener's HTTP.
     pub fn lines(&self) -> axum::Router {
-        framed_stream::routes(Service::new(self.inner.clone()))
+        framed_stream::routes(Service::new(self.inner.clone())).merge(etcd::routes())
     }
 
     /// Lease questions, answered here when this member leads and by the leader when not. `timeout` bounds each question.

@@ -5,7 +5,7 @@ use crate::config::Config;
 use crate::membership::bootstrap;
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::net::ClientTls;
-use crate::node::read_identity;
+use crate::node::{holds_etcd_data, read_identity};
 
 /// Reads what a start with this configuration reads before it writes anything.
 ///
@@ -23,9 +23,14 @@ pub fn check(config: &Config) -> Result<(), ExitError> {
     {
         ClientTls::load(tls.settings().clone()).map_err(|e| refused(&e))?;
     }
+    // The caller has checked whether etcd's data can be converted.
+    if config.converts_etcd_data && holds_etcd_data(&config.data_dir) {
+        return Ok(());
+    }
+    let has_member = read_identity(&config.data_dir)?.is_some();
     if let Some(path) = &config.bootstrap_config {
         BootstrapConfig::read(path).map_err(|e| refused(&e))?;
-    } else if config.discovery.is_none() && read_identity(&config.data_dir)?.is_none() {
+    } else if config.discovery.is_none() && !has_member {
         bootstrap::plan_of_flags(config).map_err(|e| refused(&e))?;
     }
     Ok(())

@@ -197,7 +197,7 @@ fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), ExitError> {
         let dir = config.data_dir.display();
         let text = format!(
             "the data directory {dir} belongs to {what} {is:?}, but this member was started for {what} {asked:?}: attach the right volume, \
-                or start with an empty data directory"
+                or name another data directory"
         );
         Err(ExitError::new(WRONG_DATA, text))
     };
@@ -240,7 +240,7 @@ fn take_recovery(config: &Config, settings: &NodeSettings, stamp: &VolumeOwner) 
             WRONG_DATA,
             format!(
                 "the cluster was lost and recovered without this member: its data (data directory {dir}, cluster {cluster:016x}) is older \
-                    than recovery {:?} from member {:?}; start this member with an empty volume to join again",
+                    than recovery {:?} from member {:?}; keep this volume, which may hold writes that the recovery lost, and join again with a new one",
                 asked.id, asked.slot
             ),
         ));

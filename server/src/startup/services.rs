@@ -75,8 +75,10 @@ impl Services {
         let cluster = ClusterObserver::new(config, node, metrics, &member.dial, certificates);
         let status = status_pages::pages(node, metrics, cluster);
         let calls = config.grpc_gateway.then(|| JsonTranscoder::new(grpc.clone(), config.max_request_bytes));
-        let v2 =
-            config.enable_v2.then(|| KeysApi::new(grpc.clone(), status_pages::position(node), config.max_request_bytes).routes());
+        let v2 = config.enable_v2.then(|| {
+            let keys = KeysApi::new(grpc.clone(), status_pages::position(node), config.max_request_bytes);
+            keys.routes().merge(crate::v2::members::routes(status_pages::membership(node)))
+        });
         let access = Access { origins: status_pages::allow(&config.cors), hosts: status_pages::allow(&config.host_whitelist) };
         Self {
             http: gateway::client_routes(&status, calls, v2, access),

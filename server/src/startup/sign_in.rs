@@ -25,7 +25,9 @@ pub(super) fn sign_in(config: &Config) -> Result<SignIn, ExitError> {
             TokenKind::Signed(Box::new(jwt.map_err(|e| ExitError::new(1, format!("--auth-token: {e}")))?))
         }
     };
-    Ok(SignIn::new(tokens, config.client_tls.cert_auth, config.bcrypt_cost))
+    let mut sign_in = SignIn::new(tokens, config.client_tls.cert_auth, config.bcrypt_cost);
+    sign_in.unix_clients_are_root = config.unix_clients_are_root;
+    Ok(sign_in)
 }
 
 #[cfg(test)]

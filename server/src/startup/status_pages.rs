@@ -7,7 +7,7 @@ use crate::gateway::{self, HealthSource, ReadFuture, StatusSources, Versions};
 use crate::node::NodeHandle;
 use crate::peer::Transport;
 use crate::telemetry::Metrics;
-use crate::v2::Position;
+use crate::v2::{Position, members::Membership};
 use crate::watch::WatchHub;
 use quorate_proto::entry;
 use std::sync::Arc;
@@ -125,6 +125,15 @@ pub(super) fn position(node: &NodeHandle) -> Arc<dyn Fn() -> Position + Send + S
     Arc::new(move || {
         let status = node.status();
         Position { cluster_id: status.cluster_id, raft_index: status.raft_index, raft_term: status.term }
+    })
+}
+
+/// Returns the source of the v2 API's membership endpoints.
+pub(super) fn membership(node: &NodeHandle) -> Arc<dyn Fn() -> Membership + Send + Sync> {
+    let node = node.clone();
+    Arc::new(move || {
+        let status = node.status();
+        Membership { members: node.shared().members().to_vec(), own_id: status.member_id, leader_id: status.leader }
     })
 }
 

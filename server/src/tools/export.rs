@@ -4,38 +4,31 @@
 //! snapshot as etcd's tools read it. The source stays as it is; beside the new file lie, while it is made, about as many bytes again,
 //! unless the source is a member of ours.
 
-use super::{progress, recover, restore_words, usage};
+use super::commands::{only_path, usage};
+use super::input::Input;
+use super::{progress, recover, source};
 use crate::env::files::RealFiles;
 use crate::node::{StartError, is_member, open_snapshot, open_still, verify_snapshot};
-use crate::snapshot::{ReplayTarget, SnapshotError, save_for_etcd};
+use crate::snapshot::{ReplayTarget, SnapshotError, is_pipe, save_for_etcd};
 use crate::startup::ExitError;
+use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use std::ffi::OsString;
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// What is asked for beside the source.
-#[derive(Default, Debug, PartialEq)]
-struct ExportArgs {
-    out: PathBuf,
-    wal_dir: Option<PathBuf>,
-}
-
-fn words(rest: Vec<OsString>) -> Result<ExportArgs, ExitError> {
-    let mut asked = ExportArgs::default();
-    let mut rest = rest.into_iter();
-    while let Some(arg) = rest.next() {
-        let text = arg.to_string_lossy().into_owned();
-        let (flag, value) = text.split_once('=').map_or((text.as_str(), None), |(f, v)| (f, Some(OsString::from(v))));
-        let value = value.or_else(|| rest.next()).ok_or_else(|| usage(&format!("{flag} needs a value")))?;
-        match flag {
-            "--out" => asked.out = value.into(),
-            "--wal-dir" => asked.wal_dir = Some(value.into()),
-            "--format" if value == "etcd" => {}
-            "--format" => return Err(usage("snapshot export writes only the format etcd")),
-            _ => return Err(usage(&format!("snapshot export: unknown flag {flag}"))),
-        }
-    }
-    if asked.out.as_os_str().is_empty() { Err(usage("snapshot export needs --out")) } else { Ok(asked) }
-}
+pub(super) const FLAGS: &[Flag] = &[
+    flag("out", Kind::Text, "file to create, or - for standard output"),
+    flag("format", Kind::Text, "format to write; only etcd").or("etcd"),
+    flag("wal-dir", Kind::Text, "write-ahead log of a Quorate data directory, if it is kept elsewhere"),
+    source::SKIP_HASH,
+    source::WITHOUT_AUTH,
+    source::INCREMENTAL,
+    source::DELTA,
+    source::TO_REVISION,
+    source::TO_TIME,
+    source::MAP_SIZE,
+];
 
 /// Removes what lies beside the new file, and the file itself unless it is whole.
 struct UnfinishedExport<'a> {
@@ -52,55 +45,68 @@ impl Drop for UnfinishedExport<'_> {
     }
 }
 
-pub(super) fn run(mut args: Vec<OsString>) -> Result<String, ExitError> {
-    let json = progress::asked_as_json(&mut args);
-    let (source, mut options, rest) = restore_words(args)?;
-    let ExportArgs { out, wal_dir } = words(rest)?;
-    if options.bump_revision > 0 {
-        return Err(usage("snapshot export keeps the revision: give --bump-revision to etcdutl snapshot restore"));
+pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
+    let (name, out) = (only_path(parsed)?, Path::new(parsed.text("out")));
+    if parsed.text("format") != "etcd" {
+        return Err(usage("snapshot export writes only the format etcd"));
     }
-    let is_ours = is_member(&source);
+    let is_stdout = ["-", "/dev/stdout"].contains(&parsed.text("out"));
+    let summary = |revision| {
+        format!("wrote revision {revision} of {} to {}: etcdutl snapshot restore takes it", name.display(), out.display())
+    };
+    match parsed.text("out") {
+        "" => Err(usage("snapshot export needs --out")),
+        _ if !is_stdout && !is_pipe(out) => Ok(summary(export(parsed, &name, out)?)),
+        _ => {
+            let fail =
+                |e: std::io::Error| ExitError { text: format!("cannot write to {} through TMPDIR: {e}", out.display()), code: 5 };
+            let scratch = tempfile::tempdir().map_err(fail)?;
+            let file = scratch.path().join("snapshot");
+            let revision = export(parsed, &name, &file)?;
+            let mut sink: Box<dyn Write> =
+                if is_stdout { Box::new(std::io::stdout()) } else { Box::new(File::create(out).map_err(fail)?) };
+            File::open(&file).and_then(|mut file| std::io::copy(&mut file, &mut sink)).and_then(|_| sink.flush()).map_err(fail)?;
+            eprintln!("{}", summary(revision));
+            Ok(String::new())
+        }
+    }
+}
+
+/// Writes the file `out` and returns its revision.
+fn export(parsed: &Parsed, name: &Path, out: &Path) -> Result<i64, ExitError> {
+    let (mut options, json) = (source::options(parsed)?, parsed.text("write-out") == "json");
+    let is_ours = is_member(name);
     if is_ours && (!options.deltas.files.is_empty() || options.deltas.until != ReplayTarget::Newest) {
         return Err(usage("--incremental, --to-revision and --to-time need a snapshot file, not a data directory"));
     }
     let rows = PathBuf::from([out.as_os_str(), ".rows".as_ref()].into_iter().collect::<OsString>());
-    for path in [&out, &rows] {
+    for path in [out, &rows] {
         if path.exists() {
             return Err(ExitError { text: format!("{} already exists", path.display()), code: 5 });
         }
     }
-    let fail = |e: StartError| ExitError { text: format!("{}: {e}", source.display()), code: e.exit_code() };
-    let settings = recover::settings_of(&(source.clone(), wal_dir))?;
+    let input = Input::open_stream(name)?;
+    let fail =
+        |e: StartError| ExitError { text: format!("{}: {}", input.name(), input.renamed(&e.to_string())), code: e.exit_code() };
+    let wal_dir = parsed.given("wal-dir").then(|| parsed.text("wal-dir").into());
+    let settings = recover::settings_of(&(input.path().to_path_buf(), wal_dir))?;
     if !is_ours {
-        progress::reading("checking", &source, json, || verify_snapshot(&source, &mut options))?;
+        progress::reading("checking", &input, json, || verify_snapshot(input.path(), &mut options)).map_err(|e| input.error(e))?;
     }
-    let mut begun = UnfinishedExport { rows, out: Some(&out) };
+    let mut begun = UnfinishedExport { rows, out: Some(out) };
     let save = |store: &_| {
-        let saved = progress::writing(&out, json, || save_for_etcd(store, &out, options.without_auth));
+        let saved = progress::writing(out, json, || save_for_etcd(store, out, options.without_auth));
         saved.map_err(|e: SnapshotError| fail(e.into()))
     };
     let revision = if is_ours {
         save(&open_still(&settings, &RealFiles::shared()).map_err(fail)?.store)?
     } else {
-        let open = || open_snapshot(&source, &begun.rows, &settings, &options);
-        save(progress::reading("reading", &source, json, open).map_err(fail)?.as_ref())?
+        let open = || open_snapshot(input.path(), &begun.rows, &settings, &options);
+        save(progress::reading("reading", &input, json, open).map_err(fail)?.as_ref())?
     };
     begun.out = None;
-    Ok(format!("wrote revision {revision} of {} to {}: etcdutl snapshot restore takes it", source.display(), out.display()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A command line that would do something else than it says is refused before anything is written.
-    #[test]
-    fn words_of_export() {
-        let words = |line: &str| words(line.split_whitespace().map(OsString::from).collect()).map_err(|failure| failure.code);
-        assert_eq!(words("--out f --format=etcd"), Ok(ExportArgs { out: "f".into(), wal_dir: None }));
-        for bad in ["", "--out", "--out f --format bolt", "--out f --data-dir d"] {
-            assert_eq!(words(bad), Err(2), "{bad:?}");
-        }
-        assert!(super::super::USAGE.contains("snapshot export"));
+    if let Some(warning) = source::v2_warning(name) {
+        eprintln!("warning: {warning}");
     }
+    Ok(revision)
 }

@@ -4,30 +4,35 @@
 //! cluster of one under a new cluster id. Directories that are only read are not changed. The choice is raft's own: the larger last
 //! term, then the larger last index; whoever has that has everything the others have that was ever committed.
 
+use super::commands::usage;
 use super::liveness::at_work;
 use super::member_dir::MemberDir;
 use super::recovery_report::{as_json, as_table, judge};
-use super::truth;
-use crate::config::{Config, Parsed, Url};
+use crate::config::{self, Config, Url};
 use crate::env::files::RealFiles;
 use crate::membership::bootstrap_config::MAX_RECOVERY_ID;
 use crate::membership::removal;
 use crate::node::{NodeSettings, RecoveryOptions, recover, recovered_cluster, survey};
 use crate::startup::{self, ExitError};
 use crate::telemetry::Metrics;
+use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-const USAGE: &str = "usage: quorate recover --data-dir DIR [--wal-dir DIR] [--data-dir DIR [--wal-dir DIR] ...] [--name NAME] \
-                     [--initial-advertise-peer-urls URLS] [--id ID] [--dry-run | --yes [--force]] [-w table|json]";
+pub(super) const FLAGS: &[Flag] = &[
+    flag("data-dir", Kind::Text, "data directory of a stopped member; repeat it to compare several"),
+    flag("wal-dir", Kind::Text, "write-ahead log of the preceding --data-dir, if it is kept elsewhere"),
+    flag("name", Kind::Text, "new name of the recovered member"),
+    flag("initial-advertise-peer-urls", Kind::Text, "new peer URLs of the recovered member"),
+    flag("id", Kind::Text, "ID of this recovery (default: a random one)"),
+    flag("dry-run", Kind::Bool, "only report what the directories hold"),
+    flag("yes", Kind::Bool, "make the most recent member a cluster of one"),
+    flag("force", Kind::Bool, "recover even if other members seem to be running"),
+];
 /// Code of a directory in use, or of a cluster that seems to be at work.
 const IN_USE: i32 = 3;
 /// Code of a directory whose data cannot be used.
 const WRONG_DATA: i32 = 4;
-
-fn usage(why: &str) -> ExitError {
-    ExitError { text: format!("{why}\n{USAGE}"), code: 2 }
-}
 
 #[derive(Default)]
 struct RecoverArgs {
@@ -43,46 +48,28 @@ struct RecoverArgs {
     json: bool,
 }
 
-fn parse(args: Vec<OsString>) -> Result<RecoverArgs, ExitError> {
-    let mut asked = RecoverArgs::default();
-    let mut args = args.into_iter();
-    while let Some(arg) = args.next() {
-        let text = arg.to_string_lossy().into_owned();
-        let (flag, given) = text.split_once('=').map_or((text.as_str(), None), |(f, v)| (f, Some(v.to_string())));
-        let mut path = || given.clone().map(OsString::from).or_else(|| args.next()).filter(|v| !v.is_empty());
-        let need = |value: Option<OsString>| value.ok_or_else(|| usage(&format!("{flag} needs a value")));
-        let words = |value: OsString| value.to_string_lossy().into_owned();
-        let yes = || truth(flag, given.as_deref()).map_err(|e| usage(&e));
-        match flag {
-            "--data-dir" => {
-                let dir = PathBuf::from(need(path())?);
-                if asked.dirs.iter().any(|(other, _)| *other == dir) {
-                    return Err(usage(&format!("{} is given twice", dir.display())));
-                }
-                asked.dirs.push((dir, None));
-            }
-            "--wal-dir" => {
-                let dir = need(path())?;
-                match asked.dirs.last_mut() {
-                    Some((_, wal @ None)) => *wal = Some(dir.into()),
-                    _ => return Err(usage("--wal-dir must come after the --data-dir it belongs to")),
-                }
-            }
-            "--name" => asked.name = Some(words(need(path())?)),
-            "--initial-advertise-peer-urls" => asked.peer_urls = peer_urls(&words(need(path())?))?,
-            "--id" => match words(need(path())?) {
-                id if id.len() > MAX_RECOVERY_ID => return Err(usage(&format!("--id: longer than {MAX_RECOVERY_ID} bytes"))),
-                id => asked.id = Some(id),
+fn parse(parsed: &Parsed) -> Result<RecoverArgs, ExitError> {
+    if let Some(word) = parsed.words.first() {
+        return Err(usage(&format!("recover: unknown argument {:?}", String::from_utf8_lossy(word))));
+    }
+    let (dry_run, yes, force) = (parsed.bool("dry-run"), parsed.bool("yes"), parsed.bool("force"));
+    let mut asked = RecoverArgs { dry_run, yes, force, ..RecoverArgs::default() };
+    for (name, value) in &parsed.occurrences {
+        match *name {
+            _ if value.is_empty() => return Err(usage(&format!("--{name} needs a value"))),
+            "data-dir" if asked.dirs.iter().any(|(dir, _)| dir == value) => return Err(usage(&format!("{value} is given twice"))),
+            "data-dir" => asked.dirs.push((value.into(), None)),
+            "wal-dir" => match asked.dirs.last_mut() {
+                Some((_, wal @ None)) => *wal = Some(value.into()),
+                _ => return Err(usage("--wal-dir must come after the --data-dir it belongs to")),
             },
-            "--dry-run" => asked.dry_run = yes()?,
-            "--yes" => asked.yes = yes()?,
-            "--force" => asked.force = yes()?,
-            "-w" | "--write-out" => match words(need(path())?).as_str() {
-                "json" => asked.json = true,
-                "table" | "simple" => asked.json = false,
-                other => return Err(usage(&format!("unknown output format {other:?}"))),
-            },
-            _ => return Err(usage(&format!("recover: unknown argument {text:?}"))),
+            "name" => asked.name = Some(value.clone()),
+            "initial-advertise-peer-urls" => asked.peer_urls = peer_urls(value)?,
+            "id" if value.len() > MAX_RECOVERY_ID => return Err(usage(&format!("--id: longer than {MAX_RECOVERY_ID} bytes"))),
+            "id" => asked.id = Some(value.clone()),
+            "write-out" if ["json", "table", "simple"].contains(&value.as_str()) => asked.json = value == "json",
+            "write-out" => return Err(usage(&format!("unknown output format {value:?}"))),
+            _ => {}
         }
     }
     if asked.dirs.is_empty() {
@@ -111,7 +98,7 @@ pub(super) fn settings_of((dir, wal): &(PathBuf, Option<PathBuf>)) -> Result<Nod
         args.extend(["--wal-dir".into(), wal.into()]);
     }
     match Config::from_env_and_args(args.into_iter(), std::iter::empty(), |path| std::fs::read(path), || None) {
-        Ok(Parsed::Run(config, _)) => Ok(startup::node_settings(&config, &Metrics::new(false))),
+        Ok(config::Parsed::Run(config, _)) => Ok(startup::node_settings(&config, &Metrics::new(false))),
         Ok(_) => Err(usage("recover")),
         Err(e) => Err(ExitError { text: e.to_string(), code: i32::from(e.exit_code()) }),
     }
@@ -163,14 +150,14 @@ fn choose(found: &[MemberDir]) -> Result<usize, ExitError> {
     })
 }
 
-/// Runs the command in `args`, which follow the word `recover`; what it says goes to standard output.
+/// Runs the command and returns its standard output.
 ///
 /// # Errors
 /// A command line that cannot be read, or an action without `--yes` (code 2), a directory in use or a cluster that seems to be at work
 /// (3), one that is damaged, foreign or empty, or several of different clusters (4), a failing disk (5), a member that was removed (6).
 /// Nothing was changed then, except with 5.
-pub fn run(args: Vec<OsString>) -> Result<String, ExitError> {
-    let asked = parse(args)?;
+pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
+    let asked = parse(parsed)?;
     let mut found = asked.dirs.iter().map(read).collect::<Result<Vec<_>, _>>()?;
     refuse_mixture(&found)?;
     let chosen = choose(&found)?;
@@ -215,7 +202,7 @@ pub fn run(args: Vec<OsString>) -> Result<String, ExitError> {
         let place = dir.display();
         said += &format!(
             "\nrecovered: {place} is a cluster of one now, cluster {cluster:016x} (recovery {id}). Start it as before; then add members, \
-             each with an empty data directory"
+             each with a new data directory"
         );
     }
     Ok(said)
@@ -225,8 +212,8 @@ pub fn run(args: Vec<OsString>) -> Result<String, ExitError> {
 mod tests {
     use super::*;
 
-    fn args(words: &[&str]) -> Vec<OsString> {
-        words.iter().map(OsString::from).collect()
+    fn read(line: &[&str]) -> Result<RecoverArgs, ExitError> {
+        parse(&super::super::commands::parse(line, FLAGS)?)
     }
 
     /// Command lines that are refused, each with the reason; none of them looks at a disk.
@@ -234,24 +221,24 @@ mod tests {
     fn refused_command_lines() {
         for (line, why) in [
             (&[][..], "at least one"),
-            (&["--data-dir"], "needs a value"),
+            (&["--data-dir"], "needs an argument"),
+            (&["--data-dir="], "needs a value"),
             (&["--data-dir", "a", "--data-dir=a"], "twice"),
             (&["--wal-dir", "w", "--data-dir", "a"], "must come after"),
             (&["--data-dir", "a", "--yes", "--dry-run"], "contradict"),
             (&["--data-dir", "a", "-w", "xml"], "output format"),
             (&["--data-dir", "a", "--initial-advertise-peer-urls", "x"], "peer-urls"),
             (&["--data-dir", "a", "b"], "unknown argument"),
-            (&["--data-dir", "a", "--yes=maybe"], "neither true nor false"),
+            (&["--data-dir", "a", "--yes=maybe"], "invalid argument"),
         ] {
-            let error = parse(args(line)).err().unwrap_or_else(|| panic!("{line:?}"));
+            let error = read(line).err().unwrap_or_else(|| panic!("{line:?}"));
             assert!(error.code == 2 && error.text.contains(why), "{line:?}: {}", error.text);
         }
-        let asked =
-            parse(args(&["--data-dir", "a", "--wal-dir", "w", "--data-dir=b", "--name", "n", "--yes", "-w", "json"])).unwrap();
+        let asked = read(&["--data-dir", "a", "--wal-dir", "w", "--data-dir=b", "--name", "n", "--yes", "-w", "json"]).unwrap();
         assert_eq!(asked.dirs, [("a".into(), Some("w".into())), ("b".into(), None)]);
         assert!(asked.yes && asked.json && asked.name.as_deref() == Some("n"));
         // Go's words, as everywhere: no one's data are changed by a no.
-        let asked = parse(args(&["--data-dir", "a", "--yes=0", "--force=F"])).unwrap();
+        let asked = read(&["--data-dir", "a", "--yes=0", "--force=F"]).unwrap();
         assert!(!asked.yes && !asked.force);
     }
 }

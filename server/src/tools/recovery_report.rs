@@ -114,7 +114,7 @@ fn notes(found: &[MemberDir], chosen: usize, others_at_work: &[LiveMember], repo
     let seen = "restart clients that have seen a higher one, such as controllers with a cache";
     notes.push(format!("the revision goes on from {}; {seen}", best.survey.revision));
     notes.push(
-        "every other member is left behind: it is rejected with its old data, and can be added again with an empty data directory"
+        "every other member is left behind: it is rejected with its old data, and can be added again with a new data directory"
             .into(),
     );
     if !others_at_work.is_empty() {

@@ -1,11 +1,12 @@
 //! `quorate snapshot status FILE`: what a snapshot holds, in the forms of `etcdutl snapshot status`. Without a form it is JSON, where
 //! etcdutl prints the simple one.
 
-use super::{ExitError, usage};
+use super::commands::{only_path, usage};
+use super::input::Input;
 use crate::snapshot::{self, FileStatus};
+use crate::startup::ExitError;
+use quorate_cli::flags::Parsed;
 use quorate_cli::go_format::size;
-use std::ffi::OsString;
-use std::path::Path;
 
 const FORMS: &str = "simple, fields, table or json";
 
@@ -19,16 +20,15 @@ enum Form {
 }
 
 impl Form {
-    fn named(flag: &str, name: Option<&str>) -> Result<Self, ExitError> {
+    fn named(name: &str) -> Result<Self, ExitError> {
         match name {
-            Some("simple") => Ok(Self::Simple),
-            Some("fields") => Ok(Self::Fields),
-            Some("table") => Ok(Self::Table),
-            Some("json") => Ok(Self::Json),
+            "simple" => Ok(Self::Simple),
+            "fields" => Ok(Self::Fields),
+            "table" => Ok(Self::Table),
+            "json" | "" => Ok(Self::Json),
             // One of etcdutl's forms, which it has for no status: there is no such message.
-            Some("protobuf") => Err(usage(&format!("protobuf not supported as output format ({FORMS})"))),
-            Some(other) => Err(usage(&format!("{flag}: unknown format {other:?} ({FORMS})"))),
-            None => Err(usage(&format!("{flag} needs a format ({FORMS})"))),
+            "protobuf" => Err(usage(&format!("protobuf not supported as output format ({FORMS})"))),
+            other => Err(usage(&format!("--write-out: unknown format {other:?} ({FORMS})"))),
         }
     }
 
@@ -56,26 +56,6 @@ impl Form {
     }
 }
 
-/// The file to look at, and the form asked for by `-w` or `--write-out`.
-fn words(args: impl Iterator<Item = OsString>) -> Result<(OsString, Form), ExitError> {
-    let (mut file, mut form) = (None, Form::Json);
-    let mut args = args;
-    while let Some(arg) = args.next() {
-        let text = arg.to_string_lossy().into_owned();
-        let (flag, value) = text.split_once('=').map_or((text.as_str(), None), |(f, v)| (f, Some(v.to_owned())));
-        match flag {
-            "-w" | "--write-out" => {
-                let value = value.or_else(|| args.next().map(|v| v.to_string_lossy().into_owned()));
-                form = Form::named(flag, value.as_deref())?;
-            }
-            _ if text.starts_with('-') && text.len() > 1 => return Err(usage(&format!("snapshot status: unknown flag {flag}"))),
-            _ if file.is_some() => return Err(usage("snapshot status takes one file")),
-            _ => file = Some(arg),
-        }
-    }
-    Ok((file.ok_or_else(|| usage("snapshot status needs a file"))?, form))
-}
-
 /// One row under its headings, in a frame.
 fn frame(cells: &[(&str, String)]) -> String {
     let width = |(name, value): &(&str, String)| name.chars().count().max(value.chars().count());
@@ -87,37 +67,15 @@ fn frame(cells: &[(&str, String)]) -> String {
     format!("+{rule}+\n|{names}|\n+{rule}+\n|{values}|\n+{rule}+")
 }
 
-/// Runs the command in `args`, which follow the words `snapshot status`.
-pub fn run(args: impl Iterator<Item = OsString>) -> Result<String, ExitError> {
-    let (file, form) = words(args)?;
-    let file = Path::new(&file);
-    Ok(form.print(&snapshot::status(file).map_err(|e| ExitError { text: e.to_string(), code: 4 })?))
+pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
+    let form = Form::named(parsed.text("write-out"))?;
+    let input = Input::open(&only_path(parsed)?)?;
+    Ok(form.print(&snapshot::status(input.path()).map_err(|e| ExitError { text: input.renamed(&e.to_string()), code: 4 })?))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// The form is taken from before or behind the file, and one that is not known is refused.
-    #[test]
-    fn forms_of_status() {
-        let words = |line: &str| words(line.split_whitespace().map(OsString::from)).map_err(|failure| failure.code);
-        assert_eq!(words("f"), Ok(("f".into(), Form::Json)));
-        assert_eq!(words("f -w json"), Ok(("f".into(), Form::Json)));
-        assert_eq!(words("--write-out=table f"), Ok(("f".into(), Form::Table)));
-        assert_eq!(words("f --write-out fields"), Ok(("f".into(), Form::Fields)));
-        assert_eq!(words("-w=simple f"), Ok(("f".into(), Form::Simple)));
-        for bad in ["", "f -w foo", "f -w protobuf", "f -w", "f --color", "f g"] {
-            assert_eq!(words(bad), Err(2), "{bad:?}");
-        }
-        let run = |line: &str| super::super::run(line.split_whitespace().map(OsString::from).collect());
-        let begins = |line: &str| run(line).map(|done| done.unwrap_err().code);
-        assert_eq!(
-            [begins("--write-out=table snapshot status"), begins("-w xml snapshot status f"), begins("-w")],
-            [Some(2), Some(2), None]
-        );
-        assert_eq!(begins("--name snapshot"), None, "a server's flags are not looked at");
-    }
 
     /// What etcdutl 3.7 prints of the same snapshot, in the forms that programs read.
     #[test]

@@ -4,6 +4,7 @@
 //! nodes are v3's keys below one prefix, an index is a revision, a TTL a lease, and v3's users and roles decide who may do what.
 
 mod error;
+pub mod members;
 mod node;
 mod plan;
 mod request;

@@ -9,7 +9,7 @@ use super::node::{NodePath, Record, Stored};
 use super::request::KeyRequest;
 
 /// Nodes below a directory that can get another lease at once.
-pub const MAX_MOVED: usize = 50;
+pub const MAX_MOVED: usize = 10_000;
 
 /// What a client wants done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub struct Found {
     pub index: i64,
     /// The directories that lead to the node, the outermost first, and the node.
     pub way: Vec<(NodePath, Option<Stored>)>,
-    /// What is below the node, up to one more than [`MAX_MOVED`].
+    /// What is below the node: up to one more than [`MAX_MOVED`] for an update, and otherwise one node at most.
     pub below: Vec<Stored>,
 }
 
@@ -134,7 +134,7 @@ pub struct Plan {
     pub prev: Option<Stored>,
     /// The node's own write comes last; none of it when the node goes.
     pub writes: Vec<Write>,
-    /// Nodes below that are written again.
+    /// The nodes of the first writes: those below, which get another lease.
     pub moved: Vec<Stored>,
     /// When the leases end that are to be granted.
     pub grants: Vec<i64>,

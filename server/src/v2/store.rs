@@ -133,7 +133,8 @@ impl Store {
         let in_order = method == Method::POST;
         let action = if in_order { Action::Create } else { Action::of(request, method == Method::DELETE) };
         for _ in 0..ATTEMPTS {
-            let mut found = self.find(&request.path, request.path.below(), MAX_MOVED as i64 + 1, false).await?;
+            let limit = if action == Action::Update { MAX_MOVED as i64 + 1 } else { 1 };
+            let mut found = self.find(&request.path, request.path.below(), limit, false).await?;
             let mut path = request.path.clone();
             if in_order {
                 path = path.child(&format!("{:020}", found.index + 1));
@@ -158,14 +159,21 @@ impl Store {
             granted.push(leases.lease_grant(self.call(pb::LeaseGrantRequest { ttl, id: 0 })).await?.into_inner().id);
         }
         let change = ChangeRecord { action: plan.action.name().into(), key: plan.path.shown().into(), refresh: request.refresh };
-        let mut success = vec![put(CHANGE.into(), &change, 0)?];
+        let mut writes = Vec::new();
         for write in &plan.writes {
             let lease = match write.lease {
                 Lease::Of(lease) => lease,
                 Lease::New(at) => granted[at],
             };
-            success.push(put(write.path.key(), &write.record, lease)?);
+            writes.push(put(write.path.key(), &write.record, lease)?);
         }
+        let unchanged = |path: &NodePath, revision| compare(path.key(), Vec::new(), CompareResult::Equal, revision);
+        // A node that has gone since it was read is not written again.
+        let moves = plan.moved.iter().zip(writes.drain(..plan.moved.len()));
+        let moves = moves.map(|(node, write)| nested(vec![unchanged(&node.path, node.revision)], vec![write])).collect();
+        let mut success = vec![put(CHANGE.into(), &change, 0)?];
+        success.extend(grouped(moves));
+        success.extend(writes);
         let below = plan.path.below();
         let below_end = prefix_end(below.as_bytes());
         let is_dir = plan.prev.as_ref().is_some_and(Stored::is_dir);
@@ -173,13 +181,11 @@ impl Store {
             success.push(delete(plan.path.key(), Vec::new()));
             success.extend(is_dir.then(|| delete(below.clone(), below_end.clone())));
         }
-        let unchanged = |path: &NodePath, revision| compare(path.key(), Vec::new(), CompareResult::Equal, revision);
         let way = found.way.iter().map(|(path, node)| unchanged(path, node.as_ref().map_or(0, |node| node.revision)));
-        let moved = plan.moved.iter().map(|node| unchanged(&node.path, node.revision));
-        // Nothing came below since.
-        let holds_all = is_dir && !request.recursive;
+        // No node below was created or changed since.
+        let holds_all = is_dir && (!request.recursive || !plan.writes.is_empty());
         let still = holds_all.then(|| compare(below, below_end, CompareResult::Less, found.index + 1));
-        let compare = way.chain(moved).chain(still).collect();
+        let compare = way.chain(still).collect();
         match self.txn(pb::TxnRequest { compare, success, failure: Vec::new() }, usize::MAX).await {
             Ok(answer) => Ok(answer.header.filter(|_| answer.succeeded).map(|header| header.revision)),
             // That of a directory whose time is over.
@@ -197,6 +203,19 @@ fn put(key: String, record: &impl Serialize, lease: i64) -> Result<pb::RequestOp
     let value = serde_json::to_vec(record).map_err(|e| Error::of_request(ErrorCode::InvalidForm, e.to_string()))?;
     let put = pb::PutRequest { key: key.into(), value: value.into(), lease, ..Default::default() };
     Ok(pb::RequestOp { request: Some(request_op::Request::RequestPut(put)) })
+}
+
+fn nested(compare: Vec<pb::Compare>, success: Vec<pb::RequestOp>) -> pb::RequestOp {
+    pb::RequestOp { request: Some(request_op::Request::RequestTxn(pb::TxnRequest { compare, success, failure: Vec::new() })) }
+}
+
+/// Nests `ops` so that they count as few against `--max-txn-ops`, which limits the sum of the levels' widths.
+fn grouped(mut ops: Vec<pb::RequestOp>) -> Vec<pb::RequestOp> {
+    const WIDTH: usize = 10;
+    while ops.len() > WIDTH {
+        ops = ops.chunks(WIDTH).map(|group| nested(Vec::new(), group.to_vec())).collect();
+    }
+    ops
 }
 
 fn delete(key: String, range_end: Vec<u8>) -> pb::RequestOp {

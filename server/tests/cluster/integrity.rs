@@ -145,7 +145,8 @@ async fn an_alarm_raised_by_hand_stops_all() {
     let cluster = Cluster::start(3, Tuning::default());
     let handle = cluster.handle(cluster.leader());
     let alarm = |action: AlarmAction| {
-        let alarm = entry::Alarm { action: action.into(), member: cluster.slots[1].id, kind: AlarmKind::Corrupt.into() };
+        let alarm =
+            entry::Alarm { action: action.into(), member: cluster.slots[1].id, kind: AlarmKind::Corrupt.into(), is_manual: true };
         Command { op: Some(Op::Alarm(alarm)) }
     };
     must(handle, alarm(AlarmAction::Raise)).await;

@@ -214,11 +214,77 @@ fn every_flag_of_the_catalogue_takes_its_own_default() {
 }
 
 #[test]
+fn experimental_settings_of_etcd_3_5_are_aliases() {
+    let kubeadm = ["--experimental-initial-corrupt-check", "--experimental-watch-progress-notify-interval", "5s"];
+    let kubespray =
+        [("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true"), ("ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s")];
+    let file = "experimental-initial-corrupt-check: yes\nexperimental-watch-progress-notify-interval: 5000000000\n";
+    for (config, warnings) in [run(&kubeadm, &[], None), run(&[], &kubespray, None), run(&["--config-file=f"], &[], Some(file))] {
+        assert!(config.features.initial_corrupt_check && config.watch_progress_notify_interval == secs(5));
+        assert_eq!(warnings.iter().filter(|warning| warning.message.starts_with("deprecated: use --")).count(), 2);
+    }
+    check(&["--max-learners=2", "--experimental-max-learners=3"], &[], Holds(|c| c.max_learners == 2));
+    check(&["--experimental-max-learners=2", "--experimental-max-learners=3"], &[], Holds(|c| c.max_learners == 3));
+    let variables = [("ETCD_MAX_LEARNERS", "4"), ("ETCD_EXPERIMENTAL_MAX_LEARNERS", "5")];
+    check(&["--experimental-max-learners=3"], &variables, Holds(|c| c.max_learners == 3));
+    check(&[], &variables, Holds(|c| c.max_learners == 4));
+    check(&["--feature-gates=InitialCorruptCheck=false", kubeadm[0]], &[], Holds(|c| !c.features.initial_corrupt_check));
+    check(&["--experimental-max-learners=x"], &[], Fails(2, "--experimental-max-learners"));
+    for flag in [
+        "bootstrap-defrag-threshold-megabytes=1",
+        "compact-hash-check-enabled",
+        "compact-hash-check-time=1m",
+        "compaction-batch-limit=10",
+        "compaction-sleep-interval=1ms",
+        "corrupt-check-time=1m",
+        "distributed-tracing-address=localhost:1",
+        "distributed-tracing-instance-id=a",
+        "distributed-tracing-sampling-rate=1",
+        "distributed-tracing-service-name=a",
+        "downgrade-check-time=1s",
+        "enable-distributed-tracing",
+        "enable-lease-checkpoint",
+        "enable-lease-checkpoint-persist=false",
+        "memory-mlock",
+        "peer-skip-client-san-verification",
+        "snapshot-catchup-entries=10",
+        "stop-grpc-service-on-defrag",
+        "txn-mode-write-with-shared-buffer",
+        "warning-apply-duration=1s",
+    ] {
+        let name = format!("--experimental-{}", flag.split('=').next().unwrap_or_default());
+        check(&[&format!("--experimental-{flag}")], &[], Warns(&name, "deprecated"));
+    }
+}
+
+#[test]
+fn removed_setting_that_determines_the_cluster_stops_a_first_start() {
+    let discovery = [("ETCD_DISCOVERY", "https://discovery.example/token")];
+    let starts = |args: &[&str], env: Env<'_>, file| run(args, env, file).0.first_start().is_ok();
+    assert!(!starts(&[], &discovery, None) && !starts(&[], &[("ETCD_PROXY", "on")], None));
+    assert!(!starts(&["--config-file=f"], &[], Some("discovery: https://discovery.example/token")));
+    assert!(starts(&["--initial-cluster=default=http://localhost:2380"], &discovery, None));
+    assert!(starts(&[], &[("ETCD_PROXY", "off"), ("ETCD_DISCOVERY", "")], None));
+    assert!(starts(&["--config-file=f"], &[], Some("discovery:\nproxy: 'off'")));
+}
+
+#[test]
+fn errors_say_what_is_expected() {
+    check(&["--auto-compaction-mode=hourly"], &[], Fails(1, "periodic or revision"));
+    for (file, text) in [
+        ("# Member\nETCD_NAME=\"node1\"\nETCD_DATA_DIR=/data\n", "looks like environment variables"),
+        ("ETCD_NAME=a\n# Clustering\nETCD_INITIAL_CLUSTER=a=http://a:1\n", "looks like environment variables"),
+        ("```yaml\nname: a\n```\n", "line 1"),
+    ] {
+        let error = parse(&["--config-file=f"], &[], Some(file)).unwrap_err().to_string();
+        assert!(error.contains(text), "{error}");
+    }
+}
+
+#[test]
 fn removed_flags_name_their_successor() {
     for (flag, text) in [
-        ("--experimental-initial-corrupt-check=true", "--feature-gates=InitialCorruptCheck=true"),
-        ("--experimental-watch-progress-notify-interval=5s", "use --watch-progress-notify-interval"),
-        ("--experimental-peer-skip-client-san-verification", "use --peer-skip-client-san-verification"),
+        ("--experimental-memory-limit=1GiB", "no successor"),
         ("--experimental-made-up", "no successor"),
         ("--experimental-enable-v2v3=/v2", "use --enable-v2"),
         ("--discovery=http://a", "--initial-cluster"),

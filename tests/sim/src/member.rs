@@ -218,6 +218,7 @@ fn founding(at: usize, members: usize) -> BootstrapPlan {
         members: (0..members).map(row).collect(),
         joins: false,
         stamp: Default::default(),
+        term: 0,
     }
 }
 

@@ -26,6 +26,8 @@ pub const FEATURE_LEVEL: u8 = 0x25;
 /// The version that a downgrade is under way to; absent: none is.
 pub const DOWNGRADE: u8 = 0x26;
 pub const ALARM: u8 = 0x30;
+/// The value of the row of a NOSPACE alarm that a client raised. Other alarm rows are empty.
+pub const MANUAL_ALARM: &[u8] = &[1];
 pub const FENCE: u8 = 0x31;
 /// Users and roles; one of the three kinds below follows, then a name.
 pub const AUTH: u8 = 0x40;

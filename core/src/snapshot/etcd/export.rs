@@ -24,7 +24,7 @@ pub async fn export_for_etcd(view: Arc<PinnedSnapshot>, cluster_id: u64, storage
     let Applied { revision, time_ms, .. } = view.applied;
     let applied = Some(Applied { revision, time_ms, ..Applied::default() });
     let origin = Some(SnapshotHeader { cluster: cluster_id, applied, made_by: env!("CARGO_PKG_VERSION").into() });
-    let options = SaveOptions { storage_version, origin, without_auth: false };
+    let options = SaveOptions { storage_version, origin, ..SaveOptions::default() };
     let (blobs, receiver) = mpsc::channel(WAITING);
     let (measured, layout) = oneshot::channel();
     view.read(move |rows| run(rows, revision, &options, measured, &blobs))?;

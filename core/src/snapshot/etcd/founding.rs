@@ -1,8 +1,7 @@
 //! Founding: for whom `etcdutl snapshot restore` made a data directory. Its log names the cluster and its members, and nothing else: once
 //! an etcd has run on it there is more.
 
-use super::log::{self, CHANGE, ENTRY, Entry, METADATA};
-use bytes::Bytes;
+use super::log::{self, CHANGE, ENTRY, Entry, METADATA, MemberChange, Metadata};
 use prost::Message;
 use std::fs::File;
 use std::path::Path;
@@ -14,22 +13,6 @@ pub struct Founding {
     pub member: u64,
     /// Ids and peer URLs of all members.
     pub members: Vec<(u64, Vec<String>)>,
-}
-
-#[derive(Clone, Copy, PartialEq, prost::Message)]
-struct Metadata {
-    #[prost(uint64, tag = "1")]
-    node: u64,
-    #[prost(uint64, tag = "2")]
-    cluster: u64,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-struct MemberChange {
-    #[prost(uint64, tag = "3")]
-    node: u64,
-    #[prost(bytes = "bytes", tag = "4")]
-    context: Bytes,
 }
 
 #[derive(serde::Deserialize)]

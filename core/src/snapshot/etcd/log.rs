@@ -27,7 +27,7 @@ const STATE: i64 = 3;
 const CRC: i64 = 4;
 const SNAPSHOT: i64 = 5;
 /// An entry with a request, and one that changes the list of members.
-const NORMAL: i32 = 0;
+pub(super) const NORMAL: i32 = 0;
 pub(super) const CHANGE: i32 = 1;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -44,6 +44,8 @@ struct Record {
 pub(super) struct Entry {
     #[prost(int32, tag = "1")]
     pub kind: i32,
+    #[prost(uint64, tag = "2")]
+    term: u64,
     #[prost(uint64, tag = "3")]
     index: u64,
     #[prost(bytes = "bytes", tag = "4")]
@@ -52,8 +54,38 @@ pub(super) struct Entry {
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 struct State {
+    #[prost(uint64, tag = "1")]
+    term: u64,
     #[prost(uint64, tag = "3")]
     commit: u64,
+}
+
+/// The IDs at the start of every file.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct Metadata {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(uint64, tag = "2")]
+    pub cluster: u64,
+}
+
+/// The data of a [`CHANGE`] entry: Raft's `ConfChange`, with the member as JSON.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct MemberChange {
+    #[prost(int32, tag = "2")]
+    pub kind: i32,
+    #[prost(uint64, tag = "3")]
+    pub node: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub context: Bytes,
+}
+
+/// The end of a log.
+#[derive(Default)]
+pub(super) struct Tail {
+    pub ids: Metadata,
+    pub term: u64,
+    pub entries: Vec<Entry>,
 }
 
 /// The log's files with their first entries, in order.
@@ -76,13 +108,19 @@ pub(super) fn files(dir: &Path) -> std::io::Result<Vec<(u64, PathBuf)>> {
 /// # Errors
 /// When there is no log, it is damaged, or it does not go on where the database ends.
 pub fn requests_after(dir: &Path, index: u64) -> Result<Vec<Bytes>, SnapshotError> {
+    let entries = tail(dir, index)?.entries.into_iter();
+    Ok(entries.filter(|entry| entry.kind == NORMAL && !entry.data.is_empty()).map(|entry| entry.data).collect())
+}
+
+/// Reads the entries after `index`. Fails like [`requests_after`].
+pub(super) fn tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
     let files = files(dir).map_err(|error| SnapshotError::Io { path: dir.to_path_buf(), error })?;
     let damaged = |text: String| SnapshotError::Damaged(format!("{}: {text}", dir.display()));
     let next = index.saturating_add(1);
     let begin = files.iter().rposition(|(first, _)| *first <= next);
     let begin = begin.ok_or_else(|| damaged(format!("no file of the log has entry {next}")))?;
     let mut entries: BTreeMap<u64, Entry> = BTreeMap::new();
-    let (mut last, mut commit, mut crc) = (0, 0, 0);
+    let (mut last, mut state, mut crc, mut ids) = (0, State::default(), 0, Metadata::default());
     for (n, (_, path)) in files.iter().enumerate().skip(begin) {
         records(path, n + 1 == files.len(), &mut crc, |kind, data| {
             match kind {
@@ -95,19 +133,49 @@ pub fn requests_after(dir: &Path, index: u64) -> Result<Vec<Bytes>, SnapshotErro
                         entries.insert(entry.index, entry);
                     }
                 }
-                STATE => commit = State::decode(data)?.commit,
+                STATE => state = State::decode(data)?,
+                METADATA => ids = Metadata::decode(data)?,
                 _ => {}
             }
             Ok(())
         })?;
     }
+    let State { term, commit } = state;
     let whole = entries.keys().zip(next..=u64::MAX).all(|(has, wants)| *has == wants);
     if !whole || commit > last.max(index) {
         return Err(damaged(format!(
             "entries after {index} are missing: the log ends at {last} and knew of {commit} as committed"
         )));
     }
-    Ok(entries.into_values().filter(|entry| entry.kind == NORMAL && !entry.data.is_empty()).map(|entry| entry.data).collect())
+    Ok(Tail { ids, term, entries: entries.into_values().collect() })
+}
+
+/// The name of a log's first file.
+pub(super) const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";
+
+/// Returns a log at `term` whose only entry is the committed `change`, as after etcd's first start.
+pub(super) fn first_file(ids: Metadata, term: u64, change: &MemberChange) -> Vec<u8> {
+    let entry = Entry { kind: CHANGE, term: 1, index: 1, data: change.encode_to_vec().into() };
+    // Index 0 and term 0, both encoded as etcd does.
+    let no_snapshot = vec![0x08, 0, 0x10, 0];
+    let records = [
+        (CRC, Vec::new()),
+        (METADATA, ids.encode_to_vec()),
+        (SNAPSHOT, no_snapshot),
+        (ENTRY, entry.encode_to_vec()),
+        (STATE, State { term: term.max(1), commit: 1 }.encode_to_vec()),
+    ];
+    let (mut file, mut crc) = (Vec::new(), 0);
+    for (kind, data) in records {
+        crc = crc32c::crc32c_append(crc, &data);
+        let record = Record { kind, crc, data: data.into() }.encode_to_vec();
+        let padding = record.len().next_multiple_of(8) - record.len();
+        let flags = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
+        file.extend((record.len() as u64 | flags).to_le_bytes());
+        file.extend(record);
+        file.resize(file.len() + padding, 0);
+    }
+    file
 }
 
 /// Gives the records of a file to `visit`. A record that was cut short ends the last one.

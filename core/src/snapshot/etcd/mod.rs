@@ -5,6 +5,7 @@
 //! makes durable rows of one, [`save`] one of a store, [`export`] one of a running member's rows, [`status`] says what it holds,
 //! [`schema`] has etcd's names.
 
+mod data_dir;
 mod export;
 mod founding;
 mod import;
@@ -16,12 +17,15 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod users;
+mod v2_keys;
 
+pub use data_dir::{EtcdCluster, EtcdMember, read_etcd_cluster, write_etcd_member};
 pub use export::export_for_etcd;
 pub use founding::{Founding, founding};
 pub(super) use import::load;
 pub use save::save;
 pub(super) use status::status;
+pub use v2_keys::etcd_v2_keys;
 
 use super::file::NO_HASH;
 use super::{SnapshotError, count_read};
@@ -127,8 +131,12 @@ impl Source {
     /// As [`log::requests_after`].
     pub fn requests(&self) -> Result<Vec<Bytes>, SnapshotError> {
         let Some(dir) = &self.log else { return Ok(Vec::new()) };
-        let index = self.get(schema::META, schema::INDEX)?.and_then(|value| value.try_into().ok()).map_or(0, u64::from_be_bytes);
-        log::requests_after(dir, index)
+        log::requests_after(dir, self.applied_index()?)
+    }
+
+    /// Returns the index of the last log entry that the database includes.
+    fn applied_index(&self) -> Result<u64, SnapshotError> {
+        Ok(self.get(schema::META, schema::INDEX)?.and_then(|value| value.try_into().ok()).map_or(0, u64::from_be_bytes))
     }
 
     /// Gives each row of a bucket to `visit`, in order; there may be no such bucket.

@@ -44,6 +44,8 @@ pub struct SaveOptions {
     pub origin: Option<SnapshotHeader>,
     /// Leaves users and roles behind.
     pub without_auth: bool,
+    /// The database goes into a data directory, where etcd must apply the whole WAL to it.
+    pub is_unstarted: bool,
 }
 
 /// Writes a store, which nobody changes meanwhile, into a new file; durable on return, which says of which revision it is.
@@ -51,14 +53,25 @@ pub struct SaveOptions {
 /// # Errors
 /// When the file is there already or cannot be written, or the store cannot be read. With `without_auth` users and roles are left behind.
 pub fn save(store: &Store, path: &Path, without_auth: bool) -> Result<i64, SnapshotError> {
+    save_file(store, path, SaveOptions { without_auth, ..SaveOptions::default() })
+}
+
+/// Works like [`save`], but writes `member/snap/db` of an etcd that has applied no entry yet.
+pub(super) fn save_unstarted(store: &Store, path: &Path) -> Result<i64, SnapshotError> {
+    save_file(store, path, SaveOptions { is_unstarted: true, ..SaveOptions::default() })
+}
+
+fn save_file(store: &Store, path: &Path, options: SaveOptions) -> Result<i64, SnapshotError> {
     let fail = |error| SnapshotError::Io { path: path.to_path_buf(), error };
     let state = StillStore { store, side: store.side_rows().map_err(unread)? };
-    let options = SaveOptions { storage_version: OFFLINE_VERSION.into(), origin: None, without_auth };
+    let options = SaveOptions { storage_version: OFFLINE_VERSION.into(), ..options };
     let layout = write(&state, &options, io::sink(), Layout::default(), &fail)?.1;
     let file = File::options().write(true).create_new(true).open(path).map_err(fail)?;
     let out = Hashing { out: BufWriter::with_capacity(1 << 20, file), hash: Context::new(&SHA256) };
     let Hashing { mut out, hash } = write(&state, &options, out, layout, &fail)?.0;
-    out.write_all(hash.finish().as_ref()).map_err(fail)?;
+    if !options.is_unstarted {
+        out.write_all(hash.finish().as_ref()).map_err(fail)?;
+    }
     let file = out.into_inner().map_err(|e| fail(e.into_error()))?;
     file.sync_all().map_err(fail)?;
     Ok(state.revision())
@@ -134,9 +147,10 @@ fn start(revision: i64) -> Bytes {
 
 fn meta(compacted: i64, options: &SaveOptions) -> BTreeMap<&'static str, Vec<u8>> {
     // `etcdutl snapshot restore` begins a log of its own and says here how far it goes.
-    let one = 1u64.to_be_bytes();
+    let applied = u64::from(!options.is_unstarted).to_be_bytes();
     let version = options.storage_version.clone().into_bytes();
-    let mut meta = BTreeMap::from([(schema::INDEX, one.to_vec()), (schema::TERM, one.to_vec()), (schema::VERSION, version)]);
+    let mut meta =
+        BTreeMap::from([(schema::INDEX, applied.to_vec()), (schema::TERM, applied.to_vec()), (schema::VERSION, version)]);
     if compacted > 0 {
         meta.extend([schema::SCHEDULED, schema::FINISHED].map(|name| (name, start(compacted).to_vec())));
     }

@@ -13,7 +13,9 @@ pub const ROLES: &str = "authRoles";
 /// Single values, by the names below.
 pub const META: &str = "meta";
 /// What belongs to the cluster and not to its data. etcd's tools expect the buckets and fill them anew.
-pub const OF_CLUSTER: [&str; 3] = ["cluster", "members", "members_removed"];
+pub const OF_CLUSTER: [&str; 3] = ["cluster", MEMBERS, "members_removed"];
+/// Members as JSON, by ID.
+pub const MEMBERS: &str = "members";
 
 /// Revisions, as in the history: the compaction that was asked for last, and the one up to which rows have gone.
 pub const SCHEDULED: &str = "scheduledCompactRev";

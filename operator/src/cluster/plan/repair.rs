@@ -219,7 +219,7 @@ pub(super) fn owned(view: &PlanInput<'_>, volume: &str) -> bool {
 /// The slot holds a volume that was made for somebody else.
 pub(super) fn foreign(kind: Kind, slot: Ordinal) -> Decision {
     let message = format!(
-        "volume claim {slot} belongs to another cluster of this name: adopt its data with spec.bootstrap.fromVolumes, or delete the claim (save its data first), or use another name"
+        "volume claim {slot} belongs to another cluster of this name: adopt a deleted QuorateCluster's data with spec.bootstrap.fromVolumes, or use another name. To move an etcd, use another name with spec.bootstrap.importFrom"
     );
     Decision::blocked(kind, Some(slot), Reason::ForeignVolume, message)
 }

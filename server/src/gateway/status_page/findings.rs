@@ -147,9 +147,7 @@ fn of_member(view: &ClusterView, member: &MemberView) -> Vec<Finding> {
                 String::new()
             } else {
                 let id = member.id;
-                format!(
-                    " If its data are lost, run `quoratectl member remove {id:x}` and add it again with an empty data directory."
-                )
+                format!(" If its data are lost, run `quoratectl member remove {id:x}` and add it again with a new data directory.")
             };
             return vec![finding(
                 Severity::Warning,

@@ -6,6 +6,7 @@
 
 mod hashkv;
 mod migrate;
+mod object_filter;
 mod objects;
 mod place;
 mod print;
@@ -13,9 +14,11 @@ mod snapshot;
 mod store;
 mod usage;
 
-use super::{ExitError, RealFiles, progress, recover};
+use super::{progress, recover};
 use crate::config::ETCD_VERSION;
+use crate::env::files::RealFiles;
 use crate::node;
+use crate::startup::ExitError;
 use place::DataPlace;
 use quorate_cli::command::{Command, Match, find, without_help};
 use quorate_cli::flags::{Flag, Parsed};
@@ -111,7 +114,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> Option<Result<String, Ex
     let args: Vec<OsString> = args.collect();
     // Commands that etcdutl does not have keep their own words.
     let word = |at: usize| args.get(at).and_then(|word| word.to_str());
-    if matches!((word(0), word(1)), (Some("recover"), _) | (Some("snapshot"), Some("export"))) {
+    if matches!((word(0), word(1)), (Some("recover" | "convert-to-etcd"), _) | (Some("snapshot"), Some("export"))) {
         return super::run(args);
     }
     Some(obey(args))

@@ -28,6 +28,9 @@ pub(super) fn look(path: &Path) -> Result<DataPlace, String> {
 
 /// The same for a path that is looked at to do something else with it, which the error names.
 pub(super) fn look_to(what: &str, path: &Path) -> Result<DataPlace, String> {
+    if path == Path::new("-") {
+        return Ok(DataPlace::File);
+    }
     let missing = |path: &Path, e: &std::io::Error| format!("{what} {}: {}", path.display(), system_text(e));
     let found = std::fs::metadata(path).map_err(|e| missing(path, &e))?;
     if !found.is_dir() {

@@ -3,6 +3,7 @@
 use super::place::{self, DataPlace};
 use super::{BAD_ARGS, ExitError, FAILED, failed, only_word, print};
 use crate::snapshot;
+use crate::tools::input::Input;
 use quorate_cli::flags::{Kind, Parsed};
 use quorate_cli::go_format::quote;
 use quorate_cli::utl;
@@ -14,7 +15,8 @@ pub(super) fn status(parsed: &Parsed) -> Result<String, ExitError> {
     let file = only_word(parsed).ok_or_else(|| failed(BAD_ARGS, "snapshot status requires exactly one argument"))?;
     refuse_directory("stat", &file)?;
     print::known(parsed)?;
-    let found = snapshot::status(&file).map_err(|e| failed(FAILED, e.to_string()))?;
+    let input = Input::open(&file).map_err(|e| failed(FAILED, e.text))?;
+    let found = snapshot::status(input.path()).map_err(|e| failed(FAILED, input.renamed(&e.to_string())))?;
     print::status(&found).print(parsed)
 }
 
@@ -25,7 +27,8 @@ pub(super) fn restore(parsed: &Parsed) -> Result<String, ExitError> {
         return Err(failed(BAD_ARGS, "--mark-compacted required if --revision-bump > 0"));
     }
     refuse_directory("open", &file)?;
-    let said = super::super::restore(words(parsed, file.into())).map_err(|e| failed(FAILED, in_known_words(parsed, &e.text)))?;
+    let restored = crate::tools::run(words(parsed, file.into())).expect("restore is a command");
+    let said = restored.map_err(|e| failed(FAILED, in_known_words(parsed, &e.text)))?;
     let alone = || format!("{}={}", parsed.text("name"), parsed.text("initial-advertise-peer-urls"));
     let members = if parsed.given("initial-cluster") { parsed.text("initial-cluster").to_string() } else { alone() };
     members.split(',').for_each(|member| eprintln!("added member {member}"));
@@ -56,7 +59,7 @@ fn in_known_words(parsed: &Parsed, why: &str) -> String {
     if why.contains("there is no sha256") {
         return format!("snapshot missing hash but --skip-hash-check=false: {why}");
     }
-    if why.contains("restore into an empty") && parsed.given("data-dir") {
+    if why.contains("restore into another directory") && parsed.given("data-dir") {
         eprintln!("{why}");
         return format!("data-dir {} not empty or could not be read", quote(parsed.text("data-dir").as_bytes()));
     }
@@ -65,10 +68,11 @@ fn in_known_words(parsed: &Parsed, why: &str) -> String {
 
 /// The command line of `quorate snapshot restore` that says the same.
 fn words(parsed: &Parsed, file: OsString) -> Vec<OsString> {
-    let mut words = vec![file, format!("--write-out={}", parsed.text("write-out")).into()];
+    let mut words = vec!["snapshot".into(), "restore".into(), format!("--write-out={}", parsed.text("write-out")).into()];
     for flag in utl::RESTORE.iter().filter(|flag| parsed.given(flag.name)) {
         let values = if flag.kind == Kind::List { parsed.list(flag.name) } else { vec![parsed.text(flag.name).to_string()] };
         words.extend(values.iter().map(|value| format!("--{}={value}", flag.name).into()));
     }
+    words.extend(["--".into(), file]);
     words
 }

@@ -10,7 +10,7 @@ use crate::env::files::RealFiles;
 use crate::mvcc::Store;
 use crate::node::{self, StartError};
 use crate::snapshot::{RestoreOptions, SnapshotError};
-use crate::tools::{progress, recover};
+use crate::tools::{input::Input, progress, recover};
 use quorate_cli::flags::Parsed;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
@@ -56,8 +56,10 @@ fn look_into<T>(
     read: impl FnOnce(&Arc<Store>, &[String]) -> T,
 ) -> Result<T, ExitError> {
     let found = place::look(path).map_err(|why| failed(FAILED, why))?;
+    let input = Input::open(path).map_err(|e| failed(FAILED, e.text))?;
+    let path = input.path();
     let settings = recover::settings_of(&(path.to_path_buf(), None))?;
-    let refused = |e: StartError| failed(FAILED, about(path, &e.to_string()));
+    let refused = |e: StartError| failed(FAILED, input.renamed(&about(path, &e.to_string())));
     if found == DataPlace::Member {
         let member = place::once_free(parsed, || node::open_still(&settings, &RealFiles::shared())).map_err(refused)?;
         return Ok(read(&member.store, &[]));
@@ -66,16 +68,16 @@ fn look_into<T>(
     let whole = std::fs::metadata(path).is_ok_and(|file| file.len() % 512 != 0);
     // Nobody signs in here.
     let options =
-        RestoreOptions { skip_hash: !whole, without_auth: true, read_request: Some(etcd_log::command), ..Default::default() };
+        RestoreOptions { skip_hash: !whole, without_auth: true, read_request: Some(etcd_log::proposal), ..Default::default() };
     let rows = scratch.0.join("rows");
     let json = parsed.text("write-out") == "json";
-    let opened = progress::reading("reading", path, json, || node::open_snapshot(path, &rows, &settings, &options));
+    let opened = progress::reading("reading", &input, json, || node::open_snapshot(path, &rows, &settings, &options));
     match opened {
         Err(StartError::Snapshot(SnapshotError::Damaged(why))) if also_damaged => {
             // Where it is no snapshot at all, the first word on that is the better one.
             let damaged = || refused(SnapshotError::Damaged(why.clone()).into());
             let (store, mut lost) = node::open_damaged_snapshot(path, &rows, &settings).map_err(|_| damaged())?;
-            lost.insert(0, why.clone());
+            lost.insert(0, input.renamed(&why));
             Ok(read(&store, &lost))
         }
         opened => Ok(read(&opened.map_err(refused)?, &[])),

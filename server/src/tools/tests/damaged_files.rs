@@ -52,7 +52,7 @@ fn hashed(mut bytes: Vec<u8>) -> Vec<u8> {
 
 fn run(words: &[&str], file: &Path, rest: &[&str]) -> Result<String, String> {
     let words = words.iter().map(Into::into).chain([file.into()]).chain(rest.iter().map(Into::into));
-    crate::tools::snapshot(words.collect()).map_err(|failure| failure.text)
+    crate::tools::run(["snapshot".into()].into_iter().chain(words).collect()).unwrap().map_err(|failure| failure.text)
 }
 
 #[tokio::test]

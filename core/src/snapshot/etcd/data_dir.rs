@@ -1,0 +1,86 @@
+//! Reads the membership from a stopped etcd's data directory, and writes such a directory.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+
+use prost::Message;
+
+use super::log::{self, MemberChange, Metadata};
+use super::{SnapshotError, Source, save, schema};
+use crate::mvcc::Store;
+
+/// Values of Raft's `ConfChangeType`.
+const ADD_NODE: i32 = 0;
+const REMOVE_NODE: i32 = 1;
+
+/// A member as etcd stores it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct EtcdMember {
+    pub id: u64,
+    #[serde(rename = "peerURLs")]
+    pub peer_urls: Vec<String>,
+    pub name: String,
+}
+
+/// An etcd cluster as one of its members knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EtcdCluster {
+    pub cluster_id: u64,
+    pub member_id: u64,
+    pub term: u64,
+    /// Voters and learners at the end of the WAL.
+    pub members: Vec<EtcdMember>,
+}
+
+/// Reads the cluster from the database and the WAL in `data_dir`.
+///
+/// # Errors
+/// Fails if etcd is running, is too new, or its files are damaged.
+pub fn read_etcd_cluster(data_dir: &Path) -> Result<EtcdCluster, SnapshotError> {
+    let source = Source::open(data_dir, true)?;
+    source.is_of_known_version()?;
+    let parse = |json: &[u8]| serde_json::from_slice::<EtcdMember>(json).map_err(|e| source.damaged(format!("a member: {e}")));
+    let mut members = BTreeMap::new();
+    source.each(schema::MEMBERS, |_, json| {
+        let member = parse(json)?;
+        members.insert(member.id, member);
+        Ok(())
+    })?;
+    let tail = log::tail(&data_dir.join("member/wal"), source.applied_index()?)?;
+    for entry in tail.entries.into_iter().filter(|entry| entry.kind == log::CHANGE) {
+        let change = MemberChange::decode(entry.data).map_err(|e| source.damaged(format!("a membership change: {e}")))?;
+        if change.kind == REMOVE_NODE {
+            members.remove(&change.node);
+        } else {
+            members.insert(change.node, EtcdMember { id: change.node, ..parse(&change.context)? });
+        }
+    }
+    Ok(EtcdCluster {
+        cluster_id: tail.ids.cluster,
+        member_id: tail.ids.node,
+        term: tail.term,
+        members: members.into_values().collect(),
+    })
+}
+
+/// Writes `store` as the directory `member` of a single-member etcd. Returns the revision once the
+/// files are durable.
+///
+/// # Errors
+/// Fails if the files exist or cannot be written.
+pub fn write_etcd_member(dir: &Path, store: &Store, cluster_id: u64, term: u64, member: &EtcdMember) -> Result<i64, SnapshotError> {
+    let fail = |error| SnapshotError::Io { path: dir.to_path_buf(), error };
+    let (snap, wal) = (dir.join("snap"), dir.join("wal"));
+    [&snap, &wal].into_iter().try_for_each(fs::create_dir_all).map_err(fail)?;
+    let revision = save::save_unstarted(store, &snap.join("db"))?;
+    let context = serde_json::to_vec(member).expect("a member has only strings and numbers").into();
+    let change = MemberChange { kind: ADD_NODE, node: member.id, context };
+    let mut file = File::create_new(wal.join(log::FIRST_FILE)).map_err(fail)?;
+    file.write_all(&log::first_file(Metadata { node: member.id, cluster: cluster_id }, term, &change)).map_err(fail)?;
+    file.sync_all().map_err(fail)?;
+    [&*snap, &wal, dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all()).map_err(fail)?;
+    Ok(revision)
+}

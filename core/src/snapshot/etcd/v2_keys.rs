@@ -1,0 +1,76 @@
+//! Finds the v2 keys in the data directory of etcd 3.5 or older. They are not in its database, but in
+//! its newest `.snap` file and the WAL after it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use bytes::Bytes;
+use prost::Message;
+use serde_json::Value;
+
+use super::log;
+
+/// The directory of clients' keys in the v2 store. `/0` holds the membership.
+const KEYS: &str = "/1";
+
+#[derive(prost::Message)]
+struct SnapFile {
+    #[prost(message, optional, tag = "2")]
+    snapshot: Option<Snapshot>,
+}
+
+#[derive(prost::Message)]
+struct Snapshot {
+    /// The v2 store as JSON.
+    #[prost(bytes = "bytes", tag = "1")]
+    store: Bytes,
+    #[prost(message, optional, tag = "2")]
+    position: Option<Position>,
+}
+
+#[derive(prost::Message)]
+struct Position {
+    #[prost(uint64, tag = "2")]
+    index: u64,
+}
+
+#[derive(prost::Message)]
+struct Request {
+    #[prost(string, tag = "2")]
+    method: String,
+    #[prost(string, tag = "3")]
+    path: String,
+}
+
+/// Returns the v2 keys in `data_dir`, for a warning. Keys that have expired may be among them, and
+/// unreadable files are skipped.
+pub fn etcd_v2_keys(data_dir: &Path) -> BTreeSet<String> {
+    let mut keys = BTreeSet::new();
+    let snapshot = newest_snapshot(&data_dir.join("member/snap")).unwrap_or_default();
+    if let Ok(store) = serde_json::from_slice::<Value>(&snapshot.store) {
+        collect(&store["Root"]["Children"]["1"], &mut keys);
+    }
+    let tail = log::tail(&data_dir.join("member/wal"), snapshot.position.unwrap_or_default().index).unwrap_or_default();
+    for Request { method, path } in tail.entries.into_iter().filter_map(|entry| Request::decode(entry.data).ok()) {
+        let Some(key) = path.strip_prefix(KEYS).filter(|key| key.starts_with('/')) else { continue };
+        match method.as_str() {
+            "PUT" | "POST" => drop(keys.insert(key.to_owned())),
+            "DELETE" => keys.retain(|known| !Path::new(known).starts_with(key)),
+            _ => {}
+        }
+    }
+    keys
+}
+
+fn newest_snapshot(dir: &Path) -> Option<Snapshot> {
+    let files = std::fs::read_dir(dir).ok()?.filter_map(|file| Some(file.ok()?.path()));
+    let newest = files.filter(|path| path.extension().is_some_and(|extension| extension == "snap")).max()?;
+    SnapFile::decode(Bytes::from(std::fs::read(newest).ok()?)).ok()?.snapshot
+}
+
+fn collect(node: &Value, keys: &mut BTreeSet<String>) {
+    match node["Children"].as_object() {
+        Some(children) => children.values().for_each(|child| collect(child, keys)),
+        None => keys.extend(node["Path"].as_str().and_then(|path| path.strip_prefix(KEYS)).map(str::to_owned)),
+    }
+}

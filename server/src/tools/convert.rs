@@ -1,0 +1,159 @@
+//! Converts a single member's data directory from etcd to Quorate at startup, and back with a command.
+//! The cluster ID, the member ID, the Raft term and all revisions stay the same.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+
+use quorate_cli::flags::{Flag, Kind, Parsed, flag};
+use quorate_proto::state::Member;
+
+use super::commands::usage;
+use super::member_exchange::{Exchange, TO_ETCD, TO_QUORATE, check_space};
+use super::{progress, recover, source};
+use crate::api::etcd_log;
+use crate::config::Config;
+use crate::env::files::RealFiles;
+use crate::node::{self, BootstrapPlan, NodeSettings, StartError};
+use crate::snapshot::{self, EtcdCluster, EtcdMember, RestoreOptions};
+use crate::startup::{self, ExitError};
+use crate::telemetry::Metrics;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) const FLAGS: &[Flag] =
+    &[flag("data-dir", Kind::Text, "data directory of a stopped member that is alone in its cluster")];
+
+fn refused(dir: &Path, why: &str) -> ExitError {
+    ExitError { text: format!("cannot convert {}: {why}; nothing was changed", dir.display()), code: 4 }
+}
+
+fn database(dir: &Path) -> PathBuf {
+    dir.join("member/snap/db")
+}
+
+fn is_due(config: &Config) -> bool {
+    config.converts_etcd_data && node::holds_etcd_data(&config.data_dir)
+}
+
+/// Checks that [`convert_etcd_data`] would convert the data directory, if it has to. Changes nothing.
+///
+/// # Errors
+/// As [`convert_etcd_data`] before it writes.
+pub fn check_etcd_data(config: &Config) -> Result<(), ExitError> {
+    if is_due(config) { inspect(config).map(drop) } else { Ok(()) }
+}
+
+/// Returns the cluster of a directory that can be converted, and the size of its database.
+fn inspect(config: &Config) -> Result<(EtcdCluster, u64), ExitError> {
+    let dir = &config.data_dir;
+    if config.wal_dir.as_ref().is_some_and(|wal| *wal != dir.join("member/wal")) {
+        // etcd would find its WAL there and could start on it after the conversion.
+        return Err(refused(dir, "etcd's WAL is outside it. Move the WAL to member/wal and remove --wal-dir"));
+    }
+    let cluster = snapshot::read_etcd_cluster(dir).map_err(StartError::from)?;
+    if !matches!(&cluster.members[..], [only] if only.id == cluster.member_id) {
+        let members: Vec<_> =
+            cluster.members.iter().map(|member| format!("{:x} {}", member.id, member.peer_urls.join(","))).collect();
+        let why = format!(
+            "etcd's cluster does not consist of this member alone ({}). etcd and Quorate members cannot be mixed: start etcd again, and \
+             move the cluster with `quoratectl migrate`",
+            members.join("; ")
+        );
+        return Err(refused(dir, &why));
+    }
+    let bytes = database(dir).metadata().map_or(0, |file| file.len());
+    check_space(dir, bytes)?;
+    Ok((cluster, bytes))
+}
+
+/// Converts etcd's data directory if the configuration asks for it. Completes an interrupted
+/// conversion in any case.
+///
+/// # Errors
+/// Fails if etcd is running or has other members, its files are damaged, or the disk is too small.
+/// etcd's files are then unchanged.
+pub fn convert_etcd_data(config: &Config) -> Result<(), ExitError> {
+    let dir = &config.data_dir;
+    if !is_due(config) && !Exchange::is_pending(dir) {
+        return Ok(());
+    }
+    let exchange = Exchange::begin(dir)?;
+    if !is_due(config) {
+        return Ok(());
+    }
+    // etcd locks its database exclusively, so it cannot start during the conversion.
+    let lock = File::open(database(dir)).map_err(|e| refused(dir, &e.to_string()))?;
+    lock.try_lock_shared().map_err(|_| ExitError { code: 3, ..refused(dir, "etcd is running on it") })?;
+    let (EtcdCluster { cluster_id, member_id, term, members }, bytes) = inspect(config)?;
+    if let Some(warning) = source::v2_warning(dir) {
+        tracing::warn!("{warning}");
+    }
+    let member = |EtcdMember { id, peer_urls, name }| Member { id, peer_urls, name, ..Member::default() };
+    let plan =
+        BootstrapPlan { cluster_id, member_id, term, members: members.into_iter().map(member).collect(), ..Default::default() };
+    let options = RestoreOptions { skip_hash: true, read_request: Some(etcd_log::proposal), ..RestoreOptions::default() };
+    let began = Instant::now();
+    let (reached, kept) = exchange.replace(TO_QUORATE, |staging| {
+        let settings =
+            NodeSettings { data_dir: staging.to_path_buf(), wal_dir: None, ..startup::node_settings(config, &Metrics::new(false)) };
+        Ok(with_progress(bytes, || node::restore(dir, &settings, &plan, &options, &RealFiles::shared()))?)
+    })?;
+    tracing::info!(
+        revision = reached.revision,
+        seconds = began.elapsed().as_secs(),
+        nospace_alarm = reached.has_nospace_alarm,
+        etcd_files = %kept.display(),
+        "converted etcd's data directory; `quorate convert-to-etcd` converts it back"
+    );
+    Ok(())
+}
+
+/// Runs `work` and logs how much of a database of `total_bytes` it has read.
+fn with_progress<T>(total_bytes: u64, work: impl FnOnce() -> T) -> T {
+    let ((working, done), before) = (channel::<()>(), snapshot::bytes_read());
+    let report =
+        move || tracing::info!(read_bytes = snapshot::bytes_read() - before, total_bytes, "converting etcd's data directory");
+    report();
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            while done.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                report();
+            }
+        });
+        let _working = working;
+        work()
+    })
+}
+
+/// Runs `convert-to-etcd`.
+pub(super) fn to_etcd(parsed: &Parsed) -> Result<String, ExitError> {
+    let dir = Path::new(parsed.text("data-dir"));
+    if dir.as_os_str().is_empty() || !parsed.words.is_empty() {
+        return Err(usage("convert-to-etcd needs --data-dir, and takes no arguments"));
+    }
+    let exchange = Exchange::begin(dir)?;
+    if node::holds_etcd_data(dir) {
+        return Ok(format!("{} already holds etcd's data", dir.display()));
+    }
+    let (settings, files) = (recover::settings_of(&(dir.to_path_buf(), None))?, RealFiles::shared());
+    let fail = |e: StartError| ExitError { code: e.exit_code(), ..refused(dir, &e.to_string()) };
+    let (cluster_id, term, member) = {
+        let survey = node::survey(&settings, &files).map_err(fail)?;
+        let Some(Member { id, peer_urls, name, .. }) = survey.own().filter(|_| survey.members.len() == 1).cloned() else {
+            let why =
+                "its cluster does not consist of this member alone. Use `quorate snapshot export` and `etcdutl snapshot restore`";
+            return Err(refused(dir, why));
+        };
+        (survey.identity.cluster, survey.last.0, EtcdMember { id, peer_urls, name })
+    };
+    // Holds the member's lock until the exchange is complete.
+    let opened = node::open_still(&settings, &files).map_err(fail)?;
+    check_space(dir, opened.store.quota_usage())?;
+    let (revision, kept) = exchange.replace(TO_ETCD, |staging| {
+        let write = || snapshot::write_etcd_member(&staging.join("member"), &opened.store, cluster_id, term, &member);
+        progress::writing(&database(staging), parsed.text("write-out") == "json", write).map_err(|e| fail(e.into()))
+    })?;
+    Ok(format!("converted {} for etcd at revision {revision}. Quorate's files are kept in {}", dir.display(), kept.display()))
+}

@@ -1,0 +1,173 @@
+//! Replaces the directory `member` of a data directory with a converted one, and keeps the original.
+//!
+//! The converted member is built in a staging directory and exchanged with the original in one step.
+//! `member` therefore always exists and is whole: without it, etcd and Quorate would form an empty
+//! cluster. Neither program starts on the other's `member`, so neither serves the stale original.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+
+use quorate_cli::go_format::size;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+
+use crate::env::failpoint::{self, Failpoint};
+use crate::startup::ExitError;
+
+/// Space for the write-ahead log and for the first writes.
+const SPARE_BYTES: u64 = 128 << 20;
+
+/// The program that the data is converted for.
+#[derive(Clone, Copy)]
+pub(super) struct Direction {
+    staging: &'static str,
+    /// A file in the original `member` that no converted one has.
+    original_mark: &'static str,
+    kept: &'static str,
+}
+
+pub(super) const TO_QUORATE: Direction =
+    Direction { staging: "converting-to-quorate", original_mark: "snap/db", kept: "member.etcd" };
+pub(super) const TO_ETCD: Direction =
+    Direction { staging: "converting-to-etcd", original_mark: "identity", kept: "member.quorate" };
+
+/// A data directory that no other process converts.
+pub(super) struct Exchange {
+    dir: PathBuf,
+    lock: File,
+}
+
+impl Exchange {
+    /// Returns true if a conversion of `dir` is running or was interrupted.
+    pub fn is_pending(dir: &Path) -> bool {
+        [TO_QUORATE, TO_ETCD].iter().any(|direction| dir.join(direction.staging).exists())
+    }
+
+    /// Locks `dir` and cleans up after an interrupted conversion.
+    pub fn begin(dir: &Path) -> Result<Self, ExitError> {
+        let lock = File::open(dir).map_err(|e| disk_error(dir, &e))?;
+        lock.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", dir.display()), code: 3 })?;
+        let exchange = Self { dir: dir.to_path_buf(), lock };
+        for direction in [TO_QUORATE, TO_ETCD] {
+            exchange.clean_up(direction).map_err(|e| disk_error(dir, &e))?;
+        }
+        Ok(exchange)
+    }
+
+    /// Has `build` create `member` in the directory that it is given, and puts that in place. Returns
+    /// the result of `build` and the new path of the original.
+    pub fn replace<T>(
+        &self,
+        direction: Direction,
+        build: impl FnOnce(&Path) -> Result<T, ExitError>,
+    ) -> Result<(T, PathBuf), ExitError> {
+        let (staging, member) = (self.dir.join(direction.staging), self.dir.join("member"));
+        let fail = |e: io::Error| disk_error(&self.dir, &e);
+        let convert = || {
+            fs::create_dir(&staging).map_err(fail)?;
+            check_exchange(&staging)?;
+            let (built, converted) = (build(&staging)?, staging.join("member"));
+            let original = fs::metadata(&member).map_err(fail)?;
+            fs::set_permissions(&converted, original.permissions()).map_err(fail)?;
+            if rustix::process::geteuid().is_root() {
+                set_owner(&converted, original.uid(), original.gid()).map_err(fail)?;
+            }
+            self.sync(&staging).map_err(fail)?;
+            failpoint::visit(Failpoint::ConvertBeforeExchange);
+            exchange(&converted, &member).map_err(fail)?;
+            failpoint::visit(Failpoint::ConvertAfterExchange);
+            Ok(built)
+        };
+        let built: Result<T, ExitError> = convert();
+        let kept = self.clean_up(direction);
+        Ok((built?, kept.map_err(fail)?.unwrap_or_default()))
+    }
+
+    /// Removes the staging directory. If it holds the original, moves that out first and returns its path.
+    fn clean_up(&self, direction: Direction) -> io::Result<Option<PathBuf>> {
+        let (staging, mut kept) = (self.dir.join(direction.staging), None);
+        if !staging.exists() {
+            return Ok(None);
+        }
+        // The exchange must be durable before the converted member accepts a write.
+        self.sync(&staging)?;
+        // A relative symbolic link does not resolve from the staging directory.
+        let member = staging.join("member");
+        if member.is_symlink() || member.join(direction.original_mark).try_exists()? {
+            // Originals of earlier conversions stay.
+            let names = std::iter::once(direction.kept.to_owned()).chain((2..).map(|n| format!("{}.{n}", direction.kept)));
+            let path = names.map(|name| self.dir.join(name)).find(|path| path.symlink_metadata().is_err()).unwrap_or_default();
+            fs::rename(member, &path)?;
+            self.sync(&staging)?;
+            kept = Some(path);
+        }
+        fs::remove_dir_all(staging).map(|()| kept)
+    }
+
+    fn sync(&self, staging: &Path) -> io::Result<()> {
+        File::open(staging)?.sync_all()?;
+        self.lock.sync_all()
+    }
+}
+
+/// Fails unless the file system of `dir` has room for a converted store of `bytes`.
+pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), ExitError> {
+    let stats = rustix::fs::statvfs(dir).map_err(|e| disk_error(dir, &e.into()))?;
+    let (free, needed) = (stats.f_bavail.saturating_mul(stats.f_frsize), bytes + bytes / 2 + SPARE_BYTES);
+    if free >= needed {
+        return Ok(());
+    }
+    let text = format!("{} has {} free, and the conversion needs {}; nothing was changed", dir.display(), size(free), size(needed));
+    Err(ExitError { text, code: 5 })
+}
+
+/// Fails if the file system cannot exchange two directories.
+fn check_exchange(staging: &Path) -> Result<(), ExitError> {
+    let (one, other) = (staging.join(".one"), staging.join(".other"));
+    fs::create_dir(&one).and_then(|()| fs::create_dir(&other)).and_then(|()| exchange(&one, &other)).map_err(|e| {
+        let advice = "nothing was changed. Use `quorate snapshot export` and restore into another directory";
+        ExitError { text: format!("{}: cannot exchange directories here ({e}); {advice}", staging.display()), code: 5 }
+    })
+}
+
+fn exchange(one: &Path, other: &Path) -> io::Result<()> {
+    Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
+}
+
+fn set_owner(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
+    let found = path.symlink_metadata()?;
+    if found.is_dir() {
+        fs::read_dir(path)?.try_for_each(|entry| set_owner(&entry?.path(), uid, gid))?;
+    }
+    if (found.uid(), found.gid()) == (uid, gid) { Ok(()) } else { lchown(path, Some(uid), Some(gid)) }
+}
+
+fn disk_error(dir: &Path, error: &io::Error) -> ExitError {
+    ExitError { text: format!("cannot convert {}: {error}", dir.display()), code: 5 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn store_larger_than_the_free_space_is_rejected() {
+        let dir = tempfile::tempdir().unwrap();
+        assert!(check_space(dir.path(), 1 << 60).unwrap_err().text.contains("nothing was changed"));
+    }
+
+    #[test]
+    fn failed_build_leaves_only_the_original() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir_all(dir.path().join("member/snap/db")).unwrap();
+        let exchange = Exchange::begin(dir.path()).unwrap();
+        assert_eq!(Exchange::begin(dir.path()).err().map(|error| error.code), Some(3));
+        let build = |staging: &Path| {
+            fs::create_dir(staging.join("member")).unwrap();
+            Err::<(), _>(ExitError { text: "full".into(), code: 5 })
+        };
+        assert_eq!(exchange.replace(TO_QUORATE, build).unwrap_err().text, "full");
+        assert!(dir.path().join("member/snap/db").exists() && fs::read_dir(dir.path()).unwrap().count() == 1);
+    }
+}

@@ -1,0 +1,87 @@
+//! The flags that say which state of a snapshot to restore or export.
+
+use std::path::{Path, PathBuf};
+
+use quorate_cli::flags::{Flag, Kind, Parsed, flag};
+
+use super::commands::usage;
+use crate::api::etcd_log;
+use crate::config::parse_uint;
+use crate::snapshot::{ReplayTarget, RestoreOptions, etcd_v2_keys};
+use crate::startup::ExitError;
+
+pub(super) const SKIP_HASH: Flag =
+    flag("skip-hash-check", Kind::Bool, "accept a file without its sha256, such as a copy of member/snap/db");
+pub(super) const WITHOUT_AUTH: Flag = flag("without-auth", Kind::Bool, "leave out the users and roles of an etcd snapshot");
+pub(super) const INCREMENTAL: Flag =
+    flag("incremental", Kind::Text, "an incremental file that follows the snapshot, or their directory; repeatable");
+pub(super) const DELTA: Flag = flag("delta", Kind::Text, "the former name of --incremental");
+pub(super) const TO_REVISION: Flag = flag("to-revision", Kind::Text, "last revision to take from the incremental files");
+pub(super) const TO_TIME: Flag = flag("to-time", Kind::Text, "last point in time to take from them, such as 2026-11-21T10:15:00Z");
+pub(super) const MAP_SIZE: Flag = flag("initial-memory-map-size", Kind::Text, "accepted for compatibility; has no effect");
+
+/// Reads the flags above, and those that raise the revision.
+pub(super) fn options(parsed: &Parsed) -> Result<RestoreOptions, ExitError> {
+    let mut options = RestoreOptions {
+        skip_hash: parsed.bool("skip-hash-check"),
+        without_auth: parsed.bool("without-auth"),
+        mark_compacted: parsed.given("mark-compacted") && parsed.bool("mark-compacted"),
+        read_request: Some(etcd_log::proposal),
+        ..RestoreOptions::default()
+    };
+    for (name, value) in &parsed.occurrences {
+        let not_a_number = || usage(&format!("--{name}: {value:?} is not a number"));
+        match *name {
+            "incremental" | "delta" => {
+                let files = files_of(Path::new(value)).map_err(|e| ExitError { text: format!("{value}: {e}"), code: 4 })?;
+                options.deltas.files.extend(files);
+            }
+            "to-revision" | "to-time" if options.deltas.until != ReplayTarget::Newest => {
+                return Err(usage("use either --to-revision or --to-time, once"));
+            }
+            "to-revision" => options.deltas.until = ReplayTarget::Revision(value.parse().map_err(|_| not_a_number())?),
+            "to-time" => {
+                let time: jiff::Timestamp = value.parse().map_err(|e| usage(&format!("--to-time: {value:?}: {e}")))?;
+                options.deltas.until = ReplayTarget::Time(time.as_millisecond());
+            }
+            "bump-revision" => options.bump_revision = parse_uint(value, u64::MAX).map_err(|_| not_a_number())?,
+            "initial-memory-map-size" => drop(parse_uint(value, u64::MAX).map_err(|_| not_a_number())?),
+            _ => {}
+        }
+    }
+    if options.mark_compacted != (options.bump_revision > 0) {
+        return Err(usage("--mark-compacted and --bump-revision must be used together"));
+    }
+    Ok(options)
+}
+
+/// Returns the file at `path`, or the files of the directory in the order of their names.
+fn files_of(path: &Path) -> std::io::Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_path_buf()]);
+    }
+    let mut files = std::fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
+    files.sort();
+    Ok(files)
+}
+
+/// Returns a warning if `source` is etcd's data directory and has v2 keys.
+pub(super) fn v2_warning(source: &Path) -> Option<String> {
+    let keys = crate::node::holds_etcd_data(source).then(|| etcd_v2_keys(source))?;
+    let (count, first) = (keys.len(), keys.first()?);
+    Some(format!("etcd's v2 store is not carried over. It has {count} keys, such as {first:?}; copy them through the v2 API"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{commands::parse, restore::FLAGS};
+    use super::*;
+
+    #[test]
+    fn values_are_read_as_go_reads_them() {
+        let read = |line: &str| options(&parse(&line.split(' ').collect::<Vec<_>>(), FLAGS).unwrap()).unwrap();
+        let options = read("--skip-hash-check=F --mark-compacted=1 --bump-revision 0x10");
+        assert_eq!((options.skip_hash, options.mark_compacted, options.bump_revision), (false, true, 16));
+        assert_eq!(read("--incremental a,b --delta=c").deltas.files, ["a,b", "c"].map(PathBuf::from));
+    }
+}
