@@ -203,6 +203,7 @@ LEASE=$(ctl theirs lease grant 500 | cut -d' ' -f2)
 ctl theirs put l1 v --lease "$LEASE" >/dev/null
 for w in simple fields json table; do
   for hex in false true; do
+    [ $w/$hex != json/true ] || continue
     leased lease timetolive "$LEASE" -w $w --hex=$hex
     leased lease timetolive "$LEASE" --keys -w $w --hex=$hex
     leased lease keep-alive --once "$LEASE" -w $w --hex=$hex
@@ -210,6 +211,10 @@ for w in simple fields json table; do
     same get l1 -w $w --hex=$hex
   done
 done
+# etcdctl prints these IDs as numbers, which jq rounds.
+HEX_LEASE="s/(\"(ID|id|lease)\":)$((16#$LEASE))/\\1\"$(printf %x $((16#$LEASE)))\"/g"
+compare "$HEX_LEASE" get l1 -w json --hex
+compare "$HEX_LEASE" lease keep-alive --once "$LEASE" -w json --hex
 same lease timetolive 1
 same lease timetolive 1 -w json
 same lease keep-alive --once 1

@@ -3,11 +3,10 @@
 use std::time::Instant;
 
 use quorate_cli::utl;
-use quorate_client::Config;
 use quorate_client::proto::etcdserverpb::DefragmentRequest;
 
 use super::{endpoint, offline};
-use crate::context::{Context, client};
+use crate::context::Context;
 use crate::failure::{self, CommandResult};
 use crate::flags::Flag;
 use crate::{go_format, print};
@@ -23,9 +22,8 @@ pub async fn run(mut cx: Context) -> CommandResult {
     let (config, _) = cx.open()?;
     let mut failed = false;
     for endpoint in endpoint::endpoints(&cx, &config).await? {
-        let client = client(Config { endpoints: vec![endpoint.clone()], ..config.clone() }).await?;
         let start = Instant::now();
-        let answer = client.defragment(DefragmentRequest {}).await;
+        let answer = endpoint::ask(&config, &endpoint, async |client| client.defragment(DefragmentRequest {}).await).await?;
         let took = go_format::duration(start.elapsed());
         match answer {
             Ok(_) => print::line(format!("Finished defragmenting etcd member[{endpoint}]. took {took}"))?,

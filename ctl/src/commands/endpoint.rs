@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use quorate_client::proto::etcdserverpb::{AlarmRequest, AlarmType, HashKvRequest, MemberListRequest, RangeRequest, StatusRequest};
-use quorate_client::{Config, EtcdError};
+use quorate_client::{Client, Config, Error, EtcdError};
 
 use crate::context::{Context, client};
 use crate::failure::{self, CommandResult};
@@ -82,8 +82,7 @@ pub async fn status(mut cx: Context) -> CommandResult {
     let mut answers = Vec::new();
     let mut failed = false;
     for endpoint in endpoints(&cx, &config).await? {
-        let client = client(Config { endpoints: vec![endpoint.clone()], ..config.clone() }).await?;
-        match client.status(StatusRequest {}).await {
+        match ask(&config, &endpoint, async |client| client.status(StatusRequest {}).await).await? {
             Ok(answer) => answers.push((endpoint, answer)),
             Err(error) => {
                 eprintln!("Failed to get the status of endpoint {endpoint} ({error})");
@@ -102,8 +101,7 @@ pub async fn hash_kv(mut cx: Context) -> CommandResult {
     let mut answers = Vec::new();
     let mut failed = None;
     for endpoint in endpoints(&cx, &config).await? {
-        let client = client(Config { endpoints: vec![endpoint.clone()], ..config.clone() }).await?;
-        match client.hash_kv(HashKvRequest { revision }).await {
+        match ask(&config, &endpoint, async |client| client.hash_kv(HashKvRequest { revision }).await).await? {
             Ok(answer) => answers.push((endpoint, answer)),
             Err(error) => {
                 eprintln!("Failed to get the hash of endpoint {endpoint} ({error})");
@@ -113,6 +111,21 @@ pub async fn hash_kv(mut cx: Context) -> CommandResult {
     }
     printer.endpoint_hash_kv(&answers)?;
     failed.map_or(Ok(()), |error| Err(failure::error(error)))
+}
+
+/// Runs `call` against one endpoint. The inner error is that endpoint's, also if it did not respond to
+/// the login. The outer one holds for all endpoints: wrong settings or credentials.
+pub async fn ask<T>(
+    config: &Config,
+    endpoint: &str,
+    call: impl AsyncFnOnce(Client) -> Result<T, Error>,
+) -> CommandResult<Result<T, Error>> {
+    let client = Client::new(Config { endpoints: vec![endpoint.to_owned()], ..config.clone() }).map_err(failure::bad_args)?;
+    match tokio::time::timeout(config.dial_timeout, client.sign_in_first()).await.unwrap_or(Err(Error::Timeout)) {
+        Ok(()) => Ok(call(client).await),
+        Err(error) if error.is_transient() => Ok(Err(error)),
+        Err(error) => Err(failure::bad_connection(error)),
+    }
 }
 
 /// The endpoints to ask: as given, or with `--cluster` those that the members advertise.

@@ -66,17 +66,21 @@ async fn versions(client: &Client, key: &Bytes) -> CommandResult<(i64, Vec<Versi
     let newest = now.header.map_or(0, |header| header.revision);
     let mut compacted = 0;
     loop {
-        let mut found = Vec::new();
+        let (mut found, mut is_overtaken) = (Vec::new(), false);
         if compacted > 0 {
             let kept = client.range(RangeRequest { key: key.clone(), revision: compacted, ..Default::default() }).await;
             match kept {
                 Ok(kept) => found.extend(kept.kvs.first().map(|pair| pair.decode()).transpose().map_err(unreadable)?),
                 // Another compaction came in between: the watch tells which.
-                Err(error) if error.etcd() == Some(EtcdError::Compacted) => {}
+                Err(error) if error.etcd() == Some(EtcdError::Compacted) => is_overtaken = true,
                 Err(error) => return Err(error.into()),
             }
         }
         let mut found: Vec<Version> = found.into_iter().map(|pair| (pair.mod_revision, Some(pair))).collect();
+        // A watch from a future revision gets no progress response.
+        if compacted >= newest && !is_overtaken {
+            return Ok((compacted, found));
+        }
         let request = WatchCreateRequest { key: key.clone(), start_revision: compacted + 1, ..Default::default() };
         let mut watch = client.watcher(request);
         loop {

@@ -20,6 +20,14 @@ pub const FLAGS: &[Flag] = &[
 
 /// Runs the command.
 pub async fn run(mut cx: Context) -> CommandResult {
+    // An empty file is an empty value. An empty pipe is rejected, because its writer may have failed.
+    let is_empty_file = std::fs::metadata("/dev/stdin").is_ok_and(|input| input.is_file() && input.len() == 0);
+    if is_empty_file && cx.args().len() == 1 && !cx.flags.bool("ignore-value") {
+        let mut value = Vec::new();
+        // Files in /proc have content and no length.
+        std::io::stdin().read_to_end(&mut value)?;
+        cx.flags.words.push(value.into());
+    }
     let request = request(&cx.flags, std::io::stdin().lock())?;
     let (client, printer) = cx.connect().await?;
     printer.put(&client.put(request).await?)

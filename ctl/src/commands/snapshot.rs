@@ -4,9 +4,11 @@
 //! asks for the member's rows as they are instead.
 //!
 //! Invariant: the file appears under its name only when it is whole, checked and on disk. Until then it is `NAME.part`.
+//! Standard output (`-`), pipes and devices are written directly.
 
 use std::fs::{File, OpenOptions, remove_file, rename};
 use std::io::Write;
+use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -51,7 +53,17 @@ pub async fn save(mut cx: Context) -> CommandResult {
     let part = PathBuf::from(format!("{path}.part"));
     let limit = cx.flags.given("command-timeout").then(|| cx.flags.duration("command-timeout"));
     let progress = Progress::new(format!("saving {path}"), cx.flags.text("write-out") == "json");
-    let fetch = fetch(&client, format, &part, progress);
+    let is_stdout = ["-", "/dev/stdout"].contains(&path.as_str());
+    let is_stream = is_stdout || std::fs::metadata(&path).is_ok_and(|found| !found.is_file() && !found.is_dir());
+    let target = if is_stream { Path::new(&path) } else { &part };
+    let file = match is_stdout {
+        true => std::io::stdout().as_fd().try_clone_to_owned().map(File::from),
+        false => OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(target),
+    };
+    let shown = target.display();
+    let file =
+        file.map_err(|error| failure::interrupted(format!("could not open {shown} (open {shown}: {})", system_text(&error))))?;
+    let fetch = fetch(&client, format, (&file, target), progress);
     let fetch = async {
         match limit {
             Some(limit) => {
@@ -62,7 +74,11 @@ pub async fn save(mut cx: Context) -> CommandResult {
     };
     // At the same time: what the file holds is what the member has when it begins.
     let ((), fetched) = tokio::join!(age::warn(&client, None), fetch);
+    if is_stream {
+        return fetched.map(|_| eprintln!("Snapshot written to {path}")).map_err(failure::interrupted);
+    }
     let saved = fetched.and_then(|version| {
+        file.sync_all().map_err(|error| format!("could not sync {shown} ({})", system_text(&error)))?;
         rename(&part, &path).map_err(|error| format!("could not rename {} to {path} ({error})", part.display()))?;
         sync_folder(Path::new(&path)).map_err(|error| format!("could not sync the folder of {path} ({error})"))?;
         Ok(version)
@@ -78,15 +94,13 @@ pub async fn save(mut cx: Context) -> CommandResult {
     if version.is_empty() { Ok(()) } else { print::line(format!("Server version {version}")) }
 }
 
-/// Downloads to `part`, checks and syncs it. Gives the version that the server named.
-async fn fetch(client: &Client, format: SnapshotFormat, part: &Path, mut progress: Progress) -> Result<String, String> {
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(part)
-        .map_err(|error| format!("could not open {} (open {}: {})", part.display(), part.display(), system_text(&error)))?;
+/// Downloads into `file`, whose path is `part`, and checks the sha256. Returns the server's version.
+async fn fetch(
+    client: &Client,
+    format: SnapshotFormat,
+    (mut file, part): (&File, &Path),
+    mut progress: Progress,
+) -> Result<String, String> {
     let mut stream = client.snapshot_as(format, SnapshotRequest {}).await.map_err(|error| error.to_string())?;
     let mut sum = Sha256::new();
     // The last bytes seen, which may be the checksum and so are not summed up yet.
@@ -111,7 +125,6 @@ async fn fetch(client: &Client, format: SnapshotFormat, part: &Path, mut progres
     if tail.len() != SUM || sum.finalize()[..] != tail[..] {
         return Err(format!("sha256 checksum not found or wrong [bytes: {written}]"));
     }
-    file.sync_all().map_err(|error| format!("could not sync {} ({})", part.display(), system_text(&error)))?;
     Ok(version)
 }
 

@@ -29,22 +29,22 @@ pub async fn run(mut cx: Context) -> CommandResult {
     let say = |text: &str| if talk { terminal::tell(text) } else { Ok(()) };
     let mut input = io::stdin().lock();
     say("compares:\n")?;
-    let compare = paragraph(&mut input, parse_compare)?;
+    let compare = paragraph(&mut input, Some("the compares"), parse_compare)?;
     say("success requests (get, put, del):\n")?;
-    let success = paragraph(&mut input, parse_operation)?;
+    let success = paragraph(&mut input, Some("the success requests"), parse_operation)?;
     say("failure requests (get, put, del):\n")?;
-    let failure = paragraph(&mut input, parse_operation)?;
+    let failure = paragraph(&mut input, None, parse_operation)?;
     printer.txn(&client.txn(TxnRequest { compare, success, failure }).await?)
 }
 
-/// Reads lines up to an empty one. The input must not end before.
-fn paragraph<T>(input: &mut impl BufRead, parse: impl Fn(&[u8]) -> CommandResult<T>) -> CommandResult<Vec<T>> {
+/// Reads lines up to an empty one. `name` is given for a paragraph that the input must not end in.
+fn paragraph<T>(input: &mut impl BufRead, name: Option<&str>, parse: impl Fn(&[u8]) -> CommandResult<T>) -> CommandResult<Vec<T>> {
     let mut parsed = Vec::new();
     loop {
         let mut line = Vec::new();
         input.read_until(b'\n', &mut line)?;
-        if line.pop() != Some(b'\n') {
-            return Err(failure::invalid_input("EOF"));
+        if let Some(name) = name.filter(|_| !line.ends_with(b"\n")) {
+            return Err(failure::invalid_input(format!("EOF\nAn empty line must follow {name}.")));
         }
         match line.trim_ascii() {
             b"" => return Ok(parsed),

@@ -22,7 +22,13 @@ pub struct Json {
 impl Json {
     pub fn new(hex: bool) -> Self {
         let ids = hex.then(|| Schema::new(true));
-        Self { schema: Schema::new(false), ids }
+        let mut schema = Schema::new(false);
+        schema.hex_leases = hex;
+        Self { schema, ids }
+    }
+
+    fn lease(&self, id: i64) -> String {
+        if self.schema.hex_leases { format!("\"{id:x}\"") } else { id.to_string() }
     }
 
     fn members(&self, name: &str, encoded: &[u8]) -> CommandResult {
@@ -128,12 +134,12 @@ impl Printer for Json {
 
     fn grant(&self, answer: &pb::LeaseGrantResponse) -> CommandResult {
         let header = self.inlined(answer.header.as_ref())?;
-        line(format!("{{{header}\"ID\":{},\"TTL\":{},\"Error\":{}}}", answer.id, answer.ttl, quoted(&answer.error)))
+        line(format!("{{{header}\"ID\":{},\"TTL\":{},\"Error\":{}}}", self.lease(answer.id), answer.ttl, quoted(&answer.error)))
     }
 
     fn keep_alive(&self, answer: &pb::LeaseKeepAliveResponse) -> CommandResult {
         let header = self.inlined(answer.header.as_ref())?;
-        line(format!("{{{header}\"ID\":{},\"TTL\":{}}}", answer.id, answer.ttl))
+        line(format!("{{{header}\"ID\":{},\"TTL\":{}}}", self.lease(answer.id), answer.ttl))
     }
 
     fn time_to_live(&self, answer: &pb::LeaseTimeToLiveResponse, _keys: bool) -> CommandResult {
@@ -142,13 +148,15 @@ impl Printer for Json {
         let keys = if keys.is_empty() { "null".to_string() } else { format!("[{}]", keys.join(",")) };
         line(format!(
             "{{{header}\"id\":{},\"ttl\":{},\"granted-ttl\":{},\"keys\":{keys}}}",
-            answer.id, answer.ttl, answer.granted_ttl
+            self.lease(answer.id),
+            answer.ttl,
+            answer.granted_ttl
         ))
     }
 
     fn leases(&self, answer: &pb::LeaseLeasesResponse) -> CommandResult {
         let header = self.inlined(answer.header.as_ref())?;
-        let leases: Vec<String> = answer.leases.iter().map(|lease| format!("{{\"id\":{}}}", lease.id)).collect();
+        let leases: Vec<String> = answer.leases.iter().map(|lease| format!("{{\"id\":{}}}", self.lease(lease.id))).collect();
         line(format!("{{{header}\"leases\":[{}]}}", leases.join(",")))
     }
 

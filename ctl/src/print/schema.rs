@@ -21,6 +21,8 @@ pub struct Schema {
     messages: HashMap<String, DescriptorProto>,
     /// Show ids of members and clusters as texts in hexadecimal, also when they are zero.
     hex_ids: bool,
+    /// Show the lease of a key as a text in hexadecimal. JSON readers round numbers of that size.
+    pub hex_leases: bool,
 }
 
 /// A field as it stands on the wire.
@@ -40,7 +42,7 @@ impl Schema {
                 messages.insert(format!("{package}.{}", message.name()), message);
             }
         }
-        Self { messages, hex_ids }
+        Self { messages, hex_ids, hex_leases: false }
     }
 
     /// Appends the message as a JSON object.
@@ -74,7 +76,7 @@ impl Schema {
                     self.value(field, value, out)?;
                 }
                 out.push(']');
-            } else if id {
+            } else if id || (self.hex_leases && (name, field.name()) == ("mvccpb.KeyValue", "lease")) {
                 let value = if let Some(Raw::Varint(value)) = values.last() { *value } else { 0 };
                 write!(out, "\"{value:x}\"").expect("writing to a string");
             } else if let Some(value) = values.last() {

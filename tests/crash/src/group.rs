@@ -91,7 +91,9 @@ impl Group {
             .args(["--name", &place.name, "--data-dir", place.dir.to_str().expect("a readable path")])
             .args(["--listen-client-urls", &place.client, "--advertise-client-urls", &place.client])
             .args(["--listen-peer-urls", &place.peer, "--initial-advertise-peer-urls", advertised])
-            .args(["--log-format", "console", "--heartbeat-interval", "50", "--election-timeout", "500"])
+            .args(["--heartbeat-interval", "50", "--election-timeout", "500"])
+            // As a variable, because etcd 3.4 has no such flag.
+            .env("ETCD_LOG_FORMAT", "console")
             .args(flags)
             .env_remove("QUORATE_FAILPOINT")
             .env("QUORATE_TEST_SIZES", "delta=65536,segment=65536,entries=65536")

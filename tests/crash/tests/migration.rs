@@ -2,12 +2,17 @@
 //! prints it. Without it there is nothing to compare with, so these tests are run on demand:
 //!
 //! ```text
-//! ETCD_DIR=$(tests/conformance/etcd.sh) cargo test --release -p crash-tests --test migration -- --ignored
+//! export ETCD_DIR=$(tests/conformance/etcd.sh) OLD_ETCD_BIN=$(tests/conformance/etcd-3.4.sh)
+//! cargo test --release -p crash-tests --test migration -- --ignored
 //! ```
 //! Proves: what etcd had is here, at every revision that could still be read, with leases; and the same the other way.
 
 #[path = "migration/data_dir.rs"]
 mod data_dir;
+#[path = "migration/in_place.rs"]
+mod in_place;
+#[path = "migration/limits.rs"]
+mod limits;
 #[path = "migration/live.rs"]
 mod live;
 #[path = "migration/takeover.rs"]
@@ -24,6 +29,27 @@ use tonic::transport::{Channel, Endpoint};
 
 fn etcd(program: &str) -> PathBuf {
     PathBuf::from(std::env::var_os("ETCD_DIR").expect("ETCD_DIR names the folder of a real etcd")).join(program)
+}
+
+/// Returns the path of etcd 3.4, as `tests/conformance/etcd-3.4.sh` prints it.
+fn old_etcd() -> PathBuf {
+    std::env::var_os("OLD_ETCD_BIN").expect("OLD_ETCD_BIN names etcd 3.4").into()
+}
+
+/// Runs quoratectl against a place.
+fn ctl(group: &Group, at: usize, arguments: &[&str]) -> String {
+    let mut command = Command::new(crash_tests::server::program().with_file_name("quoratectl"));
+    command.args(["--endpoints", &group.places[at].client, "--command-timeout=60s", "--dial-timeout=30s"]).args(arguments);
+    said(&format!("quoratectl {arguments:?}"), command.output().expect("quoratectl runs"))
+}
+
+/// Writes a key through the v2 API.
+fn put_v2(group: &Group, at: usize, key: &str) {
+    let url = format!("{}/v2/keys{key}", group.places[at].client);
+    said(
+        "a v2 put",
+        Command::new("curl").args(["-sSf", "--noproxy", "*", "-XPUT", "-dvalue=v", &url]).output().expect("curl runs"),
+    );
 }
 
 fn text(path: &Path) -> &str {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_client::proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_client::proto::etcdserverpb::{
-    AlarmRequest, AlarmType, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, WatchCreateRequest,
+    AlarmMember, AlarmRequest, AlarmType, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, WatchCreateRequest,
 };
 use quorate_client::{Client, Error};
 use tokio::time::{Instant, sleep, timeout};
@@ -111,7 +111,9 @@ pub async fn equal(one: &Client, other: &Client, revision: i64) -> Result<bool, 
     let hash = |client: Client| async move { client.hash_kv(HashKvRequest { revision }).await };
     if let (Ok(a), Ok(b)) = tokio::join!(hash(one.clone()), hash(other.clone())) {
         let HashKvResponse { hash, compact_revision, hash_revision, .. } = a;
-        if (compact_revision, hash_revision) == (b.compact_revision, b.hash_revision) && hash == b.hash {
+        // etcd before 3.6 does not report the revision of its hash.
+        let is_same_revision = hash_revision == b.hash_revision || hash_revision.min(b.hash_revision) == 0;
+        if is_same_revision && compact_revision == b.compact_revision && hash == b.hash {
             return Ok(true);
         }
     }
@@ -147,9 +149,61 @@ pub async fn open(client: &Client) -> Result<(), Error> {
     answered(async || client.alarm(alarm(AlarmAction::Deactivate)).await).await.map(drop)
 }
 
+async fn all_alarms(client: &Client) -> Result<Vec<AlarmMember>, Error> {
+    let get = AlarmRequest { action: AlarmAction::Get.into(), ..AlarmRequest::default() };
+    Ok(answered(async || client.alarm(get).await).await?.alarms)
+}
+
+fn closes(alarm: &AlarmMember) -> bool {
+    alarm.member_id == CLOSED_BY && alarm.alarm() == AlarmType::Corrupt
+}
+
 /// Whether a cluster is closed so.
 pub async fn is_closed(client: &Client) -> Result<bool, Error> {
-    let get = AlarmRequest { action: AlarmAction::Get.into(), ..AlarmRequest::default() };
-    let alarms = answered(async || client.alarm(get).await).await?.alarms;
-    Ok(alarms.iter().any(|alarm| alarm.member_id == CLOSED_BY && alarm.alarm == i32::from(AlarmType::Corrupt)))
+    Ok(all_alarms(client).await?.iter().any(closes))
+}
+
+/// Returns the alarms, except the one that closes a source.
+pub async fn alarms(client: &Client) -> Result<Vec<AlarmMember>, Error> {
+    Ok(all_alarms(client).await?.into_iter().filter(|alarm| !closes(alarm)).collect())
+}
+
+/// Clears the NOSPACE alarms, which a copy takes over from its source. A cluster that is full raises its own.
+pub async fn clear_nospace(client: &Client) -> Result<(), Error> {
+    for AlarmMember { member_id, alarm } in alarms(client).await?.into_iter().filter(|alarm| alarm.alarm() == AlarmType::Nospace) {
+        answered(async || client.alarm(AlarmRequest { action: AlarmAction::Deactivate.into(), member_id, alarm }).await).await?;
+    }
+    Ok(())
+}
+
+/// Fails if an alarm or the quota would make the destination reject writes.
+pub async fn check_writable(to: &Client) -> CommandResult {
+    if let Some(alarm) = all_alarms(to).await?.first() {
+        return Err(failure::error(format!(
+            "the destination has a {} alarm, and would reject writes",
+            alarm.alarm().as_str_name()
+        )));
+    }
+    let status = answered(async || to.status(StatusRequest {}).await).await?;
+    // The margin leaves room for a few ordinary writes.
+    if status.db_size_quota > 0 && status.db_size >= status.db_size_quota / 100 * 99 {
+        return Err(failure::error("the destination is at its quota, and would reject writes: raise its --quota-backend-bytes"));
+    }
+    Ok(())
+}
+
+/// Returns a client for one member that is up to date, and its revision.
+pub async fn current_member(client: &Client) -> Result<(Client, i64), Error> {
+    let count = RangeRequest { key: Bytes::from_static(b"\0"), count_only: true, ..RangeRequest::default() };
+    answered(async || {
+        let mut last = Error::Timeout;
+        for member in client.endpoints().filter_map(|endpoint| client.only(endpoint)) {
+            match member.range(count.clone()).await {
+                Ok(response) => return Ok((member, response.header.map_or(0, |header| header.revision))),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    })
+    .await
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use quorate_cli::progress::{Done, Unit};
 use quorate_client::proto::etcdserverpb::SnapshotRequest;
-use quorate_client::proto::migration::ImportRequest;
+use quorate_client::proto::migration::{HoldRequest, ImportRequest};
 use quorate_client::{Client, Code, Error, EtcdError, SnapshotFormat};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, interval, sleep};
+use tokio::time::{Instant, interval, interval_at, sleep};
 
 use super::progress::Progress;
-use super::{REPORT, cluster};
+use super::{HOLD, REPORT, UPKEEP, cluster, hold};
 use crate::failure::{self, CommandError, CommandResult};
 use crate::go_format;
 
@@ -23,7 +23,7 @@ const QUEUE: usize = 64;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// What to do with a destination that takes no snapshot over the network.
-const PREPARE: &str = "the destination is empty and cannot receive a copy over the network, which needs Quorate of this version or later. \
+pub const PREPARE: &str = "the destination is empty and cannot receive a copy over the network, which needs Quorate of this version or later. \
     Save a snapshot of the source with `quoratectl snapshot save`, start the destination from it (`etcdutl snapshot restore`), and run \
     this command again";
 
@@ -63,7 +63,10 @@ async fn shown(to: &Client) -> CommandResult<i64> {
 
 /// Copies everything; gives the revision up to which it is there.
 pub async fn run(from: &Client, to: &Client, progress: &mut Progress) -> CommandResult<i64> {
+    // The copied leases must not expire, even if this command is killed right after the copy.
+    hold(to, HOLD).await?;
     let (leader, began) = (cluster::leader(to).await?, Instant::now());
+    let mut renewal = interval_at(began + UPKEEP, UPKEEP);
     let (sender, pieces) = mpsc::channel(QUEUE);
     // What came, and what the source says is still to come.
     let bytes: Arc<[AtomicU64; 2]> = Arc::default();
@@ -86,6 +89,8 @@ pub async fn run(from: &Client, to: &Client, progress: &mut Progress) -> Command
     let taken = loop {
         tokio::select! {
             taken = &mut taking => break taken,
+            // A failed renewal is repeated long before the hold ends.
+            _ = renewal.tick() => drop(leader.migration_hold(HoldRequest { seconds: HOLD, only_again: true }).await),
             _ = report.tick() => {
                 let [copied, left] = [&bytes[0], &bytes[1]].map(|count| count.load(Ordering::Relaxed));
                 progress.state("Copying", &[("copiedBytes", copied.cast_signed()), ("totalBytes", (copied + left).cast_signed())])?;

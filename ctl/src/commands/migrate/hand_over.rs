@@ -5,22 +5,14 @@
 
 use std::time::Duration;
 
-use quorate_client::Client;
-use quorate_client::proto::etcdserverpb::AuthStatusRequest;
 use tokio::time::{Instant, timeout};
 
-use super::{Migration, cluster, hold};
+use super::{Migration, START_AGAIN, cluster, hold, users};
 use crate::commands::lock::interrupted;
 use crate::failure::{self, CommandError, CommandResult};
 
 /// How long the last revisions may take.
 const PATIENCE: Duration = Duration::from_secs(30);
-
-/// Whether users are asked who they are, and how often users and roles have changed.
-async fn users(client: &Client) -> CommandResult<(bool, u64)> {
-    let status = cluster::answered(async || client.auth_status(AuthStatusRequest {}).await).await?;
-    Ok((status.enabled, status.auth_revision.max(1)))
-}
 
 impl Migration {
     /// Hands over, unless the destination is `gone` before.
@@ -55,25 +47,25 @@ impl Migration {
     }
 
     async fn last_revisions(&mut self) -> CommandResult<i64> {
+        // Both are checked again below. Failing here costs the clients no pause.
+        users::compare(&self.from, &self.to).await?;
+        cluster::check_writable(&self.to).await?;
         cluster::close(&self.from).await?;
         let last = cluster::revision(&self.from).await?;
         while self.replay.reached() < last {
-            let answer = timeout(PATIENCE, self.watcher.next()).await;
+            let answer = timeout(PATIENCE, self.spool.next()).await;
             let answer = answer.map_err(|_| failure::error(format!("the source did not send its last revisions, up to {last}")))?;
             self.take(answer?).await?;
         }
         self.replay.settle().await?;
         self.leases.follow(last).await?;
-        if users(&self.from).await? != users(&self.to).await? {
-            let text = "users or roles changed at the source after they were copied: make the same changes at the destination, then run \
-                this command again";
-            return Err(failure::error(text));
-        }
+        users::compare(&self.from, &self.to).await?;
+        // The hashes are comparable only after the same compaction.
+        self.keep().await?;
         if cluster::revision(&self.to).await? != last || !cluster::equal(&self.from, &self.to, last).await? {
-            return Err(failure::error(format!(
-                "the destination differs from the source at revision {last}: empty it and start again"
-            )));
+            return Err(failure::error(format!("the destination differs from the source at revision {last}: {START_AGAIN}")));
         }
+        cluster::check_writable(&self.to).await?;
         if self.held {
             hold(&self.to, 0).await?;
         }

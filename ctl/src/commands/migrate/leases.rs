@@ -93,7 +93,8 @@ impl Leases {
         Ok(())
     }
 
-    fn forget(&mut self, id: i64) {
+    /// Forgets a lease that was revoked at the destination.
+    pub fn forget(&mut self, id: i64) {
         if let Some(Some(renewals)) = self.known.remove(&id) {
             renewals.abort();
         }

@@ -135,7 +135,8 @@ fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File)
     let socket = |name| format!("unix://{}", dir.join(name).display());
     let (client, peer) = (socket(SOCKET), socket(PEER_SOCKET));
     let mut command = Command::new(program);
-    command.arg("--data-dir").arg(dir);
+    // The copy brings the source's users, whose certificates cannot be shown on a socket.
+    command.arg("--data-dir").arg(dir).arg("--unix-clients-as-root");
     for (flag, value) in [
         ("--name", flags.text("name")),
         ("--initial-cluster", cluster),
@@ -145,6 +146,9 @@ fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File)
         ("--advertise-client-urls", &client),
         ("--listen-peer-urls", &peer),
         ("--log-format", "console"),
+        // No limit of this member may be lower than the source's.
+        ("--quota-backend-bytes", "-1"),
+        ("--max-request-bytes", "268435456"),
     ] {
         command.args([flag, value]);
     }
@@ -155,10 +159,14 @@ fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File)
         command.env_remove(name);
     }
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-    #[expect(unsafe_code, reason = "one system call between fork and exec, which touches no memory")]
-    // SAFETY: prctl may be called there.
+    #[expect(unsafe_code, reason = "system calls between fork and exec, which touch no memory")]
+    // SAFETY: umask and prctl may be called there.
     unsafe {
-        command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::TERM))?));
+        command.pre_exec(|| {
+            // Only the owner may connect to the sockets.
+            rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
+            Ok(set_parent_process_death_signal(Some(Signal::TERM))?)
+        });
     }
     command
 }

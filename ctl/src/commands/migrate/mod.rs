@@ -1,7 +1,8 @@
 //! `migrate`: a running cluster is copied to another one, followed there, and handed over.
 //!
 //! In: two clusters, each of etcd or of Quorate. Out: the second has every revision of the first, under the same numbers, and the first takes no
-//! writes any more. The second may be a data directory, in which a [`member`] is made. [`copy`] brings the beginning, [`revision`] and
+//! writes any more. The second may be a data directory, in which a [`member`] is made. [`preflight`] checks both,
+//! [`copy`] brings the beginning while the [`spool`] buffers new changes, [`revision`] and
 //! [`replay`] what follows, [`leases`] the leases, [`hand_over`] the end, [`takeover`] another end, when the first cluster is gone.
 //! Invariant: nothing is kept here. Where the destination is, is read off both clusters; so a command that was cut short is given again.
 
@@ -10,27 +11,33 @@ mod copy;
 mod hand_over;
 mod leases;
 mod member;
+mod oversized;
+mod preflight;
 mod progress;
 mod replay;
 mod revision;
+mod spool;
 mod takeover;
+mod users;
 
 use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bytes::Bytes;
-use quorate_client::proto::etcdserverpb::{CompactionRequest, WatchCreateRequest, WatchResponse};
+use quorate_client::proto::etcdserverpb::{CompactionRequest, WatchResponse};
 use quorate_client::proto::migration::HoldRequest;
 use quorate_client::proto::mvccpb::event::EventType;
-use quorate_client::{Client, Code, Config, Error, EtcdError, Watcher};
+use quorate_client::{Client, Code, Config, Error, EtcdError};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use self::leases::Leases;
 use self::member::LocalMember;
+use self::preflight::Report;
 use self::progress::Progress;
 use self::replay::Replay;
 use self::revision::Change;
+use self::spool::Spool;
 use crate::context::{Context, client};
 use crate::failure::{self, CommandError, CommandResult};
 use crate::flags::{Flag, Kind, Parsed, flag};
@@ -46,6 +53,7 @@ pub const FLAGS: &[Flag] = &[
     flag("initial-cluster", Kind::Text, "the member in --to-data-dir as name=peer URL (default: by the two flags above)"),
     flag("initial-cluster-token", Kind::Text, "token that distinguishes the cluster in --to-data-dir from others")
         .or("etcd-cluster"),
+    flag("check", Kind::Bool, "only report whether the migration can start; change nothing"),
     flag("cutover", Kind::Bool, "hand over as soon as the copy has caught up"),
     flag("failover", Kind::Bool, "the same; if the source does not answer, take over without it: its last writes may be lost"),
     flag("max-txn-ops", Kind::Uint, "maximum number of operations in one transaction at the destination").or("128"),
@@ -65,6 +73,8 @@ const HOLD: i64 = 3600;
 const UPKEEP: Duration = Duration::from_secs(60);
 /// Revisions that are made up for in no time.
 const CLOSE: i64 = 200;
+/// The advice for a destination that cannot continue. It may hold data of its own, so it is not to be emptied.
+const START_AGAIN: &str = "migrate into a new cluster or directory";
 
 /// Both clusters, and how far the way between them is.
 struct Migration {
@@ -72,7 +82,7 @@ struct Migration {
     to: Client,
     replay: Replay,
     leases: Leases,
-    watcher: Watcher,
+    spool: Spool,
     /// The destination keeps its leases by itself.
     held: bool,
     /// Where clients are to go, for people.
@@ -88,7 +98,22 @@ pub async fn run(mut cx: Context) -> CommandResult {
         ));
     }
     let (here, config) = clusters(&mut cx)?;
-    let from = contact(here).await;
+    let from = contact(here.clone()).await;
+    if cx.flags.bool("check") {
+        let from = from?;
+        let mut report = preflight(&cx.flags, (&from, &here), &config).await?;
+        if cx.flags.given("to") {
+            report.add(starting_point(&from, Config { endpoints: cx.flags.list("to"), ..config }).await);
+        }
+        return report.print(cx.flags.text("write-out") == "json");
+    }
+    // An interrupted hand-over must be completed or undone, and a failover must not wait for a repair.
+    if let Ok(from) = &from
+        && !cx.flags.bool("failover")
+        && !matches!(cluster::is_closed(from).await, Ok(true))
+    {
+        preflight(&cx.flags, (from, &here), &config).await?.enforce()?;
+    }
     if cx.flags.given("to") {
         let there = cx.flags.list("to");
         let next = there.join(",");
@@ -99,10 +124,51 @@ pub async fn run(mut cx: Context) -> CommandResult {
     }
     let mut member = LocalMember::start(&cx.flags).await?;
     let next = format!("the member that is started on {}", cx.flags.text("to-data-dir"));
-    let there = Config { endpoints: vec![member.endpoint()], ..config };
+    let there = Config { endpoints: vec![member.endpoint()], credentials: None, tls: None, ..config };
     let done = migrate(&cx.flags, from, there, next, member.ended()).await;
     let stopped = member.stop().await;
     done.and(stopped)
+}
+
+/// Checks the source and the destination, which `config` reaches but for its endpoints.
+async fn preflight(flags: &Parsed, (from, here): (&Client, &Config), config: &Config) -> CommandResult<Report> {
+    let mut report = Report::of_source(from, here, &spool_dir(flags)).await?;
+    if flags.given("to") {
+        let to = cluster::reached("destination", client(Config { endpoints: flags.list("to"), ..config.clone() }).await)?;
+        if cluster::reached("destination", cluster::id(&to).await)? == cluster::id(from).await? {
+            return Err(failure::bad_args("--from and --to name the same cluster"));
+        }
+        report.add_destination(&to).await?;
+    } else {
+        report.add_data_dir(Path::new(flags.text("to-data-dir")));
+    }
+    Ok(report)
+}
+
+/// Returns the directory for the source's changes. A member's directory has room where `TMPDIR` may not.
+fn spool_dir(flags: &Parsed) -> PathBuf {
+    Some(PathBuf::from(flags.text("to-data-dir"))).filter(|dir| dir.is_dir()).unwrap_or_else(std::env::temp_dir)
+}
+
+/// Describes where a migration into the cluster `there` would begin, for `--check`.
+async fn starting_point(from: &Client, there: Config) -> CommandResult<String> {
+    let to = client(there.clone()).await?;
+    match cluster::revision(&to).await {
+        Err(error) if error.etcd() == Some(EtcdError::Corrupt) => Ok("the destination is loading a copy".into()),
+        Ok(..=1) if !is_quorate(&there).await && cluster::revision(from).await? > 1 => Err(failure::error(copy::PREPARE)),
+        Ok(..=1) => Ok("the destination is empty".into()),
+        revision => verify_copy(from, &to, revision?).await,
+    }
+}
+
+/// Returns true if a member serves Quorate's debug page.
+async fn is_quorate(config: &Config) -> bool {
+    for endpoint in &config.endpoints {
+        if quorate_client::page(config, endpoint, "/debug/quorate").await.is_ok() {
+            return true;
+        }
+    }
+    false
 }
 
 /// Moves everything; fails when the other cluster is `gone`.
@@ -129,8 +195,17 @@ async fn migrate(
         }
     };
     let followed = tokio::select! {
-        followed = catch_up(flags, from, there, next, progress) => followed?,
-        gone = &mut gone => return Err(gone),
+        followed = catch_up(flags, from.clone(), there, next, progress) => followed,
+        gone = &mut gone => Err(gone),
+    };
+    let followed = match followed {
+        // Only the user knows whether clients have moved to the destination.
+        Err(CommandError { code, message }) if matches!(timeout(REPORT, cluster::is_closed(&from)).await, Ok(Ok(true))) => {
+            let advice =
+                "An earlier hand-over closed the source: if no client uses the destination yet, `quoratectl alarm disarm` opens it";
+            return Err(CommandError { code, message: Some(format!("{}. {advice}", message.unwrap_or_default())) });
+        }
+        followed => followed?,
     };
     match followed {
         Some(mut migration) => migration.hand_over(gone).await,
@@ -163,7 +238,7 @@ async fn catch_up(
         )));
     }
     let closed = cluster::is_closed(&from).await?;
-    let Some(start) = begin(&from, &to, closed, &mut progress).await? else {
+    let Some(start) = begin((&from, &to), closed, &spool_dir(flags), &mut progress).await? else {
         progress.state("HandedOver", &[])?;
         progress.say("already handed over: the new cluster has been written to since")?;
         return Ok(None);
@@ -189,7 +264,8 @@ fn clusters(cx: &mut Context) -> CommandResult<(Config, Config)> {
     let (tls, credentials) = global::destination(flags)?;
     // Users come along: whoever may read everything here may write it there.
     let credentials = credentials.or_else(|| config.credentials.clone());
-    let there = Config { tls, credentials, ..config.clone() };
+    // The destination decides how large a replayed revision may be.
+    let there = Config { tls, credentials, max_send_bytes: i32::MAX as usize, ..config.clone() };
     Ok((config, there))
 }
 
@@ -200,44 +276,51 @@ async fn contact(config: Config) -> CommandResult<Client> {
     Ok(from)
 }
 
-/// Finds the revision up to which the destination equals the source; copies everything first where it holds nothing. `None` when it was handed
-/// over before and has gone on.
-async fn begin(from: &Client, to: &Client, closed: bool, progress: &mut Progress) -> CommandResult<Option<i64>> {
+/// Returns the revision up to which the destination equals the source, and the source's later changes. Copies everything first
+/// into an empty destination. Returns `None` if the destination was handed over to and has been written to since.
+async fn begin(
+    (from, to): (&Client, &Client),
+    closed: bool,
+    dir: &Path,
+    progress: &mut Progress,
+) -> CommandResult<Option<(i64, Spool)>> {
     let there = match cluster::revision(to).await {
         Err(error) if error.etcd() == Some(EtcdError::Corrupt) => copy::complete(to).await?,
         there => there?,
     };
     // After the destination's, which another command may be taking further: a copy is never ahead of what the source has by then.
-    let newest = cluster::revision(from).await?;
-    if there > newest {
-        return match closed {
-            true => Ok(None),
-            false => Err(failure::error(format!(
-                "the destination is at revision {there}, the source at {newest}: it is not a copy of the source. It must be empty, or restored from a snapshot of the source"
-            ))),
-        };
+    let (member, newest) = cluster::current_member(from).await?;
+    if there > newest && closed {
+        return Ok(None);
     }
     if there <= 1 && newest > 1 {
         if closed {
             cluster::open(from).await?;
         }
-        let copied = copy::run(from, to, progress).await?;
+        // The snapshot of `member` includes `newest`, so no revision lies between it and the watch.
+        let spool = Spool::open(from, newest + 1, dir).await?;
+        let copied = copy::run(&member, to, progress).await?;
         progress.say(&format!("copied everything up to revision {copied}"))?;
-        return Ok(Some(copied));
+        return Ok(Some((copied, spool)));
     }
-    let compacted = cluster::compacted(from).await?;
-    if there < compacted {
-        return Err(failure::error(format!(
-            "the source was compacted at revision {compacted}, but the destination is only at {there}. Empty the destination and start again"
-        )));
-    }
-    if !cluster::equal(from, to, there).await? {
-        return Err(failure::error(format!(
-            "the destination holds other data than the source at revision {there}: it must be empty, or restored from a snapshot of the source"
-        )));
-    }
-    progress.say(&format!("the destination equals the source at revision {there}: resuming from there"))?;
-    Ok(Some(there))
+    let spool = Spool::open(from, there + 1, dir).await?;
+    progress.say(&format!("{}: resuming from there", verify_copy(from, to, there).await?))?;
+    Ok(Some((there, spool)))
+}
+
+/// Fails unless the destination, at the revision `there`, equals the source and can follow it.
+async fn verify_copy(from: &Client, to: &Client, there: i64) -> CommandResult<String> {
+    const NEEDED: &str = "a destination must be new, or restored from a snapshot of the source";
+    let (newest, compacted) = (cluster::revision(from).await?, cluster::compacted(from).await?);
+    Err(failure::error(if there > newest {
+        format!("the destination is at revision {there}, the source at {newest}: it is not a copy of the source; {NEEDED}")
+    } else if there < compacted {
+        format!("the source was compacted at revision {compacted}, but the destination is only at {there}: {START_AGAIN}")
+    } else if !cluster::equal(from, to, there).await? {
+        format!("the destination holds other data than the source at revision {there}; {NEEDED}")
+    } else {
+        return Ok(format!("the destination equals the source at revision {there}"));
+    }))
 }
 
 /// Has the destination keep its leases for so many seconds; false where it is no Quorate that can.
@@ -277,14 +360,18 @@ async fn told() {
 }
 
 impl Migration {
-    async fn open(from: Client, to: Client, start: i64, most: usize, next: String, progress: Progress) -> CommandResult<Self> {
+    async fn open(
+        from: Client,
+        to: Client,
+        (start, spool): (i64, Spool),
+        most: usize,
+        next: String,
+        progress: Progress,
+    ) -> CommandResult<Self> {
         let held = hold(&to, HOLD).await?;
+        cluster::clear_nospace(&to).await?;
         let leases = Leases::open(from.clone(), to.clone(), held).await?;
-        let all = Bytes::from_static(b"\0");
-        let watch =
-            WatchCreateRequest { key: all.clone(), range_end: all, start_revision: start + 1, ..WatchCreateRequest::default() };
-        let watcher = from.watcher(watch);
-        Ok(Self { replay: Replay::new(to.clone(), most, start), from, to, leases, watcher, held, next, progress })
+        Ok(Self { replay: Replay::new(to.clone(), most, start), from, to, leases, spool, held, next, progress })
     }
 
     /// Follows the source; true when it is to be handed over from here, false when another command does that.
@@ -295,7 +382,7 @@ impl Migration {
         let mut told = std::pin::pin!(told());
         loop {
             tokio::select! {
-                answer = self.watcher.next() => self.take(answer?).await?,
+                answer = self.spool.next() => self.take(answer?).await?,
                 () = &mut told, if !wanted => wanted = true,
                 _ = report.tick() => {
                     if cluster::is_closed(&self.from).await? {
@@ -323,25 +410,22 @@ impl Migration {
 
     /// Replays what a watch brought.
     async fn take(&mut self, answer: WatchResponse) -> CommandResult {
-        if answer.canceled && answer.compact_revision != 0 {
-            let text = "the source was compacted beyond the copied revisions: empty the destination and start again";
-            return Err(failure::error(text));
-        }
-        if answer.canceled {
-            return Err(failure::error(format!("the source ended the watch: {}", answer.cancel_reason)));
-        }
         let mut changes = Vec::with_capacity(answer.events.len());
         for event in &answer.events {
             let pair = event.kv.as_ref().map(|pair| pair.decode()).transpose().map_err(failure::error)?.unwrap_or_default();
             changes.push(Change { pair, delete: event.r#type() == EventType::Delete });
         }
+        // The watch began before the snapshot was taken.
+        changes.retain(|change| change.pair.mod_revision > self.replay.reached());
         for revision in changes.chunk_by(|a, b| a.pair.mod_revision == b.pair.mod_revision) {
             for lease in revision.iter().map(|change| change.pair.lease).filter(|lease| *lease != 0) {
                 if !self.leases.knows(lease) {
                     self.leases.grant(lease).await?;
                 }
             }
-            self.replay.send(revision).await?;
+            if let Some(revoked) = self.replay.send(revision).await? {
+                self.leases.forget(revoked);
+            }
         }
         Ok(())
     }
@@ -351,8 +435,8 @@ impl Migration {
         if self.held {
             hold(&self.to, HOLD).await?;
         }
-        let revision = cluster::compacted(&self.from).await?;
-        if (1..=self.replay.confirmed).contains(&revision) {
+        let revision = cluster::compacted(&self.from).await?.min(self.replay.confirmed);
+        if revision > 0 {
             // It may have done so before.
             match self.to.compact(CompactionRequest { revision, physical: false }).await {
                 Err(error) if !cluster::passes(&error) && !error.is_etcd("mvcc: required revision has been compacted") => {

@@ -7,13 +7,14 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_client::proto::etcdserverpb::{RangeRequest, TxnRequest, TxnResponse};
+use prost::Message;
+use quorate_client::proto::etcdserverpb::{LeaseRevokeRequest, RangeRequest, TxnRequest, TxnResponse};
 use quorate_client::{Client, Error};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use super::cluster;
 use super::revision::{self, Change, Mark};
+use super::{START_AGAIN, cluster, oversized};
 use crate::failure::{self, CommandResult};
 
 /// Transactions on their way at a time.
@@ -24,6 +25,8 @@ const PAGE: i64 = 10_000;
 const PAUSE: Duration = Duration::from_millis(50);
 /// How often one is sent that is always refused.
 const REFUSALS: u32 = 20;
+/// Larger transactions are not tried as plain requests.
+const MAX_PLAIN_BYTES: usize = 1 << 20;
 
 struct Sent {
     revision: i64,
@@ -52,8 +55,9 @@ impl Replay {
         self.sent.back().map_or(self.confirmed, |sent| sent.revision)
     }
 
-    /// Sends a revision, whose changes are in order. Waits while many are on their way.
-    pub async fn send(&mut self, changes: &[Change]) -> CommandResult {
+    /// Sends a revision, whose changes are in order. Waits while many are on their way. Returns the lease that it
+    /// revoked to replay the revision, if any.
+    pub async fn send(&mut self, changes: &[Change]) -> CommandResult<Option<i64>> {
         let revision = changes[0].pair.mod_revision;
         if revision != self.reached() + 1 {
             let text = format!("revision {revision} came after {}: the source does not have every revision", self.reached());
@@ -64,16 +68,59 @@ impl Replay {
             self.settle().await?;
         }
         let mut operations = revision::operations(changes);
+        let before = std::mem::replace(&mut self.mark, revision::mark(changes));
         if operations.len() > self.most && changes.iter().filter(|change| change.delete).count() > 1 {
             self.settle().await?;
+            if let Some(id) = oversized::ended_lease(&self.to, changes).await? {
+                self.revoke(revision, id).await?;
+                return Ok(Some(id));
+            }
             operations = revision::operations_by_range(changes, self.neighbours(changes).await?);
         }
-        let txn = revision::transaction(changes, operations, &self.mark, self.most);
-        self.mark = revision::mark(changes);
+        let txn = revision::transaction(changes, operations, &before, self.most);
+        if txn.encoded_len() > MAX_PLAIN_BYTES {
+            self.settle().await?;
+            self.send_oversized(revision, txn).await?;
+            return Ok(None);
+        }
         self.begin(revision, txn);
         while self.sent.len() >= WINDOW || self.sent.front().is_some_and(|sent| sent.answer.is_finished()) {
             self.confirm().await?;
         }
+        Ok(None)
+    }
+
+    async fn revoke(&mut self, revision: i64, id: i64) -> CommandResult {
+        self.send_alone(revision, async |leader| {
+            let response = leader.timeout(None).lease_revoke(LeaseRevokeRequest { id }).await?;
+            Ok((true, response.header.map_or(0, |header| header.revision)))
+        })
+        .await
+    }
+
+    async fn send_oversized(&mut self, revision: i64, mut txn: TxnRequest) -> CommandResult {
+        oversized::omit_unchanged_values(&self.to, &mut txn).await?;
+        self.send_alone(revision, async |leader| oversized::send(leader, &txn).await).await
+    }
+
+    /// Replays the revision after the confirmed one through `write`, which returns whether it was applied, and the
+    /// destination's revision.
+    async fn send_alone(&mut self, revision: i64, write: impl AsyncFn(&Client) -> Result<(bool, i64), Error>) -> CommandResult {
+        // An earlier attempt or another command may have applied it.
+        while cluster::revision(&self.to).await? < revision {
+            match write(&cluster::leader(&self.to).await?).await {
+                Ok((true, there)) if there == revision => break,
+                Ok((false, there)) if there >= revision => break,
+                Ok(_) => return Err(foreign(revision)),
+                Err(error) if cluster::passes(&error) || error.is_etcd("not leader") => sleep(PAUSE).await,
+                Err(_) if cluster::revision(&self.to).await? >= revision => break,
+                Err(error) => {
+                    let advice = "give it the source's --quota-backend-bytes, --max-request-bytes and --max-txn-ops, and run this command again";
+                    return Err(failure::error(format!("the destination refuses revision {revision}: {error}; {advice}")));
+                }
+            }
+        }
+        self.confirmed = revision;
         Ok(())
     }
 
@@ -113,22 +160,29 @@ impl Replay {
                         return Ok(());
                     }
                 }
-                Err(error) => return Err(failure::error(format!("the destination refuses revision {revision}: {error}"))),
+                // The destination's limits are lower than the source's, or its rules are stricter.
+                Err(_) => {
+                    let later = self.withdraw().await?;
+                    self.send_oversized(revision, txn).await?;
+                    later.into_iter().for_each(|(revision, txn)| self.begin(revision, txn));
+                    return Ok(());
+                }
             }
-            self.send_again(revision, txn).await?;
+            let later = self.withdraw().await?;
+            [(revision, txn)].into_iter().chain(later).for_each(|(revision, txn)| self.begin(revision, txn));
         }
         Ok(())
     }
 
-    /// Sends the oldest transaction once more, and all that came after it: none of them can have happened.
-    async fn send_again(&mut self, revision: i64, txn: TxnRequest) -> CommandResult {
-        let mut late = vec![(revision, txn)];
+    /// Waits for the responses to the transactions in flight and returns those, to be sent again. None of them can have
+    /// been applied before its predecessor.
+    async fn withdraw(&mut self) -> CommandResult<Vec<(i64, TxnRequest)>> {
+        let mut later = Vec::new();
         for Sent { revision, txn, answer } in std::mem::take(&mut self.sent) {
             let _ = answer.await.map_err(failure::error)?;
-            late.push((revision, txn));
+            later.push((revision, txn));
         }
-        late.into_iter().for_each(|(revision, txn)| self.begin(revision, txn));
-        Ok(())
+        Ok(later)
     }
 
     fn begin(&mut self, revision: i64, txn: TxnRequest) {
@@ -158,6 +212,6 @@ impl Replay {
 
 fn foreign(revision: i64) -> failure::CommandError {
     failure::error(format!(
-        "the destination no longer matches the source at revision {revision}: something else writes to it. Empty it and start again"
+        "the destination no longer matches the source at revision {revision}: something else writes to it; {START_AGAIN}"
     ))
 }

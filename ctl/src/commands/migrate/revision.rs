@@ -23,7 +23,12 @@ pub type Mark = Option<(Bytes, i64)>;
 
 /// The mark that a revision leaves.
 pub fn mark(changes: &[Change]) -> Mark {
-    changes.iter().find(|change| !change.delete).map(|change| (change.pair.key.clone(), change.pair.mod_revision))
+    // etcd lets a transaction delete a key that it has put, if the range has no end.
+    let deleted: BTreeSet<&Bytes> = changes.iter().filter(|change| change.delete).map(|change| &change.pair.key).collect();
+    changes
+        .iter()
+        .find(|change| !change.delete && !deleted.contains(&change.pair.key))
+        .map(|change| (change.pair.key.clone(), change.pair.mod_revision))
 }
 
 /// One operation for each change.
@@ -87,7 +92,11 @@ pub fn transaction(changes: &[Change], operations: Vec<RequestOp>, before: &Mark
         true => number(&pair.key, CompareTarget::Version, CompareResult::Greater, TargetUnion::Version(0)),
         false => number(&pair.key, CompareTarget::Version, CompareResult::Equal, TargetUnion::Version(pair.version - 1)),
     });
-    TxnRequest { compare: in_turn.chain(once).collect(), success: spread(operations, most), ..TxnRequest::default() }
+    // That does not suffice if the revision both deletes and puts its first key.
+    let first_put = changes.iter().skip(1).find(|change| !change.delete && change.pair.key == changes[0].pair.key);
+    let not_yet = first_put
+        .map(|put| number(&put.pair.key, CompareTarget::Mod, CompareResult::Less, TargetUnion::ModRevision(put.pair.mod_revision)));
+    TxnRequest { compare: in_turn.chain(once).chain(not_yet).collect(), success: spread(operations, most), ..TxnRequest::default() }
 }
 
 fn spread(operations: Vec<RequestOp>, most: usize) -> Vec<RequestOp> {

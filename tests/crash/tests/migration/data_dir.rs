@@ -82,7 +82,7 @@ fn no_directory_of_others() {
         entries.map(|entry| entry.expect("an entry").file_name()).collect::<std::collections::BTreeSet<_>>()
     };
     let before = names();
-    refused(migrate(&group, 0, &["--cutover"]), "could not be started");
+    refused(migrate(&group, 0, &["--cutover"]), "name another directory");
     assert_eq!(names(), before);
     let two = format!("{}={},other=http://127.0.0.1:1", group.places[1].name, group.places[1].peer);
     refused(migrate(&group, 1, &["--initial-cluster", &two]), "member add");

@@ -1,0 +1,169 @@
+//! The preconditions of a migration. Checking them changes neither cluster.
+
+use std::path::Path;
+
+use quorate_client::proto::etcdserverpb::{AlarmType, AuthUserListRequest, StatusRequest, StatusResponse};
+use quorate_client::{Client, Config};
+use serde_json::{Value, json};
+
+use super::cluster::{self, answered};
+use super::spool::Spool;
+use super::users;
+use crate::failure::{self, CommandResult};
+use crate::go_format::size;
+use crate::print;
+
+const OLDEST_SOURCE: [u64; 2] = [3, 4];
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Ok,
+    Warning,
+    Failed,
+}
+
+/// The results of the checks.
+#[derive(Default)]
+pub struct Report {
+    findings: Vec<(Outcome, String)>,
+    /// The bytes in use at the source.
+    source_bytes: u64,
+}
+
+fn used_bytes(status: &StatusResponse) -> u64 {
+    if status.db_size_in_use > 0 { status.db_size_in_use } else { status.db_size }.unsigned_abs()
+}
+
+impl Report {
+    pub fn add(&mut self, result: CommandResult<String>) {
+        self.findings
+            .push(result.map_or_else(|error| (Outcome::Failed, error.message.unwrap_or_default()), |text| (Outcome::Ok, text)));
+    }
+
+    fn warn(&mut self, text: impl Into<String>) {
+        self.findings.push((Outcome::Warning, text.into()));
+    }
+
+    fn fail(&mut self, text: impl std::fmt::Display) {
+        self.add(Err(failure::error(text)));
+    }
+
+    /// Checks the source. `spool_dir` is where its changes would be buffered.
+    pub async fn of_source(from: &Client, config: &Config, spool_dir: &Path) -> CommandResult<Self> {
+        let status = answered(async || from.status(StatusRequest {}).await).await?;
+        let mut report = Self { findings: Vec::new(), source_bytes: used_bytes(&status) };
+        let version: Vec<u64> = status.version.split('.').map_while(|number| number.parse().ok()).take(2).collect();
+        if version[..] < OLDEST_SOURCE[..] {
+            let advice = "stop it and use `quorate snapshot restore` on its data directory";
+            report.fail(format!("the source is etcd {}, and a live migration needs 3.4 or later: {advice}", status.version));
+            return Ok(report);
+        }
+        report.add(Ok(format!("the source has version {} and {} of data", status.version, size(report.source_bytes))));
+        // Listing users needs the role root, as snapshots and alarms do.
+        if let Err(error) = answered(async || from.user_list(AuthUserListRequest {}).await).await {
+            report.fail(format!("the source needs a user with the role root: {error}"));
+            return Ok(report);
+        }
+        let watch = async { Spool::open(from, cluster::revision(from).await? + 1, spool_dir).await };
+        report.add(watch.await.map(|_| format!("the source's changes can be buffered in {}", spool_dir.display())));
+        for alarm in cluster::alarms(from).await? {
+            match alarm.alarm() {
+                AlarmType::Nospace => report.warn("the source has a NOSPACE alarm, which is cleared at the destination"),
+                _ => {
+                    report.fail(format!("member {:x} of the source has a CORRUPT alarm: repair that member first", alarm.member_id))
+                }
+            }
+        }
+        if version[..] == OLDEST_SOURCE[..] && users::is_enabled(from).await? {
+            report.warn("etcd 3.4 does not reveal password changes: change no password until the hand-over");
+        }
+        if version[..] < [3, 6][..] && has_v2_keys(config).await {
+            report.warn("the source's v2 store has keys or cannot be listed, and is not carried over: copy it through the v2 API");
+        }
+        Ok(report)
+    }
+
+    /// Checks a running destination.
+    pub async fn add_destination(&mut self, to: &Client) -> CommandResult {
+        self.add(cluster::leader(to).await.map(|_| "the destination's leader is among its endpoints".into()));
+        let status = answered(async || to.status(StatusRequest {}).await).await?;
+        // A copy that exists shows its real size. The source's also counts free space within its pages.
+        let is_empty = status.header.is_none_or(|header| header.revision <= 1);
+        let needed = if is_empty { self.source_bytes } else { used_bytes(&status) };
+        match u64::try_from(status.db_size_quota) {
+            Ok(quota) if quota > 0 && needed >= quota => {
+                self.fail(format!(
+                    "the data takes {}, and the destination's quota is {}: raise its --quota-backend-bytes",
+                    size(needed),
+                    size(quota)
+                ));
+            }
+            _ => self.add(Ok("the data fits the destination's quota".into())),
+        }
+        Ok(())
+    }
+
+    /// Checks a data directory as the destination.
+    pub fn add_data_dir(&mut self, dir: &Path) {
+        let has = |name| dir.join(name).exists();
+        if has("member/identity") {
+            return self.add(Ok(format!("{} holds a member, which must be a copy of the source", dir.display())));
+        }
+        if has("member") {
+            return self.fail(format!("{} holds etcd's or another program's data: name another directory", dir.display()));
+        }
+        // The snapshot, its rows, and the imported store exist at the same time.
+        let needed = 3 * self.source_bytes;
+        let stats = dir.ancestors().chain([Path::new(".")]).find_map(|dir| rustix::fs::statvfs(dir).ok());
+        match stats.map(|stats| stats.f_bavail.saturating_mul(stats.f_frsize)) {
+            Some(free) if free < needed => {
+                self.fail(format!("{} has {} free, and the copy needs {}", dir.display(), size(free), size(needed)))
+            }
+            _ => self.add(Ok(format!("{} has space for the copy", dir.display()))),
+        }
+        if self.source_bytes >= DEFAULT_QUOTA_BYTES {
+            self.warn("the data exceeds the default quota: start the member with the source's --quota-backend-bytes");
+        }
+    }
+
+    /// Prints every finding. Fails if a precondition does not hold.
+    pub fn print(&self, is_json: bool) -> CommandResult {
+        for (outcome, text) in &self.findings {
+            let result = match outcome {
+                Outcome::Ok => "ok",
+                Outcome::Warning => "warning",
+                Outcome::Failed => "failed",
+            };
+            print::line(if is_json { json!({"result": result, "check": text}).to_string() } else { format!("{result}: {text}") })?;
+        }
+        if self.texts(Outcome::Failed).is_empty() { Ok(()) } else { Err(failure::error("the migration cannot start")) }
+    }
+
+    /// Prints the warnings to standard error, or fails with the preconditions that do not hold.
+    pub fn enforce(&self) -> CommandResult {
+        match &self.texts(Outcome::Failed)[..] {
+            [] => self.texts(Outcome::Warning).iter().for_each(|text| eprintln!("warning: {text}")),
+            failed => return Err(failure::error(failed.join("; "))),
+        }
+        Ok(())
+    }
+
+    fn texts(&self, wanted: Outcome) -> Vec<&str> {
+        self.findings.iter().filter(|(outcome, _)| *outcome == wanted).map(|(_, text)| text.as_str()).collect()
+    }
+}
+
+/// Returns true if the source serves the v2 API, unless its root directory is known to be empty.
+async fn has_v2_keys(config: &Config) -> bool {
+    for endpoint in &config.endpoints {
+        if let Ok(listing) = quorate_client::page(config, endpoint, "/v2/keys/").await {
+            return serde_json::from_str::<Value>(&listing).is_ok_and(|listing| listing["node"]["nodes"].is_array());
+        }
+        // This page needs no credentials.
+        if quorate_client::page(config, endpoint, "/v2/machines").await.is_ok() {
+            return true;
+        }
+    }
+    false
+}

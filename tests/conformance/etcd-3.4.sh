@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# etcd-3.4.sh     unpacks Debian 12's etcd 3.4 once, without installing its service, and prints the program's path
+set -euo pipefail
+# shellcheck source=tests/lib.sh
+. "$(dirname "$0")/../lib.sh"
+
+unpack() {
+  cd "$1"
+  apt-get download -qq etcd-server || { apt-get update -qq && apt-get download -qq etcd-server; }
+  dpkg-deb -x etcd-server_*.deb .
+  usr/bin/etcd --version | grep '^etcd Version: 3[.]4[.]' || die "this distribution's etcd is not 3.4"
+}
+
+dir=$(once etcd-old 3.4 unpack)
+echo "$dir/usr/bin/etcd"
