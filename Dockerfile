@@ -4,6 +4,7 @@
 #   docker build -t quorate .                                     compiles everything (RocksDB's C++ included: tens of minutes)
 #   make dist && docker build --build-context dist=dist .         takes a folder that `make dist` filled; the same for buildah
 #   make image                                                    the same last stage, packed without any container engine
+#   docker build --target etcd -t REPOSITORY/etcd:$(scripts/etcd-tag.sh) .      the drop-in for etcd's image; `make image` packs it too
 #
 # The last stage holds what the programs need and nothing else: no shell, no package manager. scripts/pack-image.py reads that
 # stage too, and refuses instructions that it does not know, so the tests run what this file describes.
@@ -24,6 +25,16 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 # A folder of the caller's takes this stage's place: --build-context dist=FOLDER.
 FROM scratch AS dist
 COPY --from=build /dist /
+
+# The drop-in for etcd's image. Installers mount files that only root can read, and name the program themselves.
+FROM scratch AS etcd
+COPY --from=dist / /
+LABEL org.opencontainers.image.title="Quorate as etcd" org.opencontainers.image.description="Quorate in the layout of etcd's image" org.opencontainers.image.licenses="Apache-2.0"
+ENV PATH=/usr/local/bin:/usr/bin SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
+USER 0
+WORKDIR /var/lib/etcd
+EXPOSE 2379 2380
+CMD ["/usr/local/bin/etcd"]
 
 FROM scratch
 COPY --from=dist / /

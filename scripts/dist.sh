@@ -14,7 +14,7 @@ programs=(quorate quoratectl quorate-operator)
 for program in "${programs[@]}"; do [ -x "$bin/$program" ] || die "$bin/$program is missing: build it first"; done
 if [ -e "$out" ] && [ ! -e "$out/usr/bin/quorate" ] && [ -n "$(ls -A "$out")" ]; then die "$out is not a folder that this script filled, so it is not replaced"; fi
 rm -rf "$out"
-mkdir -p "$out"/{usr/bin,etc/ssl/certs,tmp,var/lib/quorate}
+mkdir -p "$out"/{usr/bin,usr/local/bin,etc/ssl/certs,tmp,var/lib/quorate}
 chmod 1777 "$out/tmp"
 chmod 0700 "$out/var/lib/quorate"
 
@@ -26,6 +26,8 @@ done
 ln -s quorate "$out/usr/bin/etcd"
 ln -s quorate "$out/usr/bin/etcdutl"
 ln -s quoratectl "$out/usr/bin/etcdctl"
+# Talos and kubespray run them from here.
+for name in etcd etcdutl etcdctl; do ln -s "../../bin/$name" "$out/usr/local/bin/$name"; done
 
 # add FILE [PATH]: a library, its links resolved, where the loader looks: under its own path unless another is named.
 add() { [ -e "$out${2:-$1}" ] || install -D -m 0755 "$(readlink -f "$1")" "$out${2:-$1}"; }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""pack-image.py NAME:TAG DIST... OUT.tar     builds the Dockerfile's last stage without a container engine.
+"""pack-image.py [--target=STAGE] NAME:TAG DIST... OUT.tar     builds a stage of the Dockerfile, by default the last, without a container engine.
 
 In: the repository's Dockerfile and DIST, the folder that stands for its stage `dist`; one for each architecture. Out: an OCI
 image archive, which `ctr images import`, `docker load` and `skopeo` read. Each COPY is a layer. The same folder gives the same bytes: times are
@@ -11,6 +11,7 @@ engine would make of the same lines.
 import gzip
 import hashlib
 import io
+import itertools
 import json
 import os
 import re
@@ -26,15 +27,15 @@ def fail(text):
     sys.exit("pack-image.py: " + text)
 
 
-def last_stage(path):
-    """The instructions after the last FROM, which must be `FROM scratch`."""
+def stage(path, target):
+    """Returns the instructions of the stage `target`, or of the unnamed one. It must start `FROM scratch`."""
     with open(path, encoding="utf-8") as file:
         lines = [line for line in file.read().replace("\\\n", " ").splitlines() if line.strip() and not line.lstrip().startswith("#")]
     instructions = [(word.upper(), rest.strip()) for word, _, rest in (line.strip().partition(" ") for line in lines)]
-    start = max(i for i, (word, _) in enumerate(instructions) if word == "FROM")
-    if instructions[start][1] != "scratch":
-        fail("the last stage does not start FROM scratch")
-    return instructions[start + 1:]
+    head = ("FROM", f"scratch AS {target}" if target else "scratch")
+    if head not in instructions:
+        fail(f"no stage starts with {' '.join(head)}")
+    return list(itertools.takewhile(lambda instruction: instruction[0] != "FROM", instructions[instructions.index(head) + 1:]))
 
 
 def copy_arguments(rest):
@@ -98,11 +99,11 @@ def digest_of(data):
     return "sha256:" + hashlib.sha256(data).hexdigest()
 
 
-def build(dist):
+def build(dist, target):
     """The image's configuration and the layers of one folder."""
     dockerfile = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "Dockerfile")
     config, layers = {"Env": [], "Labels": {}}, []
-    for word, rest in last_stage(dockerfile):
+    for word, rest in stage(dockerfile, target):
         match word:
             case "COPY":
                 layers.append(layer(dist, *copy_arguments(rest)))
@@ -120,6 +121,8 @@ def build(dist):
                 config["ExposedPorts"] = {f"{port}/tcp": {} for port in rest.split()}
             case "ENTRYPOINT":
                 config["Entrypoint"] = json.loads(rest)
+            case "CMD":
+                config["Cmd"] = json.loads(rest)
             case _:
                 fail(f"the instruction {word} is not understood")
 
@@ -127,9 +130,11 @@ def build(dist):
 
 
 def main():
-    if len(sys.argv) < 4:
-        sys.exit("usage: pack-image.py NAME:TAG DIST... OUT.tar")
-    name, *folders, out = sys.argv[1:]
+    arguments = sys.argv[1:]
+    target = arguments.pop(0).partition("=")[2] if arguments and arguments[0].startswith("--target=") else None
+    if len(arguments) < 3:
+        sys.exit("usage: pack-image.py [--target=STAGE] NAME:TAG DIST... OUT.tar")
+    name, *folders, out = arguments
     blobs = {}
 
     def blob(data, kind):
@@ -140,7 +145,7 @@ def main():
         return blob(json.dumps(value, sort_keys=True).encode(), kind)
 
     def image(dist):
-        config, layers = build(dist)
+        config, layers = build(dist, target)
         on = {"architecture": architecture(dist), "os": "linux"}
         manifest = document({
             "schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json",

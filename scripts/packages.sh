@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # packages.sh BIN OUT [ARCH]     makes installable packages of the programs in BIN, built for ARCH, and puts them into OUT.
 #
-# Out: a deb, an rpm and a tar for ARCH (amd64 or arm64; default: this machine's), the charts where helm is there, sbom.json (CycloneDX) and SHA256SUMS.
+# Out: a deb, an rpm, a tar and a tar in the layout of etcd's releases for ARCH (amd64 or arm64; default: this machine's), the charts where helm is there, sbom.json (CycloneDX) and SHA256SUMS.
 # The programs need the C libraries of the machine that built them, or newer ones; the packages say which.
 set -euo pipefail
 [ $# = 2 ] || [ $# = 3 ] || { echo "usage: packages.sh BIN OUT [ARCH]" >&2; exit 2; }
@@ -22,7 +22,7 @@ summary="Replicated key-value store that speaks etcd's v3 API"
 work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
 root=$work/root
 mkdir -p "$out"
-rm -f "$out"/quorate*"$deb_arch"* "$out"/quorate*"$rpm_arch"* "$out"/quorate-{cluster,operator}-*.tgz "$out/sbom.json" "$out/SHA256SUMS"
+rm -f "$out"/quorate*"$deb_arch"* "$out"/etcd-v*-quorate.*"$deb_arch".tar.gz "$out"/quorate*"$rpm_arch"* "$out"/quorate-{cluster,operator}-*.tgz "$out/sbom.json" "$out/SHA256SUMS"
 
 # What is installed, the same in deb and rpm.
 for program in "${programs[@]}"; do
@@ -92,6 +92,14 @@ name=quorate-$version-linux-$deb_arch
 mkdir "$work/$name"
 cp "$root"/usr/bin/* LICENSE README.md packaging/quorate.service packaging/quorate.yaml "$work/$name/"
 tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -czf "$out/$name.tar.gz" "$name"
+
+# The layout of etcd's releases. kubespray derives the directory's name from the version that `etcd --version` prints.
+tag=$(scripts/etcd-tag.sh)
+name=etcd-v${tag%%-*}-linux-$deb_arch
+mkdir "$work/$name"
+cp "$root"/usr/bin/{quorate,quoratectl} LICENSE "$work/$name/"
+for link in quorate:etcd quorate:etcdutl quoratectl:etcdctl; do ln "$work/$name/${link%:*}" "$work/$name/${link#*:}"; done
+tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -czf "$out/etcd-v$tag-linux-$deb_arch.tar.gz" "$name"
 
 if command -v helm >/dev/null; then for chart in charts/*/; do helm package "$chart" -d "$out" >/dev/null; done; fi
 
