@@ -30,7 +30,7 @@ stage() {
   { time "$@" >"$logs/$name.log" 2>&1; } 2>"$logs/$name.time" || outcome=failed
   echo "$outcome $name" >>"$logs/results"
   if [ $outcome = passed ]; then
-    shown=$(grep -aE '^(test result:|[0-9]+ passed|[0-9]+ faults|lint: |path hits: |- (memory limit|[a-z-]+ reads at|bulk deletions|leases on))' "$logs/$name.log" | tail -n 40)
+    shown=$(grep -aE '^(test result:|[0-9]+ passed|[0-9]+ faults|lint: |downtime: |path hits: |- (memory limit|[a-z-]+ reads at|bulk deletions|leases on))' "$logs/$name.log" | tail -n 40)
   else
     shown=$(tail -n 150 "$logs/$name.log")
   fi
@@ -134,6 +134,8 @@ beside_etcd() {
   stage differential env ETCD_BIN="$etcd/etcd" "$target/debug/differential" --seeds "$alone" --ops 2000 --out "$logs/differential"
   stage differential-3 env ETCD_BIN="$etcd/etcd" "$target/debug/differential" --members 3 --seeds "$three" --ops 2000 --out "$logs/differential"
   # From the real etcd and back, run one after the other.
+  stage etcd-3.4 tests/conformance/etcd-3.4.sh
+  OLD_ETCD_BIN=$(tests/conformance/etcd-3.4.sh 2>/dev/null) && export OLD_ETCD_BIN
   stage migration cargo test --workspace --test migration -- --ignored --skip make --test-threads=1
   stage ctl scripts/ctl-compare.sh "$ctl" "$etcd/etcdctl" "$etcd/etcd"
   stage users tests/ctl/users.sh "$server" "$etcd/etcd" "$etcd/etcdctl"
@@ -166,6 +168,7 @@ an_api_server() {
   stage kubernetes env LAB_SERVER="$server" tests/kubernetes/apiserver.sh
   stage definitions env LAB_SERVER="$server" tests/e2e/definitions.sh
   stage decode env LAB_SERVER="$server" tests/kubernetes/decode.sh "$ctl"
+  stage restore-object env LAB_SERVER="$server" tests/kubernetes/restore-object.sh "$ctl"
   stage kubernetes-tls-3 env LAB_MEMBERS=3 LAB_TLS=1 LAB_SERVER="$server" tests/kubernetes/apiserver.sh
   stage kubernetes-migration env LAB_SERVER="$server" tests/kubernetes/migration.sh
   stage live-migration env LAB_SERVER="$server" tests/kubernetes/live-migration.sh
@@ -183,6 +186,10 @@ the_operator() {
   local slice=short
   [ "$tier" = ci ] || slice=full
   stage operator env BIN="$target/debug" tests/e2e/run.sh "$slice"
+  stage kubeadm tests/kubernetes/kubeadm.sh "$target/debug" switch
+  [ "$tier" = full ] || return 0
+  stage kubeadm-lifecycle tests/kubernetes/kubeadm.sh "$target/debug" lifecycle
+  stage kubeadm-migrate tests/kubernetes/kubeadm.sh "$target/debug" migrate
 }
 
 # Most stages wait for timers and for each other's answers, so two run at a time.
@@ -193,6 +200,9 @@ the_operator
 wait "$beside"
 if [ "$tier" = full ] && isolates; then
   stage packages tests/packages.sh "$target/debug"
+  stage patroni-v3 tests/products/patroni.sh "$target/debug" etcd3
+  stage patroni-v2 tests/products/patroni.sh "$target/debug" etcd
+  stage python-etcd tests/products/python-etcd.sh "$target/debug"
   stage status-page tests/status-page.sh "$target/debug"
 fi
 # Last, for it builds the server anew, with mistakes that the simulation must find.

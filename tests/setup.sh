@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# setup.sh     installs the Debian packages that the scripts under tests/ need, if they are missing. Safe to run again and again.
+# setup.sh [PACKAGE...]     installs the Debian packages that the scripts under tests/ need, and these, if they are missing. Safe to run again and again.
 #
 # Go and Rust are not taken from Debian, whose releases are too old; their absence is reported at the end.
 set -euo pipefail
@@ -9,6 +9,7 @@ packages=(
   nftables e2fsprogs                                        # robustness: cut and lossy networks, disks of members
   python3-hpack python3-grpcio haproxy nginx-light          # the ports under load
   busybox-static                                            # the lab's test image
+  "$@"
 )
 missing=()
 for package in "${packages[@]}"; do

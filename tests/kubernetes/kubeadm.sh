@@ -1,0 +1,255 @@
+#!/usr/bin/env bash
+# kubeadm.sh BIN SCENARIO     real kubeadm, kubelet and containerd with the drop-in image of the programs in BIN (root)
+#
+#   switch      one control plane: from etcd by a change of the image, and back
+#   lifecycle   init, join, upgrade and reset on the drop-in image
+#   migrate     three control planes: from etcd by a snapshot, kubeadm upgrade, and back
+#
+# The switches run the commands of docs/kubeadm.md, and print how long the API server could not read.
+# KEEP=1 keeps the run directory, which has the logs.
+set -uo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+repo=$here/../..
+# shellcheck source=tests/lib.sh
+. "$here/../lib.sh"
+# shellcheck source=tests/kubernetes/check.sh
+. "$here/check.sh"
+case $#:${2:-} in 2:switch | 2:lifecycle | 2:migrate) ;; *) die "usage: kubeadm.sh BIN switch|lifecycle|migrate" ;; esac
+bin=$(realpath "$1")
+
+if [ -z "${KUBEADM_NAMESPACE:-}" ]; then
+  need_namespaces
+  need containerd runc curl python3
+  LAB_BIN=$("$here/build.sh") && ETCD_DIR=$("$here/../conformance/etcd.sh") || exit 1
+  LAB_RUN=$(mktemp -d /var/tmp/quorate-kubeadm.XXXXXX)
+  export LAB_BIN ETCD_DIR LAB_RUN LAB_CGROUP=quorate-${LAB_RUN##*/}
+  # `lab.sh down` removes the cgroups.
+  trap '"$here/lab.sh" down; [ -n "${KEEP:-}" ] || rm -rf --one-file-system "$LAB_RUN"' EXIT
+  KUBEADM_NAMESPACE=1 unshare --net --mount --pid --fork --kill-child --mount-proc "$0" "$bin" "$2"
+  exit
+fi
+
+cd "$LAB_RUN" || exit 1
+mkdir path log images manual
+for name in kubeadm kubelet kubectl; do ln -s "$LAB_BIN/kube" "path/$name"; done
+ln -s "$bin"/{quorate,quoratectl} "$ETCD_DIR/etcdutl" path/
+export PATH=$LAB_RUN/path:$PATH KUBECONFIG=/etc/kubernetes/admin.conf
+unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
+version=$(kubeadm version -o short)
+# The variables of the manual.
+tag=$("$repo/scripts/etcd-tag.sh")
+etcd_image=localhost/etcd:$(kubeadm config images list --kubernetes-version "$version" | sed -n 's/.*etcd://p')
+export repository=localhost/quorate tag etcd_image
+
+images() {
+  local name
+  mkdir -p kube/usr/bin etcd/usr/bin && cp "$LAB_BIN/kube" kube/usr/bin/ && cp "$ETCD_DIR/etcd" etcd/usr/bin/ || return 1
+  for name in kube-apiserver kube-controller-manager kube-scheduler; do
+    ln -s kube "kube/usr/bin/$name"
+    echo "localhost/kube:1 localhost/$name:$version"
+  done >images/tags
+  echo "$repository/etcd:$tag $repository/etcd:$tag.1" >>images/tags
+  "$here/image.sh" localhost/kube:1 kube images/kube.tar && "$here/image.sh" "$etcd_image" etcd images/etcd.tar &&
+    "$repo/scripts/dist.sh" "$bin" dist && "$repo/scripts/pack-image.py" --target=etcd "$repository/etcd:$tag" dist images/quorate.tar &&
+    rm -r kube etcd dist
+}
+
+machines() {
+  local i
+  mount -t tmpfs tmpfs /run
+  ip -batch - <<<$'link set lo up\nlink add lab0 type bridge\naddr add 10.90.0.1/24 dev lab0\nlink set lab0 up'
+  for i in "$@"; do
+    ip netns add "node$i"
+    ip link add "cable$i" master lab0 up type veth peer name eth0 netns "node$i"
+    printf '%s\n' 'link set lo up' 'link set eth0 up' "addr add 10.90.0.1$i/24 dev eth0" 'route add default via 10.90.0.1' |
+      ip -n "node$i" -batch -
+    nsenter "--net=/run/netns/node$i" unshare --mount --uts --ipc --pid --fork --kill-child --mount-proc \
+      "$here/kubeadm-node.sh" "$i" >"log/node$i.log" 2>&1 &
+    echo $! >"node$i.pid"
+  done
+  for i in "$@"; do check "machine $i starts" within 300 test -e "node$i/ready"; done
+}
+
+# on I COMMAND...: runs the command on machine I. All machines share the working directory.
+on() {
+  local parent first
+  parent=$(<"$LAB_RUN/node$1.pid") && first=$(<"/proc/$parent/task/$parent/children") || return 1
+  nsenter -t "${first%% *}" -m -u -i -n -p env --chdir="$LAB_RUN/manual" "${@:2}"
+}
+
+# manual I SECTION STEP: runs the bash blocks of that numbered step on machine I.
+manual() {
+  local commands
+  commands=$(awk -v section="## $2" -v step="$3." '
+    /^## / { in_section = $0 == section; in_step = 0 }
+    /^[0-9]+[.] / { in_step = in_section && $1 == step }
+    /^ *```/ { in_block = in_step && $1 == "```bash"; next }
+    in_block { print substr($0, 4) }' "$repo/docs/kubeadm.md")
+  [ -n "$commands" ] || { echo "docs/kubeadm.md has no commands in step $3 of $2"; return 1; }
+  on "$1" env "node=node$1" "address=10.90.0.1$1" "members=$(printf 'node%s=https://10.90.0.1%s:2380,' 1 1 2 2 3 3 | sed 's/,$//')" \
+    timeout 600 bash -euo pipefail -c "$commands"
+}
+
+registration='nodeRegistration: {criSocket: "unix:///run/containerd/containerd.sock", imagePullPolicy: Never, ignorePreflightErrors: [all]}'
+
+# init [ETCD]: creates the cluster on machine 1, with ETCD as the ClusterConfiguration's `etcd`.
+init() {
+  cat >init.yaml <<YAML
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: InitConfiguration
+localAPIEndpoint: {advertiseAddress: 10.90.0.11}
+bootstrapTokens: [{token: tester.0123456789abcdef}]
+skipPhases: [preflight, addon]
+$registration
+---
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: ClusterConfiguration
+kubernetesVersion: $version
+controlPlaneEndpoint: 10.90.0.11:6443
+imageRepository: localhost
+encryptionAlgorithm: ECDSA-P256
+${1:-}
+---
+apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+cgroupDriver: cgroupfs
+failCgroupV1: false
+failSwapOn: false
+fileCheckFrequency: 1s
+imageGCHighThresholdPercent: 100
+evictionHard: {memory.available: 100Mi, nodefs.available: 200Mi, imagefs.available: 200Mi}
+YAML
+  on 1 kubeadm init --config "$LAB_RUN/init.yaml" && write before
+}
+
+join() {
+  (cd node1/etc/kubernetes && cp --parents pki/{ca,front-proxy-ca,etcd/ca}.{crt,key} pki/sa.{key,pub} "$LAB_RUN/node$1/etc/kubernetes/") || return 1
+  cat >join.yaml <<YAML
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: JoinConfiguration
+controlPlane: {localAPIEndpoint: {advertiseAddress: 10.90.0.1$1}}
+discovery: {file: {kubeConfigPath: $LAB_RUN/node1/etc/kubernetes/admin.conf}, tlsBootstrapToken: tester.0123456789abcdef}
+$registration
+YAML
+  on "$1" kubeadm join --config "$LAB_RUN/join.yaml"
+}
+
+write() { within 180 on 1 sh -c "kubectl create configmap $1 --request-timeout 5s || kubectl get configmap $1 --request-timeout 5s"; }
+has() { within 180 on 1 kubectl get configmap "$@" --request-timeout 5s; }
+pki=$LAB_RUN/node1/etc/kubernetes/pki
+store() {
+  quoratectl --endpoints https://10.90.0.11:2379 --cacert "$pki/etcd/ca.crt" --cert "$pki/etcd/healthcheck-client.crt" \
+    --key "$pki/etcd/healthcheck-client.key" "$@"
+}
+ids() { store member list -w json --hex | jq -c '[.header.cluster_id, .members[].ID]'; }
+has_ids() { [ "$(ids)" = "$1" ]; }
+has_voters() { [ "$(store member list | grep -c 'started.*false$')/$(store member list | wc -l)" = "$1/$1" ]; }
+# runs I IMAGE: the mirror pod of the store on machine I is ready with that image.
+runs() {
+  on 1 kubectl -n kube-system get pod "etcd-node$1" --request-timeout 5s \
+    -o 'jsonpath={.spec.containers[0].image} {.status.containerStatuses[0].ready}' | grep -Fx "$2 true"
+}
+
+# measured NAME COMMAND...: runs the command as a check, and prints the longest time without a successful read.
+measured() {
+  while sleep 0.2; do
+    curl -sfm 1 -o /dev/null --cacert "$pki/ca.crt" --cert "$pki/apiserver-kubelet-client.crt" --key "$pki/apiserver-kubelet-client.key" \
+      https://10.90.0.11:6443/api/v1/namespaces/default/configmaps/before && date +%s.%N
+  done >reads &
+  local prober=$!
+  sleep 2
+  check "$@"
+  sleep 2
+  kill "$prober"
+  date +%s.%N >>reads
+  awk -v name="$1" 'NR > 1 && $1 - last > gap { gap = $1 - last } { last = $1 } END { printf "downtime: %.0f s, %s\n", gap, name }' reads
+}
+
+one='Switch one control plane'
+switch_one() { manual 1 "$one" 2 && manual 1 "$one" 3 && manual 1 "$one" 4 && has before; }
+back_one() {
+  local step
+  for step in 1 2 3; do manual 1 'Switch one control plane back' $step || return 1; done
+  has before after && manual 1 'Switch one control plane back' 4
+}
+# Without its conversion, etcd must not serve: its own files are stale, and an empty store would be worse.
+etcd_refuses() {
+  cp -a node1/var/lib/etcd copy &&
+    ! timeout 30 "$ETCD_DIR/etcd" --data-dir copy >copy.log 2>&1 && grep -q 'wal: file not found' copy.log
+}
+switch() {
+  machines 1
+  check "kubeadm init with etcd" init
+  [ "$failed" = 0 ] || return
+  local before
+  before=$(ids)
+  check "a backup" manual 1 "$one" 1
+  measured "one control plane: the image is switched" switch_one
+  check "the pod runs the drop-in image" within 120 runs 1 "$repository/etcd:$tag"
+  check "the cluster and member IDs are unchanged" has_ids "$before"
+  check "Kubernetes writes" write after
+  check "etcd does not start on the converted directory" etcd_refuses
+  measured "one control plane: back to etcd" back_one
+  check "the pod runs etcd" within 120 runs 1 "$etcd_image"
+  check "the IDs are still unchanged" has_ids "$before"
+}
+
+# upgrade I: kubeadm regenerates the manifests of machine I from the ClusterConfiguration.
+upgrade() { on "$1" kubeadm upgrade node phase control-plane --certificate-renewal=false; }
+# upgrade_to_next_tag I...: names a newer drop-in image, and upgrades these machines.
+upgrade_to_next_tag() {
+  local i
+  tag=$tag.1 manual 1 'Upgrade Quorate' 1 || return 1
+  for i in "$@"; do manual "$i" 'Upgrade Quorate' 2 && within 120 runs "$i" "$repository/etcd:$tag.1" || return 1; done
+  has before
+}
+lifecycle() {
+  machines 1 2
+  check "kubeadm init" init "$(sed -n '/^```yaml/,/^```$/{/^etcd:/,/^```$/p}' "$repo/docs/kubeadm.md" | sed "/^\`/d; s#registry.example.com#localhost#")"
+  [ "$failed" = 0 ] || return
+  check "the pod runs the drop-in image" within 120 runs 1 "$repository/etcd:$tag"
+  check "kubeadm join" join 2
+  check "two voters" has_voters 2
+  check "kubeadm reset" on 2 kubeadm reset phase remove-etcd-member
+  check "one voter" within 60 has_voters 1
+  kill -KILL "$(<node2.pid)"
+  check "Kubernetes writes" write after
+  check "the node is deleted" within 60 on 1 sh -c 'kubectl delete node node2 --ignore-not-found &&
+    kubectl -n kube-system delete pod --field-selector spec.nodeName=node2 --force'
+  measured "one control plane: kubeadm upgrade to a newer Quorate" upgrade_to_next_tag 1
+}
+
+# move_three SECTION FIRST: runs the section's five steps from FIRST on, each on the machines that it names.
+move_three() {
+  local i
+  for i in 1 2 3; do manual $i "$1" "$2" || return 1; done
+  rm -f manual/*.db
+  manual 3 "$1" $(($2 + 1)) || return 1
+  for i in 1 2 3; do manual $i "$1" $(($2 + 2)) || return 1; done
+  for i in 1 2 3; do manual $i "$1" $(($2 + 3)) || return 1; done
+  has before && manual 1 "$1" $(($2 + 4))
+}
+all_run() { runs 1 "$1" && runs 2 "$1" && runs 3 "$1"; }
+migrate() {
+  machines 1 2 3
+  check "kubeadm init with etcd" init
+  check "kubeadm join" join 2
+  check "kubeadm join" join 3
+  [ "$failed" = 0 ] || return
+  check "etcd is healthy" within 60 manual 1 'Switch three control planes' 1
+  measured "three control planes: to Quorate by a snapshot" move_three 'Switch three control planes' 2
+  check "all pods run the drop-in image" within 300 all_run "$repository/etcd:$tag"
+  check "Kubernetes writes" write after
+  check "kubeadm upgrade" upgrade 3
+  check "it kept the drop-in image" within 120 all_run "$repository/etcd:$tag"
+  measured "three control planes: kubeadm upgrade to a newer Quorate" upgrade_to_next_tag 1 2 3
+  measured "three control planes: back to etcd" move_three 'Switch three control planes back' 1
+  check "all pods run etcd" within 300 all_run "$etcd_image"
+  check "no write is lost" has before after
+  check "kubeadm upgrade" upgrade 3
+  check "it kept etcd" within 120 all_run "$etcd_image"
+}
+
+check "images" images
+"$2"
+verdict
