@@ -23,10 +23,12 @@ for name in $(compgen -e ETCDCTL_) $(compgen -e QUORATE_) $(compgen -e ETCD_); d
 ip link set lo up
 for address in 10.0.0.{1..4} 10.0.1.{1..3} 10.0.9.1; do ip address add "$address/32" dev lo; done
 
-# Every command line of a page: continued lines are joined, comments and "target/debug/" go.
+# Prints the commands in a page's indented and "sh" blocks, with continued lines joined and without comments or "target/debug/".
+# The "bash" blocks of docs/kubeadm.md are run by tests/kubernetes/kubeadm.sh.
 commands() {
   awk '
-    !/^    / { next }
+    /^ *```/ { fence = fence == "" ? $1 : ""; next }
+    fence == "" ? !/^    / : fence != "```sh" { next }
     { sub(/^ +/, ""); line = line $0 }
     /\\$/ { sub(/\\$/, "", line); next }
     { print line; line = "" }' "$here/../$1" |
@@ -191,8 +193,20 @@ into_a_directory() {
     serve taken docs/operations.md "--data-dir /var/lib/quorate$" "s#--data-dir .*#--data-dir $work/etcd.new#" &&
     within 30 quoratectl put after it && shows single quoratectl get from && stop taken
 }
+# A single etcd is converted in place, and back with a later write.
+in_place() {
+  local there="s#--data-dir [^ ]*#--data-dir $work/in-place#"
+  etcd --data-dir in-place >in-place.log 2>&1 &
+  echo $! >in-place.pid
+  within 30 etcdctl put from etcd && stop in-place && serve converted docs/migration.md "--convert-etcd-data" "$there" &&
+    within 30 shows etcd quoratectl get from && quoratectl put from quorate && stop converted &&
+    run docs/migration.md "convert-to-etcd" "$there" || return 1
+  etcd --data-dir in-place >in-place.log 2>&1 &
+  echo $! >in-place.pid
+  within 30 shows quorate etcdctl get from && stop in-place
+}
 back_to_etcd() {
-  stop cp1 cp2 cp3 && run docs/migration.md "back.db$" "s#$work/etcd#$work/cp3#" &&
+  stop cp1 cp2 cp3 && run docs/migration.md "back.db$" "s#$work/quorate#$work/cp3#" &&
     run docs/migration.md "etcdutl snapshot restore" "s#--data-dir [^ ]*#--data-dir $work/back#" && test -e back/member/snap/db
 }
 v2_keys() {
@@ -238,6 +252,7 @@ check "from etcd, by a snapshot" from_etcd
 check "from one cluster to another while it runs" live
 check "a standby takes over" standby
 check "from one etcd into a data directory" into_a_directory
+check "one etcd in place, and back" in_place
 check "back to etcd" back_to_etcd
 check "every command line of the manual was run" whole
 verdict
