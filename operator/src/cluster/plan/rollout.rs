@@ -108,7 +108,9 @@ pub(super) fn resize(view: &PlanInput<'_>) -> Option<Decision> {
     let resize = Decision::act(Kind::Rollout, Some(slot), StepId::ResizePod, Step::ResizePod { slot, uid }, text);
     // Once members are restarted for the change, all are.
     let begun = observed.operation.as_ref().is_some_and(|known| known.step_id != Some(StepId::ResizePod));
-    (observed.wish.automatic_update && !begun && resize.tries(observed) < RESIZE_TRIES).then_some(resize)
+    // The new resources may be why a resized member is down.
+    let is_safe = unproven(observed, view.set, view.members).is_none();
+    (observed.wish.automatic_update && !begun && is_safe && resize.tries(observed) < RESIZE_TRIES).then_some(resize)
 }
 
 /// The next pod to get its new form.
