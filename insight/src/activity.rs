@@ -224,7 +224,7 @@ mod tests {
         assert_eq!((&told["groups"][0]["resource"], &told["groups"][0]["namespace"]), (&json!("leases"), &json!("kube-system")));
         let text = report.text(false);
         let words: Vec<&str> = text.lines().nth(1).unwrap_or_default().split_whitespace().collect();
-        assert_eq!(words, ["leases", "kube-system", r#""api\x1bserver@10.0.0.1""#, "3", "1.5", "kB", "0", "0", "0"], "{text}");
+        assert_eq!(words, ["leases", "kube-system", r#""api\x1bserver@10.0.0.1""#, "3", "1.5", "kB", "0", "0", "0", "0"], "{text}");
         let etcd = Report { activity: &both, grouping: &rule, whole: false };
         assert!(etcd.json("now")["groups"][0].get("watchers").is_none());
         assert!(!etcd.text(false).contains("CLIENT"));

@@ -216,6 +216,7 @@ const UNREAD: &[&str] = &[
     "keepalive_min_time",
     "peer_read_timeout",
     "peer_write_timeout",
+    "removed_membership_setting",
     "snapshot_count",
     "socket_reuse_address",
 ];

@@ -10,10 +10,10 @@ use crate::engine::{self, ColumnFamilyId, RocksEngine};
 use crate::env::files::Files;
 use crate::mvcc::Store;
 use crate::snapshot::{self, ReplayResult, RestoreOptions, Restoring, SnapshotError};
-use crate::state::{FEATURE_LEVEL, StateMachine};
+use crate::state::{ApplyError, FEATURE_LEVEL, StateMachine};
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::entry::Batch;
+use quorate_proto::entry::{Batch, command::Op};
 use quorate_proto::state::Applied;
 use std::path::Path;
 use std::sync::Arc;
@@ -109,7 +109,7 @@ fn take_up(
 ) -> Result<Applied, SnapshotError> {
     let refused = |why: String| {
         let text = "the log of that etcd is ahead of its database, with entries that cannot be converted";
-        SnapshotError::Refused(format!("{text} ({why}): start that etcd and stop it again, then its database is complete"))
+        SnapshotError::Refused(format!("{text} ({why}): start that etcd, write one key and stop it. Then its database is complete"))
     };
     let read = options.read_request.ok_or_else(|| refused("nothing of it".into()))?;
     // The store takes its revision from this row.
@@ -120,8 +120,13 @@ fn take_up(
     let mut machine = StateMachine::open(store.clone())?;
     for (request, index) in requests.into_iter().zip(1..) {
         let Some(proposal) = read(request).map_err(refused)? else { continue };
-        let proposals = vec![proposal];
-        machine.apply(index, 1, Batch { version: 1, time_ms: 0, proposals }.encode_to_vec().into(), &())?;
+        let is_txn = matches!(proposal.command.as_ref().and_then(|command| command.op.as_ref()), Some(Op::Txn(_)));
+        let batch = Batch { version: 1, time_ms: 0, proposals: vec![proposal] };
+        let results = machine.apply(index, 1, batch.encode_to_vec().into(), &())?.results;
+        // Older versions of etcd check fewer permissions of a transaction, and may have acknowledged this one.
+        if is_txn && results.iter().any(|result| result.answer.result.as_ref().is_err_and(ApplyError::is_permission_denied)) {
+            return Err(refused("a transaction that only some versions of etcd permit".into()));
+        }
         if machine.settle(false) {
             store.checkpoint(false)?;
         }

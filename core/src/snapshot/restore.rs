@@ -27,6 +27,8 @@ pub struct RestoreOptions {
     pub skip_hash: bool,
     /// Take a snapshot of etcd that has users and roles, and leave them behind.
     pub without_auth: bool,
+    /// Fail if the store has a CORRUPT alarm, instead of dropping the alarm.
+    pub rejects_corrupt_alarm: bool,
     /// What follows the file, and how far to go.
     pub deltas: ChangeFiles,
     /// Reads a request of etcd's log, for data directories of etcd: `None` for one that changes no data.
@@ -191,7 +193,7 @@ impl Restoring {
             batch.put(ColumnFamilyId::Sys, sys::single(sys::COMPACT), Bytes::copy_from_slice(&applied.revision.to_be_bytes()));
         }
         batch.put(ColumnFamilyId::Sys, sys::single(sys::APPLIED), applied.encode_to_vec());
-        let has_nospace_alarm = drop_corrupt_alarms(base.as_ref(), &mut batch)?;
+        let has_nospace_alarm = drop_corrupt_alarms(base.as_ref(), &mut batch, options)?;
         base.write(batch)?;
         base.flush()?;
         Ok(ReplayResult { has_nospace_alarm, ..reached })
@@ -219,12 +221,16 @@ fn own_rows(path: &Path, base: &dyn Engine, skip_hash: bool) -> Result<(u64, App
 
 /// Deletes the CORRUPT alarms, under which the new cluster would serve no client. Returns true if a
 /// NOSPACE alarm remains.
-fn drop_corrupt_alarms(base: &dyn Engine, batch: &mut Batch) -> Result<bool, SnapshotError> {
+fn drop_corrupt_alarms(base: &dyn Engine, batch: &mut Batch, options: &RestoreOptions) -> Result<bool, SnapshotError> {
     let (lower, upper) = sys::tag_range(sys::ALARM);
     let (mut cursor, mut has_nospace_alarm) = (base.cursor(ColumnFamilyId::Sys, &lower, Some(&upper))?, false);
     while let Some((key, _)) = cursor.row() {
         let kind = sys::alarm_of(key).map(|(kind, _)| kind);
         if kind == Some(AlarmKind::Corrupt as i32) {
+            if options.rejects_corrupt_alarm {
+                let why = "the store has a CORRUPT alarm: its data is damaged, or a migration closed it and it is stale";
+                return Err(SnapshotError::Refused(format!("{why}. To use it anyway, start etcd and run `etcdctl alarm disarm`")));
+            }
             batch.delete(ColumnFamilyId::Sys, Bytes::copy_from_slice(key));
         }
         has_nospace_alarm |= kind == Some(AlarmKind::Nospace as i32);

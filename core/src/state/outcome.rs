@@ -164,6 +164,12 @@ pub enum ApplyError {
     Internal(String),
 }
 
+impl ApplyError {
+    pub(crate) fn is_permission_denied(&self) -> bool {
+        matches!(self, Self::Auth(AuthError::Denied))
+    }
+}
+
 impl From<ReadError> for ApplyError {
     fn from(e: ReadError) -> Self {
         match e {

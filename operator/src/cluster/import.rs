@@ -154,9 +154,8 @@ fn next(known: &ImportStatus, told: Result<ImportReport, String>, asked: bool, n
             phase => phase.unwrap_or(ImportPhase::Waiting),
         },
     };
-    // The second text is that of older images.
-    let needs_new_copy =
-        |why: &str| why.contains("migrate into a new cluster") || why.to_lowercase().contains("empty the destination");
+    // After other errors, the destination may hold data of its own.
+    let needs_new_copy = |why: &str| why.contains("the source was compacted");
     let error = report.error.map(|why| match needs_new_copy(&why) {
         true => format!("{why}. To do that, delete this QuorateCluster with its volume claims, which hold only the incomplete copy, and create it again"),
         false => format!("{why}; retrying"),

@@ -18,10 +18,14 @@ pub async fn is_etcd(dial: &Arc<dyn Dial>, url: &str, timeout: Duration) -> bool
         let mut stream = dial.dial(url).await?;
         stream.write_all(b"GET /raft/probing HTTP/1.0\r\n\r\n").await?;
         stream.flush().await?;
-        let mut response = Vec::new();
-        // A TLS connection may end without an alert, which is an error after the last byte.
-        let _ = stream.take(1024).read_to_end(&mut response).await;
-        std::io::Result::Ok(String::from_utf8_lossy(&response).contains(r#"{"OK":true"#))
+        let (mut stream, mut response) = (stream.take(1024), Vec::new());
+        // etcd can take 5 s to close the connection.
+        while stream.read_buf(&mut response).await? > 0 {
+            if String::from_utf8_lossy(&response).contains(r#"{"OK":true"#) {
+                return Ok(true);
+            }
+        }
+        std::io::Result::Ok(false)
     };
     matches!(tokio::time::timeout(timeout, probe).await, Ok(Ok(true)))
 }

@@ -24,7 +24,7 @@ pub fn check(config: &Config) -> Result<(), ExitError> {
         ClientTls::load(tls.settings().clone()).map_err(|e| refused(&e))?;
     }
     // The caller has checked whether etcd's data can be converted.
-    if config.converts_etcd_data && holds_etcd_data(&config.data_dir) {
+    if holds_etcd_data(&config.data_dir) && (config.converts_etcd_data || crate::snapshot::founding(&config.data_dir).is_some()) {
         return Ok(());
     }
     let has_member = read_identity(&config.data_dir)?.is_some();

@@ -2,19 +2,18 @@
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
-use std::path::PathBuf;
 
 use bytes::Bytes;
 use quorate_cli::command::{Command, find};
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_cli::help;
 
+use super::arguments::{USAGE_ERROR, usage};
 use super::{convert, export, recover, restore, status};
 use crate::config;
 use crate::startup::ExitError;
 
 const PROGRAM: &str = "quorate";
-const USAGE_ERROR: i32 = 2;
 
 /// Runs a command and returns its standard output.
 type Run = fn(&Parsed) -> Result<String, ExitError>;
@@ -62,19 +61,6 @@ const COMMANDS: &[Command<Run>] = &[
 
 static ROOT: Command<Run> = group("", "Offline commands", &[FORMAT], COMMANDS);
 
-/// Returns the error for a wrong command line.
-pub(super) fn usage(why: &str) -> ExitError {
-    ExitError { text: why.to_owned(), code: USAGE_ERROR }
-}
-
-/// Returns the path that is the command's only argument.
-pub(super) fn only_path(parsed: &Parsed) -> Result<PathBuf, ExitError> {
-    match &parsed.words[..] {
-        [word] => Ok(OsString::from_vec(word.to_vec()).into()),
-        words => Err(usage(&format!("expected one file, found {} arguments", words.len()))),
-    }
-}
-
 /// Runs the offline command in `args`, which follow the program's name, and returns its standard output.
 /// Returns `None` if `args` name no such command. As with etcdutl, the output format may come first.
 ///
@@ -112,6 +98,10 @@ fn dispatch(args: Vec<OsString>) -> Result<String, ExitError> {
         _ => error,
     };
     let parsed = Parsed::read(&rest, &known).map_err(|why| with_hint(usage(&why)))?;
+    // The parser replaces invalid bytes, which would name another file.
+    if let Some((name, _)) = parsed.occurrences.iter().find(|(_, value)| value.contains(char::REPLACEMENT_CHARACTER)) {
+        return Err(usage(&format!("the value of --{name} is not valid UTF-8")));
+    }
     match found.command().run {
         _ if parsed.help => Ok(help::page(PROGRAM, &found)),
         Some(run) => run(&parsed).map_err(with_hint),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_proto::state::Member;
 
-use super::commands::usage;
+use super::arguments::usage;
 use super::member_exchange::{Exchange, TO_ETCD, TO_QUORATE, check_space};
 use super::{progress, recover, source};
 use crate::api::etcd_log;
@@ -22,8 +22,14 @@ use crate::telemetry::Metrics;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) const FLAGS: &[Flag] =
-    &[flag("data-dir", Kind::Text, "data directory of a stopped member that is alone in its cluster")];
+pub(super) const FLAGS: &[Flag] = &[
+    flag("data-dir", Kind::Text, "data directory of a stopped member that is alone in its cluster"),
+    flag("wal-dir", Kind::Text, "its write-ahead log, if kept elsewhere; start etcd without this flag"),
+];
+
+/// The content of the file `member/snap`. etcd needs a directory there, so it fails to start whatever its `--wal-dir` is.
+const ETCD_GUARD: &str =
+    "This file keeps etcd from starting on Quorate's data. `quorate convert-to-etcd` converts the data back.\n";
 
 fn refused(dir: &Path, why: &str) -> ExitError {
     ExitError { text: format!("cannot convert {}: {why}; nothing was changed", dir.display()), code: 4 }
@@ -34,7 +40,9 @@ fn database(dir: &Path) -> PathBuf {
 }
 
 fn is_due(config: &Config) -> bool {
-    config.converts_etcd_data && node::holds_etcd_data(&config.data_dir)
+    // Several members that etcdutl has just restored need no conversion in place.
+    let is_restored = || snapshot::founding(&config.data_dir).is_some_and(|cluster| cluster.members.len() > 1);
+    config.converts_etcd_data && node::holds_etcd_data(&config.data_dir) && !is_restored()
 }
 
 /// Checks that [`convert_etcd_data`] would convert the data directory, if it has to. Changes nothing.
@@ -48,8 +56,8 @@ pub fn check_etcd_data(config: &Config) -> Result<(), ExitError> {
 /// Returns the cluster of a directory that can be converted, and the size of its database.
 fn inspect(config: &Config) -> Result<(EtcdCluster, u64), ExitError> {
     let dir = &config.data_dir;
-    if config.wal_dir.as_ref().is_some_and(|wal| *wal != dir.join("member/wal")) {
-        // etcd would find its WAL there and could start on it after the conversion.
+    if config.wal_dir.as_ref().is_some_and(|wal| *wal != dir.join("member/wal")) || dir.join("member/wal").is_symlink() {
+        // After the way back, etcd would find its stale WAL there.
         return Err(refused(dir, "etcd's WAL is outside it. Move the WAL to member/wal and remove --wal-dir"));
     }
     let cluster = snapshot::read_etcd_cluster(dir).map_err(StartError::from)?;
@@ -93,12 +101,21 @@ pub fn convert_etcd_data(config: &Config) -> Result<(), ExitError> {
     let member = |EtcdMember { id, peer_urls, name }| Member { id, peer_urls, name, ..Member::default() };
     let plan =
         BootstrapPlan { cluster_id, member_id, term, members: members.into_iter().map(member).collect(), ..Default::default() };
-    let options = RestoreOptions { skip_hash: true, read_request: Some(etcd_log::proposal), ..RestoreOptions::default() };
+    let options = RestoreOptions {
+        skip_hash: true,
+        rejects_corrupt_alarm: true,
+        read_request: Some(etcd_log::proposal),
+        ..RestoreOptions::default()
+    };
     let began = Instant::now();
     let (reached, kept) = exchange.replace(TO_QUORATE, |staging| {
         let settings =
             NodeSettings { data_dir: staging.to_path_buf(), wal_dir: None, ..startup::node_settings(config, &Metrics::new(false)) };
-        Ok(with_progress(bytes, || node::restore(dir, &settings, &plan, &options, &RealFiles::shared()))?)
+        let reached = with_progress(bytes, || node::restore(dir, &settings, &plan, &options, &RealFiles::shared()))?;
+        let member = staging.join("member");
+        let guard = std::fs::write(member.join("snap"), ETCD_GUARD).and_then(|()| File::open(&member)?.sync_all());
+        guard.map_err(|e| ExitError { code: 5, ..refused(dir, &e.to_string()) })?;
+        Ok(reached)
     })?;
     tracing::info!(
         revision = reached.revision,
@@ -137,7 +154,8 @@ pub(super) fn to_etcd(parsed: &Parsed) -> Result<String, ExitError> {
     if node::holds_etcd_data(dir) {
         return Ok(format!("{} already holds etcd's data", dir.display()));
     }
-    let (settings, files) = (recover::settings_of(&(dir.to_path_buf(), None))?, RealFiles::shared());
+    let wal_dir = parsed.given("wal-dir").then(|| parsed.text("wal-dir").into());
+    let (settings, files) = (recover::settings_of(&(dir.to_path_buf(), wal_dir))?, RealFiles::shared());
     let fail = |e: StartError| ExitError { code: e.exit_code(), ..refused(dir, &e.to_string()) };
     let (cluster_id, term, member) = {
         let survey = node::survey(&settings, &files).map_err(fail)?;

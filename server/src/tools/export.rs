@@ -4,7 +4,7 @@
 //! snapshot as etcd's tools read it. The source stays as it is; beside the new file lie, while it is made, about as many bytes again,
 //! unless the source is a member of ours.
 
-use super::commands::{only_path, usage};
+use super::arguments::{only_path, usage};
 use super::input::Input;
 use super::{progress, recover, source};
 use crate::env::files::RealFiles;
@@ -15,12 +15,15 @@ use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 pub(super) const FLAGS: &[Flag] = &[
     flag("out", Kind::Text, "file to create, or - for standard output"),
     flag("format", Kind::Text, "format to write; only etcd").or("etcd"),
     flag("wal-dir", Kind::Text, "write-ahead log of a Quorate data directory, if it is kept elsewhere"),
+    flag("bump-revision", Kind::Text, "must be 0; pass it to etcdutl snapshot restore instead"),
+    flag("mark-compacted", Kind::Bool, "must be false; pass it to etcdutl snapshot restore instead"),
     source::SKIP_HASH,
     source::WITHOUT_AUTH,
     source::INCREMENTAL,
@@ -60,12 +63,15 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
         _ => {
             let fail =
                 |e: std::io::Error| ExitError { text: format!("cannot write to {} through TMPDIR: {e}", out.display()), code: 5 };
-            let scratch = tempfile::tempdir().map_err(fail)?;
+            let scratch = tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o700)).tempdir().map_err(fail)?;
             let file = scratch.path().join("snapshot");
             let revision = export(parsed, &name, &file)?;
+            let mut file = File::open(file).map_err(fail)?;
+            // The reader may be slow, and a signal must not leave the file behind.
+            drop(scratch);
             let mut sink: Box<dyn Write> =
                 if is_stdout { Box::new(std::io::stdout()) } else { Box::new(File::create(out).map_err(fail)?) };
-            File::open(&file).and_then(|mut file| std::io::copy(&mut file, &mut sink)).and_then(|_| sink.flush()).map_err(fail)?;
+            std::io::copy(&mut file, &mut sink).and_then(|_| sink.flush()).map_err(fail)?;
             eprintln!("{}", summary(revision));
             Ok(String::new())
         }
@@ -75,6 +81,9 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
 /// Writes the file `out` and returns its revision.
 fn export(parsed: &Parsed, name: &Path, out: &Path) -> Result<i64, ExitError> {
     let (mut options, json) = (source::options(parsed)?, parsed.text("write-out") == "json");
+    if options.bump_revision > 0 {
+        return Err(usage("snapshot export keeps the revision: give --bump-revision to etcdutl snapshot restore"));
+    }
     let is_ours = is_member(name);
     if is_ours && (!options.deltas.files.is_empty() || options.deltas.until != ReplayTarget::Newest) {
         return Err(usage("--incremental, --to-revision and --to-time need a snapshot file, not a data directory"));

@@ -146,11 +146,19 @@ fn unpack(input: &mut dyn Read, layers: usize, found: &mut Option<File>) -> io::
     match format {
         Format::Gzip => unpack_inner(&mut flate2::read::MultiGzDecoder::new(input)),
         Format::Zstd => unpack_inner(&mut zstd::Decoder::new(input)?),
-        Format::Tar => tar::Archive::new(input).entries()?.try_for_each(|entry| unpack_inner(&mut entry?)),
+        Format::Tar => tar::Archive::new(input).entries()?.try_for_each(|entry| {
+            let mut entry = entry?;
+            reject_data_directory(&entry.path()?)?;
+            unpack_inner(&mut entry)
+        }),
         Format::Zip => {
             // The index is at the end.
             let mut archive = zip::ZipArchive::new(spool(&mut input)?)?;
-            (0..archive.len()).try_for_each(|index| unpack_inner(&mut archive.by_index(index)?))
+            (0..archive.len()).try_for_each(|index| {
+                let mut entry = archive.by_index(index)?;
+                reject_data_directory(Path::new(&*entry.name()?))?;
+                unpack_inner(&mut entry)
+            })
         }
         Format::Quorate | Format::Etcd if found.is_some() => {
             Err(io::Error::other("it contains several snapshots: extract the one that you need"))
@@ -161,6 +169,14 @@ fn unpack(input: &mut dyn Read, layers: usize, found: &mut Option<File>) -> io::
         ))),
         Format::Unknown => Ok(()),
     }
+}
+
+/// Fails for a log file in an archive. The database beside it lacks the latest writes.
+fn reject_data_directory(entry: &Path) -> io::Result<()> {
+    if entry.extension().is_some_and(|extension| extension == "wal") || entry.ends_with("member/identity") {
+        return Err(io::Error::other("it contains a data directory: extract it, and pass that directory"));
+    }
+    Ok(())
 }
 
 fn spool(input: &mut dyn Read) -> io::Result<File> {

@@ -94,7 +94,11 @@ impl Exchange {
         self.sync(&staging)?;
         // A relative symbolic link does not resolve from the staging directory.
         let member = staging.join("member");
-        if member.is_symlink() || member.join(direction.original_mark).try_exists()? {
+        let has_mark = match member.join(direction.original_mark).try_exists() {
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => false,
+            exists => exists?,
+        };
+        if member.is_symlink() || has_mark {
             // Originals of earlier conversions stay.
             let names = std::iter::once(direction.kept.to_owned()).chain((2..).map(|n| format!("{}.{n}", direction.kept)));
             let path = names.map(|name| self.dir.join(name)).find(|path| path.symlink_metadata().is_err()).unwrap_or_default();

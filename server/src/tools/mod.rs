@@ -1,6 +1,7 @@
 //! Offline commands, which work on snapshot files and on the data directories of stopped members.
 //! Both may be Quorate's or etcd's. [`etcdutl`] offers them under etcdutl's names.
 
+mod arguments;
 mod commands;
 mod convert;
 pub mod etcdutl;

@@ -4,7 +4,7 @@
 //! cluster of one under a new cluster id. Directories that are only read are not changed. The choice is raft's own: the larger last
 //! term, then the larger last index; whoever has that has everything the others have that was ever committed.
 
-use super::commands::usage;
+use super::arguments::usage;
 use super::liveness::at_work;
 use super::member_dir::MemberDir;
 use super::recovery_report::{as_json, as_table, judge};

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 
-use super::commands::{only_path, usage};
+use super::arguments::{only_path, usage};
 use super::input::Input;
 use super::{progress, source};
 use crate::config::{self, Config};
@@ -76,8 +76,7 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
     }
     if reached.has_nospace_alarm {
         eprintln!(
-            "warning: the snapshot has a NOSPACE alarm. The cluster clears it when it is below 90% of its quota; clear one that was raised \
-             by hand with `quoratectl alarm disarm`"
+            "warning: the snapshot has a NOSPACE alarm. If it stays on below 90% of the quota, run `quoratectl alarm disarm`"
         );
     }
     let mut summary = format!("restored {} into {dir}", input.name());

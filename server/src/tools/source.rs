@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 
-use super::commands::usage;
+use super::arguments::usage;
 use crate::api::etcd_log;
 use crate::config::parse_uint;
 use crate::snapshot::{ReplayTarget, RestoreOptions, etcd_v2_keys};

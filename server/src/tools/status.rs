@@ -1,7 +1,7 @@
 //! `quorate snapshot status FILE`: what a snapshot holds, in the forms of `etcdutl snapshot status`. Without a form it is JSON, where
 //! etcdutl prints the simple one.
 
-use super::commands::{only_path, usage};
+use super::arguments::{only_path, usage};
 use super::input::Input;
 use crate::snapshot::{self, FileStatus};
 use crate::startup::ExitError;

@@ -6,7 +6,7 @@
 use crate::config::Config;
 use crate::env::files::RealFiles;
 use crate::node::{self, BootstrapPlan};
-use crate::snapshot::{Founding, RestoreOptions, founding};
+use crate::snapshot::{Founding, RestoreOptions, founding, read_etcd_cluster};
 use crate::startup::{self, ExitError};
 use crate::telemetry::Metrics;
 use quorate_proto::state::Member;
@@ -43,7 +43,8 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
 fn make_member(config: &Config, from: &Path, founding: Founding) -> Result<(), ExitError> {
     let Founding { cluster: cluster_id, member: member_id, members } = founding;
     let members = members.into_iter().map(|(id, peer_urls)| Member { id, peer_urls, ..Default::default() }).collect();
-    let plan = BootstrapPlan { cluster_id, member_id, members, ..Default::default() };
+    let term = read_etcd_cluster(from).map_or(0, |cluster| cluster.term);
+    let plan = BootstrapPlan { cluster_id, member_id, members, term, ..Default::default() };
     let settings = startup::node_settings(config, &Metrics::new(false));
     // A database at its place has no sha256.
     let options = RestoreOptions { skip_hash: true, ..Default::default() };

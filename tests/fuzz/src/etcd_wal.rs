@@ -23,6 +23,8 @@ const MAX_FILES: usize = 4;
 struct Entry {
     #[prost(int32, tag = "1")]
     kind: i32,
+    #[prost(uint64, tag = "2")]
+    term: u64,
     #[prost(uint64, tag = "3")]
     index: u64,
     #[prost(bytes = "bytes", tag = "4")]
@@ -30,7 +32,17 @@ struct Entry {
 }
 
 #[derive(Clone, PartialEq, Message)]
+struct Metadata {
+    #[prost(uint64, tag = "1")]
+    node: u64,
+    #[prost(uint64, tag = "2")]
+    cluster: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
 struct HardState {
+    #[prost(uint64, tag = "1")]
+    term: u64,
     #[prost(uint64, tag = "3")]
     commit: u64,
 }
@@ -76,7 +88,8 @@ impl<'a> Log<'a> {
                     entries.extend((last > applied).then_some(entry));
                 }
                 STATE => commit = HardState::decode(*data).ok()?.commit,
-                METADATA | CRC | SNAPSHOT => {}
+                METADATA if Metadata::decode(*data).is_ok() => {}
+                CRC | SNAPSHOT => {}
                 _ => return None,
             }
         }
@@ -132,7 +145,7 @@ fn record(kind: u8, data: &[u8]) -> Vec<u8> {
 }
 
 fn entry(kind: i32, index: u64, data: &[u8]) -> Vec<u8> {
-    record(ENTRY, &Entry { kind, index, data: Bytes::copy_from_slice(data) }.encode_to_vec())
+    record(ENTRY, &Entry { kind, term: 0, index, data: Bytes::copy_from_slice(data) }.encode_to_vec())
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {

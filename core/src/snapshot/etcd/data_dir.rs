@@ -54,8 +54,13 @@ pub fn read_etcd_cluster(data_dir: &Path) -> Result<EtcdCluster, SnapshotError> 
         let change = MemberChange::decode(entry.data).map_err(|e| source.damaged(format!("a membership change: {e}")))?;
         if change.kind == REMOVE_NODE {
             members.remove(&change.node);
-        } else {
-            members.insert(change.node, EtcdMember { id: change.node, ..parse(&change.context)? });
+            continue;
+        }
+        let member = EtcdMember { id: change.node, ..parse(&change.context)? };
+        // etcd logs a change before it rejects a peer URL that is in use.
+        let mut others = members.values().filter(|other| other.id != member.id);
+        if !others.any(|other| other.peer_urls.iter().any(|url| member.peer_urls.contains(url))) {
+            members.insert(member.id, member);
         }
     }
     Ok(EtcdCluster {

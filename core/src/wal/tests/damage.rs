@@ -95,7 +95,7 @@ fn missing_files_and_short_files_are_corruption() {
     files.shared().remove(&segment_path(2)).expect("a removal");
     let error = refused(&files);
     assert!(matches!(error, WalError::Corrupt { .. }));
-    assert!(error.to_string().contains("empty its data directory and add it again"), "{error}");
+    assert!(!error.to_string().contains("empty"), "{error}");
 }
 
 #[test]

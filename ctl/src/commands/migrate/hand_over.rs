@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use super::{Migration, START_AGAIN, cluster, hold, users};
+use super::{Migration, START_AGAIN, STAYS_CLOSED, cluster, hold, users};
 use crate::commands::lock::interrupted;
 use crate::failure::{self, CommandError, CommandResult};
 
@@ -29,9 +29,14 @@ impl Migration {
         let revision = match done {
             Ok(revision) => revision,
             Err(mut error) => {
-                let after = match cluster::open(&self.from).await {
-                    Ok(()) => "the source accepts writes again".to_string(),
-                    Err(e) => format!("the source still refuses writes ({e}): run `quoratectl alarm disarm` against it"),
+                // Clients that have moved must not meet others that still write to the source.
+                let after = if self.may_be_handed_over && cluster::check_writable(&self.to).await.is_ok() {
+                    STAYS_CLOSED.to_string()
+                } else {
+                    match cluster::open(&self.from).await {
+                        Ok(()) => "the source accepts writes again".to_string(),
+                        Err(e) => format!("the source still refuses writes ({e}): run `quoratectl alarm disarm` against it"),
+                    }
                 };
                 error.message = Some(format!("{}; {after}", error.message.unwrap_or_default()));
                 return Err(error);

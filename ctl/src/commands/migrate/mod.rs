@@ -76,6 +76,9 @@ const CLOSE: i64 = 200;
 /// The advice for a destination that cannot continue. It may hold data of its own, so it is not to be emptied.
 const START_AGAIN: &str = "migrate into a new cluster or directory";
 
+const STAYS_CLOSED: &str =
+    "an earlier hand-over closed the source. If no client uses the destination yet, `quoratectl alarm disarm` opens it";
+
 /// Both clusters, and how far the way between them is.
 struct Migration {
     from: Client,
@@ -85,6 +88,8 @@ struct Migration {
     spool: Spool,
     /// The destination keeps its leases by itself.
     held: bool,
+    /// An earlier run closed the source and replayed all of it, so clients may have moved.
+    may_be_handed_over: bool,
     /// Where clients are to go, for people.
     next: String,
     progress: Progress,
@@ -201,9 +206,7 @@ async fn migrate(
     let followed = match followed {
         // Only the user knows whether clients have moved to the destination.
         Err(CommandError { code, message }) if matches!(timeout(REPORT, cluster::is_closed(&from)).await, Ok(Ok(true))) => {
-            let advice =
-                "An earlier hand-over closed the source: if no client uses the destination yet, `quoratectl alarm disarm` opens it";
-            return Err(CommandError { code, message: Some(format!("{}. {advice}", message.unwrap_or_default())) });
+            return Err(CommandError { code, message: Some(format!("{}; {STAYS_CLOSED}", message.unwrap_or_default())) });
         }
         followed => followed?,
     };
@@ -244,7 +247,8 @@ async fn catch_up(
         return Ok(None);
     };
     let most = usize::try_from(flags.uint("max-txn-ops")).unwrap_or(usize::MAX);
-    let mut migration = Migration::open(from, to, start, most, next, progress).await?;
+    let may_be_handed_over = closed && start.0 == cluster::revision(&from).await?;
+    let mut migration = Migration { may_be_handed_over, ..Migration::open(from, to, start, most, next, progress).await? };
     let hint = match (std::io::stdin().is_terminal(), flags.given("to")) {
         (true, _) => "press Enter",
         (false, true) => "run the same command with --cutover",
@@ -293,7 +297,7 @@ async fn begin(
     if there > newest && closed {
         return Ok(None);
     }
-    if there <= 1 && newest > 1 {
+    if there <= 1 && (newest > 1 || (!closed && !users::are_equal(from, to).await?)) {
         if closed {
             cluster::open(from).await?;
         }
@@ -371,7 +375,17 @@ impl Migration {
         let held = hold(&to, HOLD).await?;
         cluster::clear_nospace(&to).await?;
         let leases = Leases::open(from.clone(), to.clone(), held).await?;
-        Ok(Self { replay: Replay::new(to.clone(), most, start), from, to, leases, spool, held, next, progress })
+        Ok(Self {
+            replay: Replay::new(to.clone(), most, start),
+            from,
+            to,
+            leases,
+            spool,
+            held,
+            may_be_handed_over: false,
+            next,
+            progress,
+        })
     }
 
     /// Follows the source; true when it is to be handed over from here, false when another command does that.
@@ -379,7 +393,7 @@ impl Migration {
         let (mut report, mut kept) = (interval(REPORT), Instant::now());
         // What it takes to look around must leave time for the way.
         report.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut told = std::pin::pin!(told());
+        let (mut told, mut newest) = (std::pin::pin!(told()), i64::MAX);
         loop {
             tokio::select! {
                 answer = self.spool.next() => self.take(answer?).await?,
@@ -395,9 +409,11 @@ impl Migration {
                         self.keep().await?;
                         kept = Instant::now();
                     }
-                    let behind = cluster::revision(&self.from).await? - self.replay.confirmed;
+                    let earlier = std::mem::replace(&mut newest, cluster::revision(&self.from).await?);
+                    let behind = newest - self.replay.confirmed;
                     self.progress.state("Following", &[("revision", self.replay.confirmed), ("behind", behind)])?;
-                    if wanted && behind <= CLOSE {
+                    // A few revisions can be large, so the copy must also have everything from before the previous report.
+                    if wanted && behind <= CLOSE && self.replay.confirmed >= earlier.min(newest) {
                         self.keep().await?;
                         return Ok(true);
                     }

@@ -87,6 +87,9 @@ impl Report {
     /// Checks a running destination.
     pub async fn add_destination(&mut self, to: &Client) -> CommandResult {
         self.add(cluster::leader(to).await.map(|_| "the destination's leader is among its endpoints".into()));
+        if cluster::is_closed(to).await? || cluster::alarms(to).await?.iter().any(|alarm| alarm.alarm() == AlarmType::Corrupt) {
+            self.fail("the destination has a CORRUPT alarm, and would reject writes");
+        }
         let status = answered(async || to.status(StatusRequest {}).await).await?;
         // A copy that exists shows its real size. The source's also counts free space within its pages.
         let is_empty = status.header.is_none_or(|header| header.revision <= 1);

@@ -8,17 +8,20 @@ use quorate_client::{Client, Code, Error};
 use super::cluster::answered;
 use crate::failure::{self, CommandResult};
 
-/// Fails if authentication, users or roles differ.
-pub async fn compare(from: &Client, to: &Client) -> CommandResult {
-    let is_equal = match (status(from).await, status(to).await) {
-        (Ok(source), Ok(destination)) => source == destination,
+/// Returns true if authentication, users and roles are the same.
+pub async fn are_equal(from: &Client, to: &Client) -> Result<bool, Error> {
+    match (status(from).await, status(to).await) {
+        (Ok(source), Ok(destination)) => Ok(source == destination),
         // etcd 3.4 has no AuthStatus.
-        (Err(error), _) | (_, Err(error)) if error.code() == Some(Code::Unimplemented) => list(from).await? == list(to).await?,
-        (Err(error), _) | (_, Err(error)) => return Err(error.into()),
-    };
-    let text = "users or roles changed at the source after they were copied: make the same changes at the destination, then run this \
-        command again";
-    if is_equal { Ok(()) } else { Err(failure::error(text)) }
+        (Err(error), _) | (_, Err(error)) if error.code() == Some(Code::Unimplemented) => Ok(list(from).await? == list(to).await?),
+        (Err(error), _) | (_, Err(error)) => Err(error),
+    }
+}
+
+/// Fails unless [`are_equal`] holds.
+pub async fn compare(from: &Client, to: &Client) -> CommandResult {
+    let text = "users or roles changed after they were copied: make the same changes in both clusters, then run this command again";
+    if are_equal(from, to).await? { Ok(()) } else { Err(failure::error(text)) }
 }
 
 /// Returns whether authentication is on, and how often users and roles have changed.

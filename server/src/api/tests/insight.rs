@@ -87,8 +87,8 @@ async fn activity_adds_up() {
         kv.range(get("/app/x")).await.unwrap();
         kv.put(put("", "refused")).await.unwrap_err();
     }
-    let (mut pods, mut reads, mut all) = (insight::Calls::default(), 0, 0);
-    while pods.writes < 10 || reads < 10 {
+    let (mut pods, mut reads, mut all, mut failed) = (insight::Calls::default(), 0, 0, 0);
+    while pods.writes < 10 || reads < 10 || failed < 10 {
         let answer = told.message().await.unwrap().unwrap();
         all += answer.total.unwrap().writes;
         assert!(answer.milliseconds >= 300 && answer.watchers == 1, "{answer:?}");
@@ -104,7 +104,10 @@ async fn activity_adds_up() {
                     assert_eq!(group.watchers, 0);
                     reads += calls.reads;
                 }
-                _ => assert_eq!(calls, insight::Calls::default()),
+                _ => {
+                    failed += calls.failed;
+                    assert_eq!(calls, insight::Calls { failed: calls.failed, ..Default::default() });
+                }
             }
         }
     }

@@ -123,19 +123,20 @@ async fn through_a_pipe() {
     let mut other_hash = own.clone();
     *other_hash.last_mut().unwrap() ^= 4;
     for (name, bytes, cause) in [
-        ("empty", Vec::new(), "truncated"),
+        ("empty", Vec::new(), "the file is empty"),
         ("the end is missing", own[..own.len() - 700].to_vec(), "truncated"),
         ("the sha256 is missing", own[..own.len() - 32].to_vec(), "there is no sha256 at its end"),
         ("a bit", changed, "checksum"),
         ("a bit of the sha256", other_hash, "expected sha256 differs"),
         ("more than all", [&own[..], b"x"].concat(), "data after its end"),
         ("of a later cluster", saved(99, None).await, "newer"),
-        ("one of etcd", etcd, "not a snapshot of quorate"),
     ] {
         let refused = restore(bytes).unwrap_err();
         assert!(refused.contains(cause), "{name}: {refused}");
         assert!(!data.exists(), "{name}");
     }
+    restore(etcd).unwrap();
+    std::fs::remove_dir_all(&data).unwrap();
     restore(own).unwrap();
     assert!(data.join("member").exists());
 }

@@ -71,6 +71,8 @@ fn there_and_back(etcd: &Path) {
     put(&group, "after the conversion");
     group.kill(0);
     refusal(&mut group, etcd.into(), &[]);
+    let elsewhere = group.scratch.path().join("wal");
+    refusal(&mut group, etcd.into(), &["--wal-dir", text(&elsewhere)]);
     serve(&mut group, program(), &[CONVERT]);
     wait(async { fill(&mut client(&group, 0), 2).await });
     let ((expected, term), leases) = (state(&group), ctl(&group, 0, &["lease", "timetolive", "ca", "--keys"]));
@@ -212,4 +214,61 @@ fn v2_keys_are_reported() {
         serve(&mut group, program(), &[CONVERT]);
         assert!(group.log(0).contains("/network/config"), "{}", group.log(0));
     }
+}
+
+#[test]
+#[ignore = "needs a real etcd"]
+fn transaction_that_only_etcd_3_4_permits_is_not_dropped() {
+    let mut group = Group::new(1);
+    serve(&mut group, old_etcd(), &["--bcrypt-cost=4"]);
+    let setup = "user add root:pw,user grant-role root root,user add guest:pw,role add w,role grant-permission w write k,\
+        user grant-role guest w,auth enable,--user=root:pw put k old";
+    setup.split(',').for_each(|line| drop(ctl(&group, 0, &line.split(' ').collect::<Vec<_>>())));
+    group.stop(0);
+    serve(&mut group, old_etcd(), &[LAZY_DATABASE]);
+    let script = r#"printf '\nput k new --prev-kv\n\n\n' | "$0" --endpoints "$1" --user guest:pw txn"#;
+    assert!(Command::new("sh").args(["-c", script, text(&etcd("etcdctl")), &group.places[0].client]).status().unwrap().success());
+    group.kill(0);
+    assert!(refusal(&mut group, program(), &[CONVERT]).contains("write one key"));
+
+    serve(&mut group, old_etcd(), &[]);
+    ctl(&group, 0, &["--user=root:pw", "put", "one", "key"]);
+    // etcd 3.4 keeps this rejected change in its WAL.
+    let mut add = Command::new(etcd("etcdctl"));
+    add.args([
+        "--endpoints",
+        &group.places[0].client,
+        "--user=root:pw",
+        "member",
+        "add",
+        "x",
+        "--peer-urls",
+        &group.places[0].peer,
+    ]);
+    assert!(!add.output().unwrap().status.success());
+    group.stop(0);
+    serve(&mut group, program(), &[CONVERT]);
+    assert_eq!(ctl(&group, 0, &["--user=root:pw", "get", "k"]), "k\nnew\n");
+}
+
+#[test]
+#[ignore = "needs a real etcd"]
+fn closed_source_of_a_migration_stays_closed() {
+    let mut group = Group::new(2);
+    serve(&mut group, etcd("etcd"), &[]);
+    super::start(&mut group, 1);
+    // A source without keys still has users to copy.
+    ctl(&group, 0, &["user", "add", "first:pw"]);
+    let cut_over = |group: &Group| super::live::migrate(group, &[0], &[1], &["--cutover"]);
+    super::live::moved(&cut_over(&group).output().unwrap());
+    assert_eq!(ctl(&group, 1, &["user", "list"]), "first\n");
+    ctl(&group, 1, &["user", "add", "second:pw"]);
+    super::live::refused(cut_over(&group), "an earlier hand-over closed the source");
+    assert!(super::live::is_closed(&group, 0));
+    group.stop(0);
+    assert!(refusal(&mut group, program(), &[CONVERT]).contains("CORRUPT"));
+
+    let archive = group.scratch.path().join("data.tar");
+    assert!(Command::new("tar").args(["-cSf", text(&archive), "-C", text(group.dir(0)), "."]).status().unwrap().success());
+    assert!(String::from_utf8_lossy(&offline(&["snapshot", "status", text(&archive)]).stderr).contains("pass that directory"));
 }
