@@ -193,6 +193,20 @@ into_a_directory() {
     serve taken docs/operations.md "--data-dir /var/lib/quorate$" "s#--data-dir .*#--data-dir $work/etcd.new#" &&
     within 30 quoratectl put after it && shows single quoratectl get from && stop taken
 }
+# The same for an etcd whose user root has only a certificate.
+into_a_directory_as_root() {
+  local root="--endpoints https://127.0.0.1:2379 --cacert ca.crt --cert root.crt --key root.key"
+  local tls="--listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379"
+  tls+=" --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --client-cert-auth"
+  openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout root.key -out root.csr -subj /CN=root &&
+    openssl x509 -req -in root.csr -CA ca.crt -CAkey ca.key -days 3 -out root.crt -extfile <(echo extendedKeyUsage=clientAuth) || return 1
+  etcd --data-dir rooted $tls >rooted.log 2>&1 &
+  echo $! >rooted.pid
+  within 30 quoratectl $root put from root && quoratectl $root user add root --no-password && quoratectl $root auth enable &&
+    shows "handed over" run docs/migration.md "--to-data-dir" "s/client[.]/root./g; s/etcd[.]new/rooted.new/; s/$/ --cutover/" && stop rooted &&
+    serve rooted docs/operations.md "--data-dir /var/lib/quorate$" "s#--data-dir .*#--data-dir rooted.new $tls#" &&
+    within 30 shows root quoratectl $root get from && ! quoratectl --endpoints https://127.0.0.1:2379 $keys_named get from && stop rooted
+}
 # A single etcd is converted in place, and back with a later write.
 in_place() {
   local there="s#--data-dir [^ ]*#--data-dir $work/in-place#"
@@ -252,6 +266,7 @@ check "from etcd, by a snapshot" from_etcd
 check "from one cluster to another while it runs" live
 check "a standby takes over" standby
 check "from one etcd into a data directory" into_a_directory
+check "the same with root by certificate" into_a_directory_as_root
 check "one etcd in place, and back" in_place
 check "back to etcd" back_to_etcd
 check "every command line of the manual was run" whole

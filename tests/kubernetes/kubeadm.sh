@@ -152,12 +152,13 @@ runs() {
 
 # measured NAME COMMAND...: runs the command as a check, and prints the longest time without a successful read.
 measured() {
+  sed -n 's/^ *client-\(certificate\|key\)-data: //p' node1/etc/kubernetes/admin.conf | base64 -d >admin.pem
   while sleep 0.2; do
-    curl -sfm 1 -o /dev/null --cacert "$pki/ca.crt" --cert "$pki/apiserver-kubelet-client.crt" --key "$pki/apiserver-kubelet-client.key" \
+    curl -sfm 1 -o /dev/null --cacert "$pki/ca.crt" --cert admin.pem \
       https://10.90.0.11:6443/api/v1/namespaces/default/configmaps/before && date +%s.%N
   done >reads &
   local prober=$!
-  sleep 2
+  check "the probe reads" within 30 test -s reads
   check "$@"
   sleep 2
   kill "$prober"
@@ -175,7 +176,7 @@ back_one() {
 # Without its conversion, etcd must not serve: its own files are stale, and an empty store would be worse.
 etcd_refuses() {
   cp -a node1/var/lib/etcd copy &&
-    ! timeout 30 "$ETCD_DIR/etcd" --data-dir copy >copy.log 2>&1 && grep -q 'wal: file not found' copy.log
+    ! timeout 30 "$ETCD_DIR/etcd" --data-dir copy >copy.log 2>&1 && grep -q 'snapshot directory' copy.log
 }
 switch() {
   machines 1

@@ -7,5 +7,5 @@ isolate "$@"
 mkdir path
 printf '#!/bin/sh\nexec %s --enable-v2 "$@" 2>>%s\n' "$bin/quorate" "$PWD/members.log" >path/etcd
 chmod +x path/etcd
-PATH=$PWD/path:$PATH PYTHONPATH=$packages/src:$PYTHONPATH timeout 900 /usr/bin/python3 -m pytest -q -p no:cacheprovider --tb=short \
+PATH=$PWD/path:$PATH PYTHONPATH=$packages/src:$PYTHONPATH timeout 900 /usr/bin/python3 -m pytest -q -p no:cacheprovider --tb=short --disable-warnings \
   "$packages/src/etcd/tests/integration/test_simple.py"
