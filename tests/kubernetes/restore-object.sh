@@ -27,6 +27,8 @@ create() {
 # Without controllers, finalizers would keep the objects.
 delete() {
   local resource
+  # The other Services leave their addresses allocated.
+  k delete service fixed || return 1
   for resource in persistentvolumeclaims secrets services/specs services/endpoints jobs configmaps pods example.com/orders; do
     lab exec "$ctl" del --prefix "/registry/$resource/shop/" || return 1
   done
@@ -40,6 +42,7 @@ restored() {
   is pvc/data .spec.volumeName disk && is pvc/data .metadata.annotations '' && is pv/disk .spec.claimRef.uid '' &&
     is secret/password .data.password "$(printf generated | base64)" && is secret/token .data.token '' &&
     is endpoints/external '.subsets[0].addresses[0].ip' 192.0.2.1 && is job/report .kind Job &&
+    is service/fixed .spec.clusterIP 10.92.0.53 &&
     is configmap/large .data.large "$(<large)" && is order/first .spec.count 3
 }
 reported() {

@@ -67,3 +67,8 @@ spec:
   scope: Namespaced
   names: {kind: Order, plural: orders}
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: fixed, namespace: shop}
+spec: {clusterIP: 10.92.0.53, ports: [{port: 53}]}

@@ -19,6 +19,9 @@ const JOB_LABELS: &[&str] = &["controller-uid", "batch.kubernetes.io/controller-
 
 /// Removes the status, and the generated fields that the API server rejects or that refer to old UIDs.
 pub fn make_anew(object: &mut Value) {
+    if has_allocated_address(object) {
+        remove(object, "/spec", &["clusterIP", "clusterIPs"]);
+    }
     remove(object, "", &["status"]);
     remove(object, "/metadata", METADATA);
     let text = |field: &str| object[field].as_str().unwrap_or_default().to_owned();
@@ -44,6 +47,16 @@ pub fn make_anew(object: &mut Value) {
         }
         _ => {}
     }
+}
+
+/// Returns true for a Service whose address no client chose. Another Service may have that address by now.
+fn has_allocated_address(object: &Value) -> bool {
+    let sets_address =
+        |manager: &Value| ["f:clusterIP", "f:clusterIPs"].iter().any(|field| manager["fieldsV1"]["f:spec"][field].is_object());
+    object["apiVersion"] == "v1"
+        && object["kind"] == "Service"
+        && object["spec"]["clusterIP"] != "None"
+        && object["metadata"]["managedFields"].as_array().is_some_and(|managers| !managers.iter().any(sets_address))
 }
 
 fn remove(object: &mut Value, pointer: &str, names: &[&str]) {
