@@ -169,6 +169,8 @@ an_api_server() {
   stage definitions env LAB_SERVER="$server" tests/e2e/definitions.sh
   stage decode env LAB_SERVER="$server" tests/kubernetes/decode.sh "$ctl"
   stage restore-object env LAB_SERVER="$server" tests/kubernetes/restore-object.sh "$ctl"
+  stage full-store env LAB_SERVER="$server" tests/kubernetes/full-store.sh "$ctl"
+  stage full-store-3 env LAB_MEMBERS=3 LAB_SERVER="$server" tests/kubernetes/full-store.sh "$ctl"
   stage kubernetes-tls-3 env LAB_MEMBERS=3 LAB_TLS=1 LAB_SERVER="$server" tests/kubernetes/apiserver.sh
   stage kubernetes-migration env LAB_SERVER="$server" tests/kubernetes/migration.sh
   stage live-migration env LAB_SERVER="$server" tests/kubernetes/live-migration.sh

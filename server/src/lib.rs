@@ -14,6 +14,7 @@ pub mod net;
 pub mod nospace_alarm;
 pub mod peer;
 pub mod proxy;
+pub mod quota_protection;
 pub mod startup;
 pub mod telemetry;
 pub mod tools;

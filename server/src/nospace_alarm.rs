@@ -26,21 +26,33 @@ impl Watch {
 }
 
 /// Runs until the node stops.
-pub async fn run(node: NodeHandle, quota: Option<u64>) {
+pub async fn run(node: NodeHandle, quota: Option<u64>, protection: Option<bool>) {
     let quota = quota.unwrap_or(u64::MAX);
     let (mut watch, mut ticks) = (Watch { quota, peak: u64::MAX }, tokio::time::interval(EVERY));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let usage = node.store().quota_usage();
-        if !watch.look(usage, node.shared().has_automatic_nospace_alarm()) || !node.status().is_leader {
+        let has_alarm = node.shared().has_automatic_nospace_alarm();
+        // Quota protection replaces the alarm, which an older build or a restored backup may have left.
+        let is_due = watch.look(usage, has_alarm) || (has_alarm && crate::quota_protection::is_on(protection, node.store()));
+        if !is_due || !node.status().is_leader {
             continue;
         }
         let mut alarm = Alarm { member: 0, ..Default::default() };
         alarm.set_action(AlarmAction::Clear);
         alarm.set_kind(AlarmKind::Nospace);
         match node.propose(Command { op: Some(Op::Alarm(alarm)) }).await {
-            Ok(_) => tracing::info!(usage, quota, "disk space is available again; cleared the no-space alarm"),
+            Ok(_) => tracing::info!(
+                usage,
+                quota,
+                "{}",
+                if usage < quota {
+                    "disk space is available again; cleared the no-space alarm"
+                } else {
+                    "cleared the no-space alarm"
+                }
+            ),
             Err(ProposeError::Stopped) => return,
             Err(e) => tracing::warn!(error = %e, "cannot clear the no-space alarm"),
         }

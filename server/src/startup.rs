@@ -144,7 +144,8 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     let mut upkeep = JoinSet::new();
     upkeep.spawn(version_monitor::run(node.clone(), sockets.dial.clone(), member.version, config.downgrade_check_interval));
     upkeep.spawn(crate::compactor::run(node.clone(), config.auto_compaction));
-    upkeep.spawn(crate::nospace_alarm::run(node.clone(), config.quota_bytes));
+    upkeep.spawn(crate::nospace_alarm::run(node.clone(), config.quota_bytes, config.quota_protection));
+    upkeep.spawn(crate::quota_protection::run(node.clone(), config.quota_bytes, config.quota_protection));
     tracing::info!("ready to serve client requests");
     notify_ready();
     memory::give_back();

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 /// Each module of a member, and those that it may know. `types` and the standard library are everybody's. Those of the crate `core` know
 /// nothing of the server's.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("api", &["auth", "net", "lease", "mvcc", "node", "state", "telemetry", "watch"]),
+    ("api", &["auth", "net", "lease", "mvcc", "node", "quota_protection", "state", "telemetry", "watch"]),
     ("auth", &["engine"]),
     ("engine", &["env"]),
     ("bolt", &[]),
@@ -45,6 +45,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "peer",
             "snapshot",
             "nospace_alarm",
+            "quota_protection",
             "state",
             "telemetry",
             "v2",
@@ -53,7 +54,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("snapshot", &["engine", "bolt", "env", "mvcc"]),
-    ("nospace_alarm", &["node"]),
+    ("nospace_alarm", &["node", "quota_protection"]),
+    ("quota_protection", &["mvcc", "node"]),
     ("state", &["auth", "engine", "env", "lease", "mvcc"]),
     ("telemetry", &["net"]),
     ("types", &[]),

@@ -311,6 +311,11 @@ impl Store {
         self.holds.hold(name, revision, self.quota_usage(), now)
     }
 
+    /// Lets sweeps up to `revision` start despite any [`Store::hold`]. An owner that is behind finds a gap.
+    pub fn release_holds(&self, revision: i64) {
+        self.holds.swept(revision);
+    }
+
     /// True when a sweep up to `target` may go on; from then on it counts as begun.
     pub(crate) fn may_sweep_to(&self, target: i64, now: Instant) -> bool {
         self.holds.may_sweep_to(target, self.quota_usage(), now)

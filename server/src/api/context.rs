@@ -54,6 +54,8 @@ pub struct ApiContext {
     versions: ClientVersions,
     /// Who follows what clients ask.
     pub(super) listeners: Listeners,
+    /// A write waited for space in vain, and none has fit the quota since. Further writes do not wait.
+    pub(super) is_full: std::sync::atomic::AtomicBool,
 }
 
 /// Whether a learner, which has no vote and may lag, serves the call.
@@ -70,7 +72,7 @@ impl ApiContext {
     pub fn new(context: Context, limits: Limits) -> ApiContext {
         let versions = ClientVersions::new(context.metrics.clone());
         context.store.set_quota(u64::try_from(limits.quota_bytes).unwrap_or(u64::MAX));
-        ApiContext { context, limits, versions, listeners: Listeners::default() }
+        ApiContext { context, limits, versions, listeners: Listeners::default(), is_full: false.into() }
     }
 
     /// Runs a unary method. `learner` looks at the message, since a learner serves some requests of a method and not others.

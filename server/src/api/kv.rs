@@ -181,7 +181,7 @@ fn range_response(result: RangeResult, header: pb::ResponseHeader) -> pb::RangeR
 }
 
 async fn put(ctx: &ApiContext, caller: Caller, request: pb::PutRequest) -> Answered<pb::PutResponse> {
-    ctx.check_quota(quota::put_cost(&request)).await?;
+    ctx.check_quota(&caller, quota::put_cost(&request), || vec![&request]).await?;
     match ctx.propose(&caller, entry::command::Op::Put(decode::put(request)?)).await? {
         (ApplyResult::Put { prev, stored: None }, header) => Ok(pb::PutResponse { header: Some(header), prev_kv: prev }.into()),
         (ApplyResult::Put { stored, .. }, header) => {
@@ -214,7 +214,7 @@ pub async fn txn(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> R
 }
 
 async fn txn_with_lists(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> Answered<pb::TxnResponse> {
-    ctx.check_quota(quota::txn_cost(&request)).await?;
+    ctx.check_quota(&caller, quota::txn_cost(&request), || super::quota_reserve::puts_of(&request)).await?;
     let txn = decode::txn(request, ctx.limits.max_txn_ops)?;
     if decode::is_read_only(&txn) {
         return read_txn(ctx, caller, txn).await;

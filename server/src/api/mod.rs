@@ -33,6 +33,7 @@ pub mod maintenance;
 pub mod migration;
 mod overlap;
 pub mod quota;
+mod quota_reserve;
 pub mod snapshot;
 pub mod status;
 pub mod stream;
@@ -127,6 +128,8 @@ pub struct Limits {
     pub max_txn_ops: usize,
     /// Space quota in bytes (`--quota-backend-bytes`, its default filled in); negative turns it off.
     pub quota_bytes: i64,
+    /// `--quota-protection`; `None` is `auto`.
+    pub quota_protection: Option<bool>,
     /// One election timeout (`--election-timeout`).
     pub election_timeout: Duration,
     /// A unary call that takes longer is named in the log (`--warning-unary-request-duration`).

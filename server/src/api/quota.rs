@@ -4,9 +4,12 @@
 //! In: the request as the client sent it, because etcd weighs it before it checks anything else about it. Out: pass, or `NoSpace`.
 //! Costs are etcd's: 256 bytes and key and value for a put, 64 for a lease, the dearer branch for a transaction.
 
+use std::sync::atomic::Ordering;
+
 use quorate_proto::{entry, etcdserverpb as pb};
 
-use super::{ApiContext, status::ApiError};
+use super::{ApiContext, Caller, status::ApiError};
+use crate::quota_protection;
 
 const PUT_OVERHEAD: u64 = 256;
 const LEASE_COST: u64 = 64;
@@ -37,11 +40,26 @@ pub fn lease_cost() -> u64 {
 }
 
 impl ApiContext {
-    /// Refuses what would not fit, and raises this member's alarm for it. A cost of nothing always fits.
-    pub async fn check_quota(&self, cost: u64) -> Result<(), ApiError> {
+    /// Rejects a write that does not fit and raises this member's alarm, unless the store has quota
+    /// protection. A cost of 0 always fits. `puts` returns the request's puts.
+    pub async fn check_quota<'a>(
+        &self,
+        caller: &Caller,
+        cost: u64,
+        puts: impl FnOnce() -> Vec<&'a pb::PutRequest>,
+    ) -> Result<(), ApiError> {
         let Ok(quota) = u64::try_from(self.limits.quota_bytes) else { return Ok(()) };
-        if cost == 0 || self.context.store.quota_usage().saturating_add(cost) < quota {
+        if cost == 0 {
             return Ok(());
+        }
+        if self.context.store.quota_usage().saturating_add(cost) < quota {
+            if self.is_full.load(Ordering::Relaxed) {
+                self.is_full.store(false, Ordering::Relaxed);
+            }
+            return Ok(());
+        }
+        if quota_protection::is_on(self.limits.quota_protection, &self.context.store) {
+            return Box::pin(self.admit_to_reserve(caller, puts(), cost, quota)).await;
         }
         let member = self.context.node.status().member_id;
         let raised =

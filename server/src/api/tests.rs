@@ -186,6 +186,7 @@ impl World {
             max_request_bytes: 1536 * 1024,
             max_txn_ops: 128,
             quota_bytes: 2 << 30,
+            quota_protection: None,
             election_timeout: Duration::from_millis(100),
             slow_call: Duration::from_secs(60),
             slow_read: Duration::from_secs(60),

@@ -113,6 +113,12 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         max_learners: at_most(s.int("max-learners")?, "max-learners")?,
         force_new_cluster,
         quota_bytes: quota(s, warnings)?,
+        quota_protection: match s.text("quota-protection").to_ascii_lowercase().as_str() {
+            "auto" => None,
+            "on" | "true" => Some(true),
+            "off" | "false" => Some(false),
+            other => return Err(ConfigError::refused("quota-protection", format!("unknown value {other:?}; use auto, on or off"))),
+        },
         max_txn_ops: txn_ops(s, warnings)?,
         max_request_bytes: request_bytes(s, warnings)?,
         max_concurrent_streams: u32::try_from(s.uint("max-concurrent-streams")?).ok().filter(|n| *n != 0 && *n != u32::MAX),

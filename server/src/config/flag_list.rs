@@ -141,6 +141,7 @@ pub(super) static FLAGS: &[Flag] = &[
     row("bootstrap-config", Group::Own, Kind::Text, "", Effect::Honoured, "JSON file that lists the first members; replaces --initial-cluster"),
     row("check-config", Group::Own, Kind::Bool, "false", Effect::Honoured, "Check all settings and the files they name, then exit"),
     row("enable-v2", Group::Own, Kind::Bool, "false", Effect::Honoured, "Serve the keys API of etcd's v2 under /v2/keys, on v3 data below the prefix /_v2/"),
+    row("quota-protection", Group::Own, Kind::Text, "auto", Effect::Honoured, "Compact near the quota, and admit updates and Lease renewals above it: on, off, or auto (on for Kubernetes)"),
     row("convert-etcd-data", Group::Own, Kind::Bool, "false", Effect::Honoured, "Convert a single-member etcd's data directory at startup, and keep etcd's files in member.etcd"),
     row("unix-clients-as-root", Group::Own, Kind::Bool, "false", Effect::Honoured, "Treat clients without credentials on a Unix socket as the user root"),
     row("cert-scope", Group::Own, Kind::Text, "", Effect::Honoured, "This cluster's domain NAME-peer.NAMESPACE.svc; certificates issued for another such domain are rejected"),

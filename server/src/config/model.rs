@@ -61,6 +61,8 @@ pub struct Config {
 
     /// Bytes the data may grow to; `None` is no bound.
     pub quota_bytes: Option<u64>,
+    /// `None` turns it on for a store that Kubernetes uses.
+    pub quota_protection: Option<bool>,
     /// Operations in one transaction; 0 refuses every transaction with any.
     pub max_txn_ops: usize,
     /// Bytes of one client request, > 0.

@@ -1,0 +1,120 @@
+//! Admits the writes that keep Kubernetes operable when its store is at the quota.
+//!
+//! A reserve of 10% above the quota is open to writes by their priority. No alarm is raised, because
+//! an alarm rejects every put. The decision is local to the member that receives the request.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use quorate_proto::{entry, etcdserverpb as pb};
+
+use super::{ApiContext, Caller, status::ApiError};
+use crate::mvcc::Store;
+use crate::quota_protection::COMPACTION_KEY;
+
+/// The growth of an object that still counts as an update. Deleting a namespace adds about 2 KiB to it.
+const MAX_GROWTH_BYTES: usize = 4096;
+/// The stored size of each put's key is read on the connection's thread. Kubernetes writes one key at a time.
+const MAX_PUTS: usize = 8;
+/// How long a write waits for the leader's compaction to free space.
+const MAX_WAIT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A write's priority, as the usage up to which it is admitted, in percent of the quota. A class that
+/// exhausts its part of the reserve leaves room for the higher ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    Growth = 100,
+    SmallGrowth = 105,
+    NoGrowth = 108,
+    Renewal = 110,
+}
+
+/// Returns the priority of `put`. `stored_bytes` is the size of the key's current value.
+fn priority(put: &pb::PutRequest, stored_bytes: Option<usize>) -> Priority {
+    let is_small_with =
+        |part: &[u8]| put.value.len() <= MAX_GROWTH_BYTES && put.key.windows(part.len()).any(|window| window == part);
+    match stored_bytes {
+        _ if is_small_with(COMPACTION_KEY) || is_small_with(b"/masterleases/") => Priority::Renewal,
+        Some(_) if is_small_with(b"/leases/") => Priority::Renewal,
+        Some(bytes) if put.value.len() <= bytes => Priority::NoGrowth,
+        Some(bytes) if put.value.len() <= bytes + MAX_GROWTH_BYTES => Priority::SmallGrowth,
+        // An API server creates its own Lease when it starts.
+        None if is_small_with(b"/leases/kube-system/") => Priority::NoGrowth,
+        None if is_small_with(b"/leases/") => Priority::SmallGrowth,
+        _ => Priority::Growth,
+    }
+}
+
+fn stored_bytes(store: &Store, put: &pb::PutRequest) -> Option<usize> {
+    let found = store.range(&entry::Range { key: put.key.clone(), ..Default::default() }).ok()?;
+    Some(found.kvs.first()?.decode().ok()?.value.len())
+}
+
+/// Returns the puts in all branches of `txn`.
+pub(super) fn puts_of(txn: &pb::TxnRequest) -> Vec<&pb::PutRequest> {
+    use pb::request_op::Request;
+    let requests = txn.success.iter().chain(&txn.failure).filter_map(|op| op.request.as_ref());
+    requests
+        .flat_map(|request| match request {
+            Request::RequestPut(put) => vec![put],
+            Request::RequestTxn(nested) => puts_of(nested),
+            _ => Vec::new(),
+        })
+        .collect()
+}
+
+impl ApiContext {
+    /// Admits a write that does not fit `quota` if its priority allows it, or when a compaction makes
+    /// room. A lease grant has no `puts`.
+    pub(super) async fn admit_to_reserve(
+        &self,
+        caller: &Caller,
+        puts: Vec<&pb::PutRequest>,
+        cost: u64,
+        quota: u64,
+    ) -> Result<(), ApiError> {
+        let store = &self.context.store;
+        // The outcome reveals the size of a value, so it must not depend on keys that the caller cannot read.
+        let keys: Vec<(&[u8], &[u8])> = puts.iter().map(|put| (&put.key[..], &[][..])).collect();
+        let mut lowest = Priority::Growth;
+        if puts.len() <= MAX_PUTS && self.allow_reads(caller, keys).await.is_ok() {
+            lowest = puts.iter().map(|put| priority(put, stored_bytes(store, put))).min().unwrap_or(Priority::Renewal);
+        }
+        let (limit, began) = (quota.saturating_mul(lowest as u64) / 100, Instant::now());
+        while store.quota_usage().saturating_add(cost) >= limit {
+            if began.elapsed() >= MAX_WAIT && !self.is_full.swap(true, Ordering::Relaxed) {
+                tracing::warn!(usage = store.quota_usage(), quota, "the store is at its quota; rejecting writes that add data");
+            }
+            if self.is_full.load(Ordering::Relaxed) {
+                return Err(ApiError::NoSpace);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renewals_rank_above_updates_and_updates_above_growth() {
+        for (key, bytes, stored, expected) in [
+            ("compact_rev_key", 5, None, Priority::Renewal),
+            ("/registry/masterleases/10.0.0.1", 150, None, Priority::Renewal),
+            ("/tenant/leases/kube-node-lease/n1", 510, Some(500), Priority::Renewal),
+            ("/registry/leases/kube-system/apiserver-x", 500, None, Priority::NoGrowth),
+            ("/registry/pods/a/p", 90_000, Some(90_000), Priority::NoGrowth),
+            ("/registry/pods/a/p", 94_096, Some(90_000), Priority::SmallGrowth),
+            ("/registry/leases/kube-node-lease/n2", 500, None, Priority::SmallGrowth),
+            ("/registry/pods/a/p", 94_097, Some(90_000), Priority::Growth),
+            ("/registry/leases/a/large", 90_000, Some(500), Priority::Growth),
+            ("/registry/pods/a/q", 10, None, Priority::Growth),
+        ] {
+            let put = pb::PutRequest { key: key.into(), value: vec![0; bytes].into(), ..Default::default() };
+            assert_eq!(priority(&put, stored), expected, "{key} {bytes}");
+        }
+    }
+}
