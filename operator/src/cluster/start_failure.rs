@@ -6,7 +6,7 @@ use kube::{Client, ResourceExt};
 use super::agent_job::held;
 use super::observe::{self, ObservedObjects};
 use super::validate::ValidatedCluster;
-use super::view::{ClusterView, Seconds};
+use super::view::{ClusterView, Kind, Operation, Seconds};
 use super::{build, dry_run, volumes};
 use crate::kubernetes;
 
@@ -32,13 +32,15 @@ pub(super) async fn find(
     observed: &ClusterView,
 ) -> Option<StartFailure> {
     let mut first = None;
+    let may_have_deleted_a_pod =
+        |operation: &Operation| operation.kind != Kind::Form && observed.now - operation.step_started < GRACE;
     for slot in 0..observed.replicas() {
         let claim = objects.claims.get(&slot);
         let failure = match objects.pods.get(&slot) {
             Some(_) if observed.pod(slot).is_some_and(|pod| pod.ready || pod.terminating) => None,
             Some(pod) => of_pod(client, cluster, pod, claim, observed.now).await,
             // The quota of a pod that was just deleted is not free yet.
-            None if observed.operation.as_ref().is_some_and(|operation| observed.now - operation.step_started < GRACE) => None,
+            None if observed.operation.as_ref().is_some_and(may_have_deleted_a_pod) => None,
             None => rejection(client, cluster, objects, claim.is_none()).await.map(|cause| (cause, true)),
         };
         let Some((cause, needs_action)) = failure else { continue };
