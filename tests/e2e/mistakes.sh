@@ -107,6 +107,8 @@ claim_template_survives_a_restore() {
   store_here && own 'replicas=1,storage.storageClassName=node-local' && take_keys && fill 1 5 && backed_up lone && uid=$(uid_of statefulset lone) &&
     change '{"storage":{"storageClassName":null,"selector":{"matchLabels":{}}}}' && within 30 replaced statefulset lone "$uid" && within 30 settled 1 &&
     uid=$(uid_of statefulset lone) && still 6 is "$uid" uid_of statefulset lone && change '{"storage":{"selector":null}}' && within 30 settled 1 || return 1
+  # The pod keeps an owner while its StatefulSet is replaced.
+  k get pod lone-0 -o 'jsonpath={.metadata.ownerReferences[*].kind}' | grep -w QuorateCluster || return 1
   restore_of lone lone && within 90 is Running phase_of quoraterestore lone && change '{"storage":{"labels":{"a":"b"}}}' &&
     within 240 is Succeeded phase_of quoraterestore lone && is node-local classes && is 5 keys_held && drop || return 1
   # A corrected mistake must not keep authentication off.

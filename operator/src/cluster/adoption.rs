@@ -24,5 +24,5 @@ pub async fn adopt_pods(client: &Client, cluster: &ValidatedCluster) -> kube::Re
         let patch = json!({"metadata": {"uid": pod.uid(), "labels": {UID_LABEL: cluster.uid}}});
         pods.patch(&pod.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
     }
-    apply::release_pods(client, &set).await
+    apply::release_pods(client, cluster, &set).await
 }

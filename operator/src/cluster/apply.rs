@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use kube::api::{DeleteParams, DynamicObject, ObjectMeta, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy};
+use kube::api::{
+    DeleteParams, DynamicObject, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions, PropagationPolicy,
+};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -246,7 +248,15 @@ pub async fn set_replicas(client: &Client, set: &StatefulSet, replicas: u32) -> 
 }
 
 /// Deletes a StatefulSet and leaves its pods to the next one of its name.
-pub async fn release_pods(client: &Client, set: &StatefulSet) -> kube::Result<()> {
+pub async fn release_pods(client: &Client, cluster: &ValidatedCluster, set: &StatefulSet) -> kube::Result<()> {
+    // Without another owner, the pods would outlive a cluster that is deleted before the next StatefulSet exists.
+    let pods: Api<Pod> = Api::namespaced(client.clone(), &cluster.namespace);
+    let listed = pods.list_metadata(&ListParams::default().labels(&super::build::selector_text(cluster))).await?;
+    for pod in listed.iter().filter(|pod| pod.owner_references().iter().any(|owner| Some(&owner.uid) == set.metadata.uid.as_ref()))
+    {
+        let patch = json!({"metadata": {"uid": pod.uid(), "ownerReferences": [super::build::owner(cluster, false)]}});
+        gone(pods.patch(&pod.name_any(), &PatchParams::default(), &Patch::Strategic(patch)).await)?;
+    }
     let api: Api<StatefulSet> = Api::namespaced(client.clone(), &set.namespace().unwrap_or_default());
     let preconditions = Some(Preconditions { uid: set.uid(), resource_version: None });
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), preconditions, ..DeleteParams::default() };

@@ -147,7 +147,7 @@ async fn keep_set(
         && observed.task.is_none()
     {
         // What claims are made from cannot be changed, so another StatefulSet takes the pods over.
-        return Ok(apply::release_pods(&context.client, set).await?);
+        return Ok(apply::release_pods(&context.client, cluster, set).await?);
     }
     // Pods must not even start on volumes that hold somebody else's data.
     let foreign = observed.slots.values().any(|place| place.volume.as_ref().is_some_and(|volume| !volume.ours));

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use quorate_proto::{entry, etcdserverpb as pb};
 
-use super::{ApiContext, Caller, status::ApiError};
+use super::{ApiContext, authz::Caller, status::ApiError};
 use crate::quota_protection;
 
 const PUT_OVERHEAD: u64 = 256;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use quorate_proto::{entry, etcdserverpb as pb};
 
-use super::{ApiContext, Caller, status::ApiError};
+use super::{ApiContext, authz::Caller, status::ApiError};
 use crate::mvcc::Store;
 use crate::quota_protection::COMPACTION_KEY;
 
