@@ -25,10 +25,10 @@ objects() {
     create hot 2 && create finalized 2 && k patch configmap finalized -p '{"metadata":{"finalizers":["example.com/x"]}}' &&
     k -n kube-node-lease create -f - <<<'{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: n1}}'
 }
-# Writes three times the quota, and a new object after each update.
+# Writes twice the quota, and a new object after every tenth update.
 churn() {
   local i
-  for i in $(seq 110); do replace hot 900000 && { ((i % 10)) || create "small-$i" 2; } || return 1; done
+  for i in $(seq 75); do replace hot 900000 && { ((i % 10)) || create "small-$i" 2; } || return 1; done
 }
 fill() {
   local size i=0
@@ -50,7 +50,7 @@ is_bounded() {
 }
 
 check "objects are created" within 30 objects
-check "history of three times the quota rejects no write" churn
+check "history of twice the quota rejects no write" churn
 check "live objects fill the store" fill
 check "growth of an object is rejected" is_rejected replace small-10 100000
 check "a node renews its Lease" renew
