@@ -41,6 +41,7 @@ migrate() {
   done
 }
 check "the migration hands over" migrate
+[ "$failed" = 0 ] || tail migrate.log destination.log
 grep -E '^(copied everything|handed over)' migrate.log
 check "the source was compacted during the copy" grep -q compacted during-copy.log
 echo "compactions during the copy: $(grep -c compacted during-copy.log)"

@@ -83,6 +83,8 @@ impl Inner {
     async fn import(&self, folder: Option<ImportFolder>) -> Result<i64, ImportError> {
         if let Some(folder) = folder {
             let laid = self.lay_aside(&folder).await;
+            // Deleting gigabytes would stall this thread's connections until their keepalives fail.
+            tokio::task::spawn_blocking(move || drop(folder)).await.map_err(failed)?;
             // Another import may have come first; then that one is completed.
             laid.or_else(|error| if self.node.shared().is_importing() { Ok(()) } else { Err(error) })?;
         }

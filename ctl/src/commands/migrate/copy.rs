@@ -106,6 +106,14 @@ pub async fn run(from: &Client, to: &Client, progress: &mut Progress) -> Command
     if let Ok(Err(error)) = reading.await {
         return Err(failure::error(format!("cannot get a snapshot of the source: {error}")));
     }
+    // The destination continues without this connection. Giving up would lose the buffered changes.
+    if taken.as_ref().is_err_and(cluster::passes) {
+        match cluster::revision(to).await {
+            Err(error) if error.etcd() == Some(EtcdError::Corrupt) => return complete(to).await,
+            Ok(2..) => return shown(to).await,
+            _ => {}
+        }
+    }
     taken.map_err(refused)?;
     shown(to).await
 }
