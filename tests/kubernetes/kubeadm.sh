@@ -206,7 +206,7 @@ upgrade_to_next_tag() {
 }
 lifecycle() {
   machines 1 2
-  check "kubeadm init" init "$(sed -n '/^```yaml/,/^```$/{/^etcd:/,/^```$/p}' "$repo/docs/kubeadm.md" | sed "/^\`/d; s#registry.example.com#localhost#")"
+  check "kubeadm init" init "$(sed -n '/^etcd:/,/imageTag:/{s#registry.example.com#localhost#;p}' "$repo/docs/kubeadm.md")"
   [ "$failed" = 0 ] || return
   check "the pod runs the drop-in image" within 120 runs 1 "$repository/etcd:$tag"
   check "kubeadm join" join 2
