@@ -49,7 +49,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "state",
             "telemetry",
             "v2",
-            "wal",
             "watch",
         ],
     ),

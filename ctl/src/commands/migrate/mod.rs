@@ -29,7 +29,7 @@ use quorate_client::proto::migration::HoldRequest;
 use quorate_client::proto::mvccpb::event::EventType;
 use quorate_client::{Client, Code, Config, Error, EtcdError};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, interval, timeout};
 
 use self::leases::Leases;
 use self::member::LocalMember;
@@ -391,14 +391,13 @@ impl Migration {
     /// Follows the source; true when it is to be handed over from here, false when another command does that.
     async fn follow(&mut self, mut wanted: bool, hint: &str) -> CommandResult<bool> {
         let (mut report, mut kept) = (interval(REPORT), Instant::now());
-        // What it takes to look around must leave time for the way.
-        report.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut told, mut newest) = (std::pin::pin!(told()), i64::MAX);
         loop {
             tokio::select! {
                 answer = self.spool.next() => self.take(answer?).await?,
                 () = &mut told, if !wanted => wanted = true,
                 _ = report.tick() => {
+                    let began = Instant::now();
                     if cluster::is_closed(&self.from).await? {
                         self.progress.say("another command is handing over")?;
                         return Ok(false);
@@ -419,6 +418,8 @@ impl Migration {
                     }
                     let hint = if wanted { String::new() } else { format!("; to hand over, {hint}") };
                     self.progress.tell(&format!("revision {}, {behind} behind{hint}", self.replay.confirmed))?;
+                    // A busy source responds slowly to these requests. They must leave most of the time to the replay.
+                    report.reset_after(REPORT.max(2 * began.elapsed()));
                 }
             }
         }
