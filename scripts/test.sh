@@ -50,7 +50,7 @@ causes() {
 crash_tests() {
   local file names=()
   for file in tests/crash/tests/*.rs; do names+=(--test "$(basename "$file" .rs)"); done
-  cargo test --workspace "${names[@]}" -- --test-threads=2
+  cargo test --no-fail-fast --workspace "${names[@]}" -- --test-threads=2
 }
 unit_tests() {
   local outcome=0

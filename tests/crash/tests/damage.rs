@@ -147,7 +147,7 @@ fn a_flipped_bit_in_the_log() {
         for offset in [5, 20, chance.random_range(4096..used), chance.random_range(4096..used)] {
             flip(&path, offset, chance.random_range(0..8));
             let start = Start::at(&data).small();
-            refused(&start, DAMAGED, &[&name, "at offset ", "remove it from the cluster", "add it again"]);
+            refused(&start, DAMAGED, &[&name, "at offset ", "may be the only copy", "add it again"]);
             restore(&data, &whole);
         }
     }
@@ -285,7 +285,7 @@ fn a_foreign_folder() {
     .into();
     let files: Tree =
         [("PG_VERSION", Node::File(b"17\n".to_vec())), ("base", Node::Dir)].map(|(path, node)| (PathBuf::from(path), node)).into();
-    for (tree, word) in [(etcd, "identity"), (files, "PostgreSQL")] {
+    for (tree, word) in [(etcd, "--convert-etcd-data"), (files, "PostgreSQL")] {
         let scratch = tempfile::tempdir().expect("a temporary folder");
         let data = scratch.path().join("data");
         tree::write(&data, &tree).expect("writable");

@@ -339,7 +339,7 @@ fn the_ticket_names_the_member_that_goes_on() {
     group.ready(2);
     group.spawn(0, &flags, None);
     assert_eq!(group.exit(0).code(), Some(WRONG_DATA), "{}", group.log(0));
-    assert!(group.log(0).contains("recovery \"r-1\"") && group.log(0).contains("with an empty volume"), "{}", group.log(0));
+    assert!(group.log(0).contains("recovery \"r-1\"") && group.log(0).contains("keep this volume"), "{}", group.log(0));
     std::fs::remove_dir_all(group.dir(0)).expect("removable");
     group.spawn(0, &flags, None);
     until("it runs and waits to be added to the cluster", || group.log(0).contains("has no member at").then_some(()));

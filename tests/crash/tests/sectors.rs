@@ -61,7 +61,7 @@ fn in_the_log_of_a_member_that_starts() {
     let status = group.exit(2);
     let log = group.log(2);
     assert_eq!(status.code(), Some(5), "its log:\n{log}");
-    assert!(log.contains("Input/output error") && log.contains("add it again with an empty data directory"), "its log:\n{log}");
+    assert!(log.contains("Input/output error") && log.contains("add it again with a new data directory"), "its log:\n{log}");
     writer.more(50);
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
