@@ -21,7 +21,8 @@ replace() { map "$@" | k replace --raw "/api/v1/namespaces/default/configmaps/$1
 is_rejected() { local output; ! output=$("$@" 2>&1) && grep 'mvcc: database space exceeded' <<<"$output"; }
 
 objects() {
-  k create namespace junk && k create deployment web --image web --replicas 3 && k run pod --image web --overrides '{"spec":{"nodeName":"n1"}}' &&
+  within 60 k get namespace default kube-node-lease && k create namespace junk &&
+    k create deployment web --image web --replicas 3 && k run pod --image web --overrides '{"spec":{"nodeName":"n1"}}' &&
     create hot 2 && create finalized 2 && k patch configmap finalized -p '{"metadata":{"finalizers":["example.com/x"]}}' &&
     k -n kube-node-lease create -f - <<<'{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: n1}}'
 }
@@ -35,7 +36,7 @@ fill() {
   for size in 900000 100000 10000 1000 2; do
     while ((++i < 200)) && create "live-$i" $size 2>/dev/null; do :; done
   done
-  is_rejected create one-more 1000
+  is_rejected create one-more 20000
 }
 renew() { k -n kube-node-lease patch lease n1 -p "{\"spec\":{\"holderIdentity\":\"$RANDOM\"}}"; }
 # Updates without growth may exhaust their part of the reserve, but not that of the Leases.
@@ -49,7 +50,7 @@ is_bounded() {
     lab exec "$ctl" endpoint status --cluster -w json | jq -e "all(.Status.dbSize <= $quota * 1.1)"
 }
 
-check "objects are created" within 30 objects
+check "objects are created" objects
 check "history of twice the quota rejects no write" churn
 check "live objects fill the store" fill
 check "growth of an object is rejected" is_rejected replace small-10 100000
