@@ -29,7 +29,7 @@ lines() { grep -vE '^(#|$)' "$here/objects/$1" | sed 's/ *| */\x1f/g'; }
 # manual PAGE: its objects of ours, parted as kubectl wants them.
 manual() {
   awk '
-    !/^    / || /^ +(EOF|---)$/ { inside = 0; next }
+    !/^   / || /^ +(EOF|END|---|```)$/ { inside = 0; next }
     match($0, /^ +apiVersion: quorate.io\//) { inside = 1; indent = match($0, /[^ ]/); print "---" }
     inside { print substr($0, indent) }' "$1"
 }
