@@ -54,6 +54,7 @@ for kind in deb rpm; do
 done
 check "removing the deb leaves data and settings" inside "$work/deb" sh -c 'dpkg -r quorate && test -e /etc/quorate/quorate.yaml && test -d /var/lib/quorate/member'
 fresh tar
+cp "$out"/etcd-v*.tar.gz "$work/tar/tmp/"
 check "the archive in etcd's layout has its three programs" inside "$work/tar" sh -c 'cd /tmp && tar -xzf etcd-v*.tar.gz && cd etcd-v3.7.3-linux-*/ &&
   ./etcd --version | grep 3.7.3 && ./etcdctl version | grep ^etcdctl && ./etcdutl version | grep ^etcdutl'
 check "the tar's programs run where they lie" inside "$work/tar" sh -c 'cd /tmp && tar -xzf quorate-*.tar.gz && quorate-*/quorate --version && quorate-*/quoratectl version'
