@@ -16,19 +16,19 @@ import sys
 
 # What ours does otherwise, and why.
 REASONS = {
-    "etcdctl completion": "scripts of our own",
-    "etcdctl endpoint health": "a member that refuses whoever asks is not called unhealthy, and the exit code is 7",
-    "etcdctl get": "a flag wins over its variable, where etcdctl ends; questions go to standard error",
-    "etcdctl lock": "a lock that is lost while a program runs is reported at once, with an exit code; etcdctl says nothing",
-    "etcdctl options": "a text of our own",
-    "etcdctl txn": "questions go to standard error",
-    "etcdctl user add": "questions go to standard error",
-    "etcdutl completion": "scripts of our own",
-    "etcdutl defrag": "for our data; an etcd's file is left to etcd's own etcdutl, and the command says so",
-    "etcdutl hashkv": "also takes a stopped member's data directory, ours or an etcd's; says what is wrong with a damaged file",
-    "etcdutl migrate": "our data need no migration; for an older etcd it names the way by a snapshot",
-    "etcdutl snapshot restore": "makes a member of ours; reads all of a file before anything is written, and says what is wrong with it",
-    "etcdutl snapshot status": "also reads our own snapshots; says what is wrong with a damaged file",
+    "etcdctl completion": "Prints Quorate's own scripts.",
+    "etcdctl endpoint health": "Exits with code 7 if authentication fails, instead of reporting an unhealthy member.",
+    "etcdctl get": "A flag overrides its variable. Prompts go to stderr.",
+    "etcdctl lock": "Reports a lost lock immediately and exits with an error. `--stop-on-loss` also stops the command.",
+    "etcdctl options": "Prints Quorate's own text.",
+    "etcdctl txn": "Prompts go to stderr.",
+    "etcdctl user add": "Prompts go to stderr.",
+    "etcdutl completion": "Prints Quorate's own scripts.",
+    "etcdutl defrag": "Works on Quorate's data only. Use etcd's etcdutl for etcd's data.",
+    "etcdutl hashkv": "Also reads the data directory of a stopped Quorate or etcd member. Diagnoses a corrupt file.",
+    "etcdutl migrate": "Quorate's data needs no migration. For an older etcd, export a snapshot. Does not migrate etcd's data.",
+    "etcdutl snapshot restore": "Creates a Quorate member. Verifies the file before it writes anything.",
+    "etcdutl snapshot status": "Also reads Quorate's snapshot format. Diagnoses a corrupt file.",
 }
 SECTION = re.compile(r"^(\S.*):$|^([A-Z][\w-]+(?: [\w-]+)* commands)$")
 CHILD = re.compile(r"^  ([a-z][\w-]*)\s+\S")
@@ -98,9 +98,10 @@ def names(flags):
 
 
 def rows(program, ours, theirs, seen, faults):
-    """A row for each command of etcd's, then those that only we have."""
-    yield f"| `{program}` | flags | output | what ours does otherwise |"
+    """Yields a table of the commands that differ from etcd's, then the identical commands and the added ones."""
+    yield "| Command | Added flags | Difference | Other output |"
     yield "|---|---|---|---|"
+    identical = []
     for path, flags in sorted(theirs.items()):
         name = " ".join((program, *path))
         if path not in ours:
@@ -112,9 +113,9 @@ def rows(program, ours, theirs, seen, faults):
             if flags[flag] != ours[path][flag]:
                 faults.append(f"{name} {flag}: letter, kind and default are {ours[path][flag]}, not {flags[flag]}")
         more = ours[path].keys() - flags.keys()
-        told = "same" + (f"; more: {names(more)}" if more else "")
         if not path:
-            yield f"| every command | {told} | | |"
+            if more:
+                yield f"| All commands | {names(more)} | | |"
             continue
         found = seen.get((program, path), set())
         if not found:
@@ -122,10 +123,15 @@ def rows(program, ours, theirs, seen, faults):
         reason = REASONS.get(name)
         if ("better" in found) != bool(reason):
             faults.append(f"{name}: " + ("REASONS says a difference that no test shows" if reason else "a difference without a reason in REASONS"))
-        yield f"| `{' '.join(path)}` | {told} | {'same' if 'same' in found else 'ours'} | {f'{reason} ' if reason else ''}|"
+        if found == {"same"} and not more:
+            identical.append(" ".join(path))
+            continue
+        cells = [f"`{' '.join(path)}`", names(more), reason, "Identical" if "same" in found else "Differs"]
+        yield "|" + "".join(f" {cell} |" if cell else " |" for cell in cells)
+    yield f"\nIdentical commands: {names(identical)}."
     only = sorted(" ".join(path) for path in ours.keys() - theirs.keys())
     if only:
-        yield f"| only here: {', '.join(f'`{name}`' for name in only)} | | | |"
+        yield f"\nAdded commands: {names(only)}."
 
 
 def main():
@@ -135,18 +141,18 @@ def main():
     trees = {who: {name: tree(os.path.join(folder, name)) for name in ("etcdctl", "etcdutl")} for who, folder in folders.items()}
     seen, faults = outcomes(recorded, trees["theirs"]), []
     lines = [
-        "# Commands of etcdctl and etcdutl",
+        "# etcdctl and etcdutl",
         "",
-        "`quoratectl` has the commands of etcdctl 3.7.3, `quorate etcdutl` those of etcdutl 3.7.3. A link named `etcdctl` to `quoratectl`, and one named "
-        "`etcdutl` to either program, behave as the original. `quoratectl` also takes `snapshot status`, `snapshot restore`, `hashkv` and "
-        "`defrag --data-dir`, which run `quorate` from beside it or from the path.",
+        "`quoratectl` has every command and flag of etcdctl 3.7.3, and `quorate etcdutl` has those of etcdutl 3.7.3. To keep existing "
+        "scripts, create a symbolic link named `etcdctl` to `quoratectl`, and one named `etcdutl` to either binary. Offline commands such as "
+        "`snapshot restore` need `quorate` in the same directory or on the `PATH`.",
         "",
-        "This page is made by `scripts/ctl-compare.sh`, which gives the same command lines to both. \"Same\" means: exit code, output in every "
-        "format and the `Error:` line are equal byte for byte; of flags also their letters, kinds and defaults. More about the differences: "
-        "[COMPAT.md](../COMPAT.md#known-differences).",
+        "`scripts/ctl-compare.sh` generates this page by running the same command lines with both tools. \"Identical\" means that exit codes, "
+        "output and the `Error:` line match byte for byte. See also the [general differences](../COMPAT.md#command-line-tools) and the "
+        "[command reference](reference/quoratectl.md).",
     ]
     for program in ("etcdctl", "etcdutl"):
-        lines += ["", f"## {program}", *rows(program, trees["ours"][program], trees["theirs"][program], seen, faults)]
+        lines += ["", f"## {program}", "", *rows(program, trees["ours"][program], trees["theirs"][program], seen, faults)]
     text = "\n".join(lines) + "\n"
     if os.environ.get("QUORATE_WRITE") == "1" and not faults:
         with open(page, "w", encoding="utf-8") as file:
