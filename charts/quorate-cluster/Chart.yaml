@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate-cluster
-description: A Quorate cluster, a replicated key-value store that speaks etcd's v3 API; needs the chart quorate-operator
+description: One cluster of Quorate, a drop-in replacement for etcd. Requires the quorate-operator chart.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

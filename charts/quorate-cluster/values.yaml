@@ -1,24 +1,24 @@
-# Values of the chart quorate-cluster: the fields of a QuorateCluster's spec, by their own names, and four of the chart's.
-# `kubectl explain quoratecluster.spec` says what each field does; values.schema.json is made from the same definition.
+# Values of the quorate-cluster chart. Except for nameOverride, labels, annotations and keep, each
+# value is a field of the QuorateCluster spec. See `kubectl explain quoratecluster.spec`.
 
-# The cluster's name; its Services and Secrets begin with it. Empty: the release's name.
+# Name of the cluster, and prefix of its Services and Secrets. Defaults to the release name.
 nameOverride: ""
-# Further labels and annotations of the QuorateCluster.
+# Additional labels and annotations for the QuorateCluster.
 labels: {}
 annotations: {}
-# Leave the cluster running when the release is uninstalled.
+# Keep the cluster running when the release is uninstalled.
 keep: false
 
-# Members: 1, 3, 5 or 7; 0 puts the cluster to sleep.
+# Number of members: 1, 3, 5 or 7. Set 0 to hibernate the cluster.
 replicas: 3
 
 storage:
   # Size of each member's volume.
   size: 10Gi
-  # What becomes of the volumes when the cluster is deleted: Retain or Delete.
+  # Whether to keep the volumes when the cluster is deleted: Retain or Delete.
   whenDeleted: Retain
 
-# For example:
+# Examples of other fields:
 #
 # image: {repository: mirror.example.com/quorate/quorate, pullSecrets: [{name: mirror}]}
 # resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 4Gi}}

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate-operator
-description: Runs Quorate clusters, replicated key-value stores that speak etcd's v3 API, under Kubernetes
+description: Kubernetes operator for Quorate, a drop-in replacement for etcd
 type: application
 version: 0.1.0
 appVersion: 0.1.0

@@ -1,55 +1,59 @@
-# Values of the chart quorate-operator. The README lists them; values.schema.json refuses what is not here.
+# Values of the quorate-operator chart. values.schema.json rejects unknown values.
 
-# Names of the release's objects. Empty: the chart's and the release's.
+# Override the object names, which are derived from the chart name and the release name.
 nameOverride: ""
 fullnameOverride: ""
 
-# The image of the operator, and of the clusters unless clusterImage says otherwise.
+# Image of the operator. Clusters use it too, unless clusterImage is set.
 image:
-  registry: ""                # a mirror's host, put before the repository
+  registry: ""                # registry host, prepended to the repository
   repository: quorate/quorate
-  tag: ""                     # empty: the chart's appVersion
-  digest: ""                  # sha256:...; wins over the tag
+  tag: ""                     # defaults to the chart's appVersion
+  digest: ""                  # sha256:...; takes precedence over the tag
   pullPolicy: IfNotPresent
-  pullSecrets: []             # of the operator: [{name: ...}], Secrets in the release's namespace
+  pullSecrets: []             # for the operator pod: [{name: ...}], in the release namespace
 
-# The image of clusters that name none themselves. Empty fields: as in `image`.
+# Default image for clusters that do not set spec.image. Empty fields default to those of `image`.
 clusterImage:
   registry: ""
   repository: ""
   tag: ""
   digest: ""
 
-# Namespaces whose clusters are looked after. Empty: all of them. With a list the operator gets a Role in each, and elsewhere
-# only what it needs to remove the finalizers of users and roles.
+# Namespaces in which the operator manages clusters. Empty means all namespaces. With a list, the
+# operator gets a Role in each listed namespace. The README lists its cluster-wide permissions.
 watchNamespaces: []
 
-# Labels of nodes by which a storage driver names the one node whose disk a volume is on, beside those of local volumes, OpenEBS,
-# TopoLVM and the hostpath driver. A member whose node is gone is then replaced. Never a zone's label: disks there outlive nodes.
+# Additional node labels that a storage driver uses to bind a volume to a single node. If that node
+# is deleted, the operator replaces the member. The labels of local volumes, OpenEBS, TopoLVM and
+# the hostpath driver are built in. Never list a zone label: a zonal disk outlives its node.
 volumeNodeLabels: []
 
-# 2 gives a standby that takes over when the first stops; only the holder of the lease acts.
+# Number of operator pods. Only the pod that holds the Lease is active; the others are standbys.
+# More than one replica requires leaderElection.
 replicas: 1
 leaderElection: true
 
-# Puts the lease's requests into the API server's level for leader elections, so that a busy API server does not cost the lease.
+# Assigns the operator's Lease requests to the API server's leader-election priority level, so that
+# the operator keeps its Lease when the API server is overloaded.
 flowSchema:
   enabled: false
 
-# The custom resource definitions as templates, so that upgrades reach them. `keep` leaves them, and thereby every cluster, in
-# place when the release is uninstalled. Turn `enabled` off when something else installs them.
+# The CRDs are templates, so `helm upgrade` updates them.
 crds:
+  # Set to false if another release or tool installs the CRDs.
   enabled: true
+  # Keep the CRDs on uninstall. WARNING: if false, uninstalling deletes every cluster.
   keep: true
 
 rbac:
   create: true
-  # Lets the roles admin, edit and view of namespaces' users reach Quorate's resources.
+  # Adds Quorate's resources to the built-in admin, edit and view ClusterRoles.
   aggregate: true
 
 serviceAccount:
   create: true
-  name: ""                    # empty: the release's full name
+  name: ""                    # defaults to the release's full name
   annotations: {}
 
 logLevel: info                # error, warn, info, debug, trace
@@ -76,11 +80,11 @@ affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""
 
-# Health and metrics of the operator.
+# Port of the operator's health and metrics endpoints.
 metrics:
   port: 8080
 
-# The rest needs the definitions of the Prometheus operator in the cluster.
+# podMonitor and prometheusRule require the CRDs of the Prometheus Operator.
 podMonitor:
   enabled: false
   interval: 30s
@@ -88,14 +92,15 @@ podMonitor:
 prometheusRule:
   enabled: false
   labels: {}
-  # Where you publish docs/alerts.md: each alert then has the annotation runbook_url, which leads to its section.
+  # URL at which you publish docs/alerts.md. Each alert gets a runbook_url link to its section.
   runbookURL: ""
 
-# The dashboard as a ConfigMap that Grafana's sidecar picks up.
+# Installs the dashboard as a ConfigMap for Grafana's sidecar.
 dashboard:
   enabled: false
   labels: {grafana_dashboard: "1"}
 
-# Lets only metrics and probes reach the operator. Needs a network plugin that obeys policies.
+# Allows ingress to the operator only on its metrics port, which also serves the probes. Requires a
+# network plugin that enforces NetworkPolicies.
 networkPolicy:
   enabled: false

@@ -1,6 +1,6 @@
 {{- $name := default .Release.Name .Values.nameOverride }}
-{{- if gt (len $name) 40 }}{{ fail (printf "%s is longer than the 40 characters that a cluster's name may have: set nameOverride" $name) }}{{ end }}
-{{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name) }}{{ fail (printf "%s cannot be a cluster's name, which has lower-case letters, digits and dashes, and begins with a letter: set nameOverride" $name) }}{{ end }}
+{{- if gt (len $name) 40 }}{{ fail (printf "the cluster name %s is longer than 40 characters: set nameOverride" $name) }}{{ end }}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name) }}{{ fail (printf "the cluster name %s must contain only lowercase letters, digits and hyphens, start with a letter and not end with a hyphen: set nameOverride" $name) }}{{ end }}
 {{- $labels := dict "app.kubernetes.io/name" "quorate" "app.kubernetes.io/instance" $name "app.kubernetes.io/managed-by" .Release.Service "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_") }}
 {{- $kept := ternary (dict "helm.sh/resource-policy" "keep") (dict) .Values.keep }}
 apiVersion: quorate.io/v1alpha1
