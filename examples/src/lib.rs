@@ -1,4 +1,4 @@
-//! What the examples share: the way to the cluster, and three things that most of them do.
+//! Shared helpers for the examples: connecting, retrying, listing and watching.
 
 use quorate_client::proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_client::proto::etcdserverpb::{Compare, RangeRequest, WatchCreateRequest, compare};
@@ -9,16 +9,17 @@ use std::time::Duration;
 
 pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// Seconds after which the others go on without a program that has died or was cut off.
+/// Session lease TTL in seconds. The keys of a dead or disconnected client expire after this time.
 pub const TTL: i64 = 10;
 
-/// A client of the cluster whose members are named in `ENDPOINTS`, with commas.
+/// Creates a client for the comma-separated endpoints in `ENDPOINTS`.
 pub fn connect() -> Result<Client> {
     let endpoints = std::env::var("ENDPOINTS").unwrap_or_else(|_| "127.0.0.1:2379".to_string());
     Ok(Client::new(Config::new(endpoints.split(',')))?)
 }
 
-/// Repeats a call until somebody answers it. Only for what may happen twice: a call without an answer may have been carried out.
+/// Retries `call` until a member responds. Use it only for idempotent requests, because a request
+/// without a response may have been applied.
 pub async fn until_answered<T, F: Future<Output = quorate_client::Result<T>>>(call: impl Fn() -> F) -> Result<T> {
     loop {
         match call().await {
@@ -31,7 +32,7 @@ pub async fn until_answered<T, F: Future<Output = quorate_client::Result<T>>>(ca
     }
 }
 
-/// The pairs below a prefix, the oldest first, and the revision that they are of.
+/// Returns the key-values under `prefix` in creation order, and the revision of the read.
 pub async fn pairs(client: &Client, prefix: &str) -> Result<(Vec<KeyValue>, i64)> {
     let request = RangeRequest {
         key: prefix.to_string().into(),
@@ -45,7 +46,7 @@ pub async fn pairs(client: &Client, prefix: &str) -> Result<(Vec<KeyValue>, i64)
     Ok((pairs, answer.header.map_or(0, |header| header.revision)))
 }
 
-/// Waits until something below the prefix has changed after this revision. What it was is best read anew.
+/// Waits for a change under `prefix` after `revision`. The caller should then read the keys again.
 pub async fn change(client: &Client, prefix: &str, revision: i64) -> Result {
     let mut watcher = client.watcher(WatchCreateRequest {
         key: prefix.to_string().into(),
@@ -55,14 +56,15 @@ pub async fn change(client: &Client, prefix: &str, revision: i64) -> Result {
     });
     loop {
         let answer = watcher.next().await?;
-        // Also when the history from there on is gone: then there was a change.
+        // A watch that compaction canceled may have missed a change, so report one.
         if answer.canceled || !answer.events.is_empty() {
             return Ok(());
         }
     }
 }
 
-/// For transactions: true while the key is the one that was created at this revision; 0 means that there is none.
+/// Returns a transaction comparison that succeeds if `key` was created at `revision`. With
+/// revision 0, it succeeds if the key does not exist.
 pub fn created_at(key: &str, revision: i64) -> Compare {
     Compare {
         result: compare::CompareResult::Equal.into(),

@@ -1,4 +1,4 @@
-//! Each example on three real members, of which the leader is killed while they run.
+//! Runs every example against a three-member cluster, and kills the leader while they run.
 
 use discovery_tests::{Member, PATIENCE};
 use std::fs::File;
@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 use tempfile::TempDir;
 
-/// A program that runs, and what it has printed. It ends with its handle.
+/// A running example and its output file. Dropping this value kills the process.
 struct Running {
     child: Child,
     printed: PathBuf,
@@ -26,7 +26,7 @@ impl Running {
         std::fs::read_to_string(&self.printed).expect("its output").lines().map(str::to_string).collect()
     }
 
-    /// Waits until what it has printed is as wanted.
+    /// Waits until the output satisfies `wanted`.
     async fn shows(&self, what: &str, wanted: impl Fn(&[String]) -> bool) {
         let began = Instant::now();
         while !wanted(&self.lines()) {
@@ -39,7 +39,7 @@ impl Running {
         self.shows(line, |lines| lines.iter().any(|said| said.starts_with(line))).await;
     }
 
-    /// Waits for its end, which must be a good one.
+    /// Waits for the process to exit successfully, and returns its output.
     async fn done(mut self) -> Vec<String> {
         let began = Instant::now();
         loop {
@@ -101,7 +101,7 @@ async fn examples_outlive_a_leader() {
     let endpoints = members.iter().map(|member| member.endpoint.clone()).collect::<Vec<_>>().join(",");
     let examples = Examples { endpoints, outputs: tempfile::tempdir().expect("a folder"), started: 0.into() };
 
-    // Before: each is under way.
+    // Start every example before the leader fails.
     let first_server = examples.run("service_discovery", &["register", "web", "one:80"]);
     let servers = examples.run("service_discovery", &["watch", "web"]);
     servers.says("one:80").await;
@@ -125,7 +125,7 @@ async fn examples_outlive_a_leader() {
     let at = ["a", "b", "c"].iter().position(|name| *name == killed).expect("one of three");
     members[at].kill();
 
-    // After: each goes on.
+    // Every example must continue after the leader fails.
     monitor.says(&format!("{killed} is away")).await;
     monitor.shows("another leader", |lines| lines.iter().filter_map(leads).any(|name| name != killed)).await;
     let _second_server = examples.run("service_discovery", &["register", "web", "two:80"]);

@@ -1,7 +1,7 @@
-//! Notification and coordination: workers that begin together, once all of them are ready.
+//! Barrier: workers start together once all of them are ready.
 //!
 //! ```text
-//! coordination night-run 3                       # in three places; each goes on when the third is there
+//! coordination night-run 3                       # run three times; each waits for the others
 //! ```
 
 use examples::{Result, TTL, change, connect, pairs, until_answered};
@@ -16,7 +16,7 @@ async fn main() -> Result {
     let count: usize = count.parse()?;
     let ready = format!("barriers/{name}/ready/");
     loop {
-        // Who dies while it waits is not counted any more.
+        // The lease removes the key of a worker that dies while it waits.
         let session = until_answered(|| Session::open(&client, TTL)).await?;
         let key = format!("{ready}{:x}", session.lease());
         let entry = PutRequest { key: key.into(), lease: session.lease(), ..Default::default() };
@@ -33,12 +33,12 @@ async fn main() -> Result {
     }
 }
 
-/// Waits until as many are ready, or somebody has seen that.
+/// Waits until `count` workers are ready, or until another worker has written the start key.
 async fn everybody(client: &Client, name: &str, count: usize) -> Result {
     let start = format!("barriers/{name}/start");
     loop {
         let (found, revision) = pairs(client, &format!("barriers/{name}/")).await?;
-        // The sign stays, since the first to go on takes its entry along.
+        // The start key has no lease. It must outlive the ready key of the first worker to exit.
         if found.iter().any(|pair| pair.key == start.as_bytes()) {
             return Ok(());
         }

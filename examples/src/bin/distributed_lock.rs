@@ -1,11 +1,12 @@
-//! Distributed lock: one at a time does what must not be done by two, and who has lost the lock without noticing does no harm.
+//! Distributed lock with a fencing token, which rejects the writes of a former lock holder.
 //!
 //! ```text
-//! distributed_lock stock 10                      # adds 1 to the counter ten times, however many do so at once
+//! distributed_lock stock 10                      # increments the counter 10 times under the lock
 //! ```
 //!
-//! A lock alone is not enough: its holder may be paused for a minute, lose it, and write all the same. So each write carries the
-//! fencing token, the revision at which the lock's key was created, and what is written to refuses a token that is over.
+//! A lock is not sufficient: its holder can pause, lose the lock and then write. Each write
+//! therefore carries a fencing token, which is the creation revision of the lock's key. An external
+//! system must reject any token that is lower than the highest token it has seen.
 
 use examples::{Result, TTL, connect, created_at, pairs, until_answered};
 use quorate_client::proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op::Request};
@@ -24,7 +25,7 @@ async fn main() -> Result {
     Ok(())
 }
 
-/// False when the lock was lost and nothing was written.
+/// Increments the counter under the lock. Returns false if the lock was lost before the write.
 async fn add_one(client: &Client, name: &str) -> Result<bool> {
     let session = until_answered(|| Session::open(client, TTL)).await?;
     let lock = Mutex::new(&session, format!("locks/{name}").as_bytes());
@@ -33,13 +34,13 @@ async fn add_one(client: &Client, name: &str) -> Result<bool> {
     let counter = format!("counters/{name}/value");
     let mut unanswered = false;
     loop {
-        // "COUNT TOKEN": a write whose answer was lost is known by its token.
+        // The value is "COUNT TOKEN". The token identifies a write whose response was lost.
         let (found, _) = pairs(client, &counter).await?;
         let text = found.first().map_or_else(String::new, |pair| String::from_utf8_lossy(&pair.value).into_owned());
         let (count, last) = text.split_once(' ').unwrap_or(("0", "0"));
         if last.parse::<i64>()? == token {
             println!("{count}");
-            // What the session holds goes with it. If this is not heard, the lock is free when the lease ends.
+            // Closing the session releases the lock. If that fails, lease expiry releases it.
             let _ = session.close().await;
             return Ok(true);
         }

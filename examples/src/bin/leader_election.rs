@@ -1,7 +1,7 @@
-//! Leader election: of several programs one leads, and another takes over when it is gone.
+//! Leader election: one candidate leads, and another takes over when the leader fails.
 //!
 //! ```text
-//! leader_election billing host-1                 # says when it leads, and when it does no longer
+//! leader_election billing host-1                 # prints when it gains or loses leadership
 //! ```
 
 use examples::{Result, TTL, connect, until_answered};
@@ -22,7 +22,7 @@ async fn main() -> Result {
                 continue;
             }
         };
-        // Whoever acts on the leader's word compares this number: a later leader's is higher.
+        // The revision is a fencing token: each later leader has a higher revision.
         println!("{candidate} leads since revision {}", won.revision);
         won.lost(&session).await;
         println!("{candidate} leads no longer");

@@ -1,7 +1,7 @@
-//! Load balancing: requests go to the servers that are there, in turn. `service_discovery register` says who is.
+//! Load balancing: round robin over the servers that `service_discovery register` has registered.
 //!
 //! ```text
-//! load_balancing web < requests                  # a line for each request: the server that gets it, and the request
+//! load_balancing web < requests                  # prints each request with its chosen server
 //! ```
 
 use examples::{Result, change, connect, pairs};
@@ -13,7 +13,7 @@ async fn main() -> Result {
     let service = std::env::args().nth(1).ok_or("load_balancing SERVICE")?;
     let prefix = format!("services/{service}/");
     let (tell, mut servers) = watch::channel(Vec::new());
-    // The list is kept up to date beside the requests, so that none of them has to wait for the store.
+    // A background task updates the server list, so requests never wait for the store.
     let follower = tokio::spawn(async move {
         loop {
             let (found, revision) = pairs(&client, &prefix).await?;

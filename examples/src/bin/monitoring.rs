@@ -1,7 +1,7 @@
-//! Monitoring a cluster: a line for each member, now and whenever something about it changes.
+//! Cluster monitoring: prints the state of each member at startup and whenever it changes.
 //!
 //! ```text
-//! monitoring                                     # NAME leads | follows | learns | is away, and alarms
+//! monitoring                                     # prints member states and alarms
 //! ```
 
 use examples::{Result, connect, until_answered};
@@ -10,7 +10,7 @@ use quorate_client::{Client, Config};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What a member says of itself, or that it says nothing.
+/// Returns a description of the member's role, or of why the member is unavailable.
 async fn state(member: &Member) -> String {
     let Ok(client) = Client::new(Config::new(member.client_urls.clone())) else { return "has not started yet".into() };
     let client = client.timeout(Some(Duration::from_secs(2)));
@@ -28,7 +28,7 @@ async fn main() -> Result {
     let client = connect()?;
     let mut shown = BTreeMap::new();
     loop {
-        // Not linearizable: also a cluster without a quorum is looked at.
+        // A serializable read also works when the cluster has no quorum.
         let members = until_answered(|| client.member_list(MemberListRequest { linearizable: false })).await?.members;
         let mut found = BTreeMap::new();
         for member in &members {

@@ -1,16 +1,17 @@
-//! Publish and subscribe: every subscriber gets every message, once and in order, also those of while it was away.
+//! Publish and subscribe: each subscriber receives every message once and in order, including
+//! messages that were published while it was disconnected.
 //!
 //! ```text
 //! publish_subscribe publish news "it rains"
-//! publish_subscribe subscribe news               # lines of REVISION MESSAGE, from now on
-//! publish_subscribe subscribe news 1234          # goes on after the last one that was handled
+//! publish_subscribe subscribe news               # prints new messages as REVISION MESSAGE
+//! publish_subscribe subscribe news 1234          # resumes after revision 1234
 //! ```
 
 use examples::{Result, connect, until_answered};
 use quorate_client::prefix_end;
 use quorate_client::proto::etcdserverpb::{LeaseGrantRequest, PutRequest, WatchCreateRequest};
 
-/// Seconds after which a message is removed. Until the history is compacted, subscribers get it all the same.
+/// Message TTL in seconds. Subscribers can still read an expired message until it is compacted.
 const KEPT: i64 = 3600;
 
 #[tokio::main]
@@ -20,7 +21,7 @@ async fn main() -> Result {
     match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["publish", topic, message] => {
             let lease = until_answered(|| client.lease_grant(LeaseGrantRequest { ttl: KEPT, id: 0 })).await?.id;
-            // A key of its own: when the put has to be repeated, the second is a change of it and no other message.
+            // Each message has a unique key, so a retried put is an update, which subscribers skip.
             let key = format!("topics/{topic}/{:016x}", rand::random::<u64>());
             let put = PutRequest { key: key.into(), value: message.to_string().into(), lease, ..Default::default() };
             until_answered(|| client.put(put.clone())).await?;

@@ -1,8 +1,8 @@
-//! Queue: many put jobs in, many take them out, first come first served; a job whose worker dies is given to another.
+//! FIFO queue with many producers and workers. If a worker dies, another worker runs its job.
 //!
 //! ```text
 //! queue put mail "to ann"
-//! queue work mail                                # prints each job it has done
+//! queue work mail                                # prints each completed job
 //! ```
 
 use examples::{Result, TTL, change, connect, created_at, pairs, until_answered};
@@ -38,7 +38,7 @@ async fn work(client: &Client, session: &Session, queue: &str) -> Result {
         for job in &jobs {
             let key = String::from_utf8_lossy(&job.key).into_owned();
             let claim = key.replace("/jobs/", "/claims/");
-            // The claim hangs on this worker's lease; nobody gets one for a job that is done.
+            // The claim is attached to this worker's lease. Claiming a completed job fails.
             let put = PutRequest { key: claim.clone().into(), lease: session.lease(), ..Default::default() };
             let take = TxnRequest {
                 compare: vec![created_at(&claim, 0), created_at(&key, job.create_revision)],
@@ -46,7 +46,7 @@ async fn work(client: &Client, session: &Session, queue: &str) -> Result {
                 ..Default::default()
             };
             let taken = until_answered(|| client.txn(take.clone())).await?.succeeded;
-            // When the first answer was lost, the claim that stands in the way is our own.
+            // If the first response was lost, the existing claim belongs to this worker.
             if !taken && !pairs(client, &claim).await?.0.iter().any(|claim| claim.lease == session.lease()) {
                 continue;
             }
@@ -58,7 +58,7 @@ async fn work(client: &Client, session: &Session, queue: &str) -> Result {
             done += 1;
         }
         if done == 0 {
-            // Another job, or the claim of a worker that died.
+            // Wait for a new job, or for the claim of a dead worker to expire.
             change(client, &format!("queues/{queue}/"), revision).await?;
         }
     }

@@ -1,8 +1,8 @@
-//! Service discovery: servers say where they are, and whoever needs one sees who is there.
+//! Service discovery: servers register their addresses, and clients watch the list.
 //!
 //! ```text
-//! service_discovery register web 10.0.0.1:80     # as long as this runs
-//! service_discovery watch web                    # a line with all addresses, now and after each change
+//! service_discovery register web 10.0.0.1:80     # stays registered while it runs
+//! service_discovery watch web                    # prints the addresses whenever they change
 //! ```
 
 use examples::{Result, TTL, change, connect, pairs, until_answered};
@@ -15,7 +15,7 @@ async fn main() -> Result {
     let words: Vec<String> = std::env::args().skip(1).collect();
     match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["register", service, address] => loop {
-            // The lease takes the entry away some seconds after its server has died, or was cut off.
+            // The lease deletes the key `TTL` seconds after the server dies or is disconnected.
             let session = until_answered(|| Session::open(&client, TTL)).await?;
             let entry = PutRequest {
                 key: format!("services/{service}/{address}").into(),
