@@ -2,7 +2,7 @@
 //!
 //! In: each tick; what members say of their state, riding on their answers. Out: commands to propose (fences, hashes, an alarm when
 //! there is no telling who is wrong), leadership handed over, and, on the member that is fenced, a snapshot asked for in place of its
-//! rows. The judging is [`super::compare`]'s and [`super::slow_disk`]'s.
+//! rows. The judging is [`super::compare`]'s and [`super::slow_disk`]'s. The same reports carry the input of [`super::leader_priority`].
 //!
 //! Invariants: a fenced member does not stay leader and sends nobody a snapshot; it keeps its log and its vote, so the cluster loses no
 //! member over it; its fence is lifted only after it was rebuilt and compared again.
@@ -13,6 +13,7 @@ use self::compare::{DigestComparison, Recovery};
 use super::digest_report::{DigestReport, HistoryHash};
 use super::driver::RaftDriver;
 use super::handle::Inner;
+use super::leader_priority::{LeaderPlacement, Preference};
 use super::slow_disk::StallDetector;
 use crate::env::mutation::{self, Mutation};
 use crate::state::FENCE_LEVEL;
@@ -56,6 +57,7 @@ pub(super) struct CorruptionMonitor {
     heard: bool,
     leading: bool,
     slow: StallDetector,
+    pub placement: LeaderPlacement,
     /// When the history was last asked to be hashed, and what compactions left was last compared.
     hashed: Duration,
     compared: Duration,
@@ -82,6 +84,7 @@ impl CorruptionMonitor {
             heard: false,
             leading: false,
             slow: StallDetector::new(election),
+            placement: LeaderPlacement::new(election),
             hashed: now,
             compared: now,
             told: Duration::ZERO,
@@ -102,7 +105,9 @@ impl CorruptionMonitor {
         if now.saturating_sub(self.told) < self.pace && !self.told.is_zero() {
             return;
         }
-        let standing = own(inner);
+        let priority = inner.gauges.leader_priority.load(Ordering::Relaxed);
+        let preference = Preference { priority, has_stepped_down: self.placement.has_stepped_down(now) };
+        let standing = DigestReport { preference, ..own(inner) };
         if standing.newest.0 > 0 {
             self.told = now;
             answer.context = standing.encode();
@@ -118,6 +123,7 @@ impl CorruptionMonitor {
             message.context.clear();
             if self.leading {
                 self.take(message.from, &standing, inner);
+                self.placement.record(message.from, standing.preference, standing.newest.0);
             }
         }
     }
@@ -136,6 +142,7 @@ impl CorruptionMonitor {
                 self.comparison.clear();
                 self.proposed.clear();
                 self.unhashed.clear();
+                self.placement.reset();
             }
             self.slow.follows();
             return Vec::new();
@@ -145,6 +152,7 @@ impl CorruptionMonitor {
         if !driver.may_serve_reads() || inner.is_fenced() {
             return Vec::new();
         }
+        self.follow_priorities(driver, inner, now);
         let mut ops = if driver.voters().is_empty() { Vec::new() } else { self.hash_when_due(now) };
         self.judge(driver, inner, now, &mut ops);
         self.take_back(driver, inner, now, &mut ops);
@@ -266,6 +274,16 @@ impl CorruptionMonitor {
         if let Some(to) = to.filter(|_| !driver.transferring()) {
             let member_id = format!("{to:016x}");
             tracing::warn!(to = member_id, "log disk stalled; transferring leadership");
+            self.placement.step_down(now);
+            driver.transfer(to);
+        }
+    }
+
+    fn follow_priorities(&mut self, driver: &mut RaftDriver, inner: &Inner, now: Duration) {
+        let priority = inner.gauges.leader_priority.load(Ordering::Relaxed);
+        let to = self.placement.tick(now, priority, driver.committed(), &sound_voters(driver, inner));
+        if let Some(to) = to.filter(|_| !driver.transferring()) {
+            tracing::info!(to = format!("{to:016x}"), "another voter has a higher leader priority; transferring leadership");
             driver.transfer(to);
         }
     }

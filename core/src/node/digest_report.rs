@@ -5,6 +5,7 @@
 //! kept for each entry whose index all members know to keep, so that members at different positions have some in common; everything
 //! here is bounded, and costs a write nothing but a look at its index.
 
+use super::leader_priority::Preference;
 use crate::state::{AppliedPosition, HistoryHashRequest};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -48,6 +49,7 @@ pub(super) struct DigestReport {
     pub hashes: Vec<HistoryHash>,
     /// Index of the snapshot that this process took its rows from.
     pub rebuilt: u64,
+    pub preference: Preference,
 }
 
 impl DigestReport {
@@ -65,6 +67,8 @@ impl DigestReport {
             marks: self.marks.iter().map(mark).collect(),
             hashes: self.hashes.iter().map(hash).collect(),
             rebuilt: self.rebuilt,
+            leader_priority: self.preference.priority,
+            has_stepped_down: self.preference.has_stepped_down,
         };
         message.encode_to_vec().into()
     }
@@ -87,6 +91,7 @@ impl DigestReport {
             marks: message.marks.iter().map(mark).collect::<Option<_>>()?,
             hashes: message.hashes.iter().map(hash).collect(),
             rebuilt: message.rebuilt,
+            preference: Preference { priority: message.leader_priority, has_stepped_down: message.has_stepped_down },
         })
     }
 }
@@ -164,6 +169,7 @@ impl LocalDigests {
             marks: own.marks.iter().flatten().copied().collect(),
             hashes: own.hashes.iter().copied().chain(compaction).collect(),
             rebuilt: own.rebuilt,
+            preference: Preference::default(),
         }
     }
 }

@@ -24,7 +24,7 @@ use quorate_proto::entry::{Command, Proposal, command::Op};
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::{Message, MessageType};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
@@ -127,6 +127,8 @@ pub(super) struct Gauges {
     pub reads_are_fresh: AtomicBool,
     /// The feature level that entries made here carry, where it is above the cluster's.
     pub raise_level: AtomicU32,
+    /// Set by [`NodeHandle::set_leader_priority`].
+    pub leader_priority: AtomicI32,
     /// Bytes of proposals between the API layer and their application.
     pub pending_bytes: AtomicI64,
     pub pending: AtomicI64,
@@ -205,6 +207,11 @@ impl NodeHandle {
     /// Only who knows that every member's program knows the level may call this.
     pub fn raise_level(&self, level: u32) {
         self.0.gauges.raise_level.store(level, Ordering::Release);
+    }
+
+    /// Sets this member's leader priority and returns the previous one. The default is 0.
+    pub fn set_leader_priority(&self, priority: i32) -> i32 {
+        self.0.gauges.leader_priority.swap(priority, Ordering::Relaxed)
     }
 
     /// Gives the calling thread an answer port of its own; spawn the returned task on this thread's runtime.
@@ -384,7 +391,7 @@ impl NodeHandle {
         }
     }
 
-    /// The other voters that could lead at once, those that have most first; none when this member does not lead.
+    /// The other voters that could lead at once, those with the highest priority first; none when this member does not lead.
     ///
     /// # Errors
     /// When the member stops or is overwhelmed.

@@ -9,7 +9,7 @@
 //! [`start`] puts them together over a member's folder, which [`open`] reads; [`bootstrap`], [`restore`], [`recover`],
 //! [`defragment`] and [`force_new_cluster`] make or change such a folder. [`sim`] puts them together without threads, for simulation.
 //! [`corruption`] finds members whose data or disk cannot be trusted, by the [`digest_report`]s that [`hasher`] computes and by
-//! [`slow_disk`].
+//! [`slow_disk`]. [`leader_priority`] moves leadership to the preferred voter.
 
 mod apply;
 mod backlog;
@@ -27,6 +27,7 @@ mod handle;
 mod hasher;
 mod identity;
 mod inbox;
+mod leader_priority;
 mod log_store;
 mod member_rows;
 mod neighbours;

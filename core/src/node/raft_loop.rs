@@ -317,7 +317,7 @@ impl RaftLoop {
             LoopEvent::Read(sequence) => self.readers.push((self.driver.time(), sequence)),
             LoopEvent::ClearLeaseRecords => self.clear_lease_records(),
             LoopEvent::Transfer { to, sequence } => self.start_transfer(to, sequence),
-            LoopEvent::Heirs(answer) => drop(answer.send(self.driver.heirs())),
+            LoopEvent::Heirs(answer) => drop(answer.send(self.transfer_candidates())),
             LoopEvent::Peer(messages) => {
                 for mut message in messages {
                     self.integrity.hear(&mut message, &self.inner);

@@ -48,7 +48,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// How long the answer waits for this member to apply what the leader has.
 const CATCH_UP: Duration = Duration::from_secs(2);
 
-/// Gives leadership to the connected voter that has most; false when none took it. Nobody may write while one that is not connected, or has
+/// Gives leadership to the connected voter with the highest priority that has caught up; false when none took it. Nobody may write while one that is not connected, or has
 /// to catch up, is waited for.
 pub async fn hand_over(node: &NodeHandle, peers: &Transport) -> bool {
     let connected = peers.connected();

@@ -167,6 +167,7 @@ pub struct Member {
     pub deferred: Vec<Event>,
     /// Its disk takes this many times as long.
     pub slow_disk: u64,
+    pub leader_priority: i32,
     /// A bit that was flipped and must be flipped back before the member can start.
     pub flipped: Option<(std::path::PathBuf, u64, u8)>,
     /// A row that was damaged: its key, and its value since.
@@ -252,6 +253,7 @@ impl Member {
             paused_until: None,
             deferred: Vec::new(),
             slow_disk: 1,
+            leader_priority: 0,
             flipped: None,
             damaged: None,
             digest_flipped: false,
@@ -307,6 +309,7 @@ impl Member {
         )?;
         // All members run this very build.
         node.handle().raise_level(quorate::state::FEATURE_LEVEL);
+        node.handle().set_leader_priority(self.leader_priority);
         let hub = hub.expect("the sink is made with the node");
         self.running = Some(Running {
             node,

@@ -11,8 +11,16 @@ impl RaftLoop {
         if !self.driver.conf_state().voters.contains(&to) {
             return refuse(ProposeError::BadTransferee);
         }
+        self.integrity.placement.step_down(self.inner.time.now());
         self.driver.transfer(to);
         self.transfer = Some((to, sequence));
+    }
+
+    /// Returns the voters that could take over at once, by priority and then by match index.
+    pub(super) fn transfer_candidates(&self) -> Vec<MemberId> {
+        let mut candidates = self.driver.heirs();
+        candidates.sort_by_key(|id| std::cmp::Reverse(self.integrity.placement.priority_of(*id)));
+        candidates
     }
 
     /// Makes the newest state visible to the other threads.
