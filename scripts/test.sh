@@ -171,6 +171,8 @@ an_api_server() {
   stage restore-object env LAB_SERVER="$server" tests/kubernetes/restore-object.sh "$ctl"
   stage full-store env LAB_SERVER="$server" tests/kubernetes/full-store.sh "$ctl"
   stage full-store-3 env LAB_MEMBERS=3 LAB_SERVER="$server" tests/kubernetes/full-store.sh "$ctl"
+  stage prefix-quota env LAB_SERVER="$server" tests/kubernetes/prefix-quota.sh "$ctl"
+  stage prefix-quota-3 env LAB_MEMBERS=3 LAB_SERVER="$server" tests/kubernetes/prefix-quota.sh "$ctl"
   stage kubernetes-tls-3 env LAB_MEMBERS=3 LAB_TLS=1 LAB_SERVER="$server" tests/kubernetes/apiserver.sh
   stage kubernetes-migration env LAB_SERVER="$server" tests/kubernetes/migration.sh
   stage live-migration env LAB_SERVER="$server" tests/kubernetes/live-migration.sh

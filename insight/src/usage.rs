@@ -119,6 +119,7 @@ impl Summary {
             other_groups,
             biggest: self.biggest.into_sorted().into_iter().map(|(bytes, name)| key(name, bytes, 0)).collect(),
             most_written: self.written.heaviest(self.limit).0.into_iter().map(|(name, sum)| key(name, sum.1, sum.0)).collect(),
+            quotas: Vec::new(),
         }
     }
 }
@@ -163,6 +164,14 @@ impl Report<'_> {
             out["compactRevision"] = json!(self.usage.compacted);
             out["mostWrittenKeys"] = self.usage.most_written.iter().map(key).collect();
         }
+        if !self.usage.quotas.is_empty() {
+            let quota = |quota: &pb::PrefixQuota| {
+                let mut out = json!({ "bytes": quota.usage_bytes, "limitBytes": quota.limit_bytes });
+                put_key(&mut out, "prefix", &quota.prefix);
+                out
+            };
+            out["quotas"] = self.usage.quotas.iter().map(quota).collect();
+        }
         out
     }
 
@@ -178,7 +187,7 @@ impl Report<'_> {
         out
     }
 
-    /// For people; `framed` draws the groups alone, as etcd's tables.
+    /// For people; `framed` draws only the groups and quotas, as etcd's tables.
     pub fn text(&self, framed: bool) -> String {
         let names: Vec<_> = self.usage.groups.iter().map(|group| self.grouping.resource(&group.prefix)).collect();
         let objects = names.iter().any(Option::is_some);
@@ -209,9 +218,22 @@ impl Report<'_> {
         }
         rows.push(row("(all)".into(), "-".into(), self.usage.total.as_ref()));
         if framed {
-            return drawing::draw(&headings, &rows);
+            return drawing::draw(&headings, &rows) + &self.quotas(true);
         }
-        columns(&headings, words, &rows) + &self.keys()
+        columns(&headings, words, &rows) + &self.quotas(false) + &self.keys()
+    }
+
+    fn quotas(&self, framed: bool) -> String {
+        let row = |quota: &pb::PrefixQuota| {
+            let percent = quota.usage_bytes.saturating_mul(100).checked_div(quota.limit_bytes).unwrap_or(100);
+            vec![shown(&quota.prefix), size(quota.usage_bytes), size(quota.limit_bytes), format!("{percent}%")]
+        };
+        let (headings, rows) = (["PREFIX QUOTA", "SIZE", "LIMIT", "USED"], self.usage.quotas.iter().map(row).collect::<Vec<_>>());
+        match rows.is_empty() {
+            true => String::new(),
+            false if framed => drawing::draw(&headings, &rows),
+            false => format!("\n{}", columns(&headings, 1, &rows)),
+        }
     }
 
     fn keys(&self) -> String {

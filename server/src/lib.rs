@@ -15,6 +15,7 @@ pub mod nospace_alarm;
 pub mod peer;
 pub mod proxy;
 pub mod quota_protection;
+pub mod space;
 pub mod startup;
 pub mod telemetry;
 pub mod tools;

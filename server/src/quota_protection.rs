@@ -111,7 +111,8 @@ pub async fn run(node: NodeHandle, quota: Option<u64>, setting: Option<bool>) {
     let store = node.store();
     let mut planner = Planner::new(quota, store.quota_usage());
     loop {
-        tokio::time::sleep(Duration::from_millis(if planner.usage < quota / 2 { 1000 } else { 50 })).await;
+        let is_near = planner.usage >= quota / 2 && is_on(setting, store);
+        tokio::time::sleep(Duration::from_millis(if is_near { 50 } else { 1000 })).await;
         // In this order, the usage reflects the sweep, and the revision is not below the compaction.
         let (swept, compacted) = (store.swept_revision(), store.compact_revision());
         let (usage, revision) = (store.quota_usage(), store.revision());

@@ -8,11 +8,13 @@ mod first_state;
 mod import;
 pub mod initial_corruption_check;
 mod join;
+mod leader_priority;
 mod leases;
 mod listeners;
 mod member;
 mod memory_budget;
 mod metrics_observer;
+mod observers;
 mod services;
 mod sign_in;
 mod snapshots;
@@ -36,6 +38,7 @@ use crate::net::{ListenerSet, NetThreads};
 use crate::node::{Node, REPLACEMENT_ADVICE, StartError};
 use crate::peer::Transport;
 use crate::telemetry::Metrics;
+use crate::telemetry::audit_log::AuditLog;
 use crate::telemetry::trace::Exporter;
 use crate::watch::WatchHub;
 use std::path::{Path, PathBuf};
@@ -89,6 +92,7 @@ pub struct Server {
     drain_timeout: Duration,
     /// There when requests are followed.
     traces: Option<Exporter>,
+    audit_log: Option<Arc<AuditLog>>,
 }
 
 /// Starts everything; returns when clients are served.
@@ -102,6 +106,7 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
         return Err(removed());
     }
     let metrics = Metrics::new(config.extensive_metrics);
+    let (space, audit_log) = (observers::open_space(config)?, observers::open_audit_log(config, &metrics)?);
     let net = Arc::new(NetThreads::for_clients().map_err(|e| ExitError::new(5, e))?);
     let limits = connection_limits::places(config);
     status_pages::observe_memory(&metrics, limits.client_memory.clone());
@@ -115,7 +120,8 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     let (opened, joined) = member::open(config, &metrics, &sockets, &clients).await?;
     let member = member::run(config, opened, &sockets.dial, &net)?;
     let (tracer, traces) = traces::start(config, &metrics)?.unzip();
-    let services = Services::new(config, &member, &metrics, sign_in, tracer, cluster_view::certificates(&sockets));
+    let observers = services::Observers { tracer, space: space.clone(), audit_log: audit_log.clone() };
+    let services = Services::new(config, &member, &metrics, sign_in, observers, cluster_view::certificates(&sockets));
     let mut waiting = None;
     if let Some(joined) = joined {
         join::leave(joined.peers).await;
@@ -146,6 +152,8 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     upkeep.spawn(crate::compactor::run(node.clone(), config.auto_compaction));
     upkeep.spawn(crate::nospace_alarm::run(node.clone(), config.quota_bytes, config.quota_protection));
     upkeep.spawn(crate::quota_protection::run(node.clone(), config.quota_bytes, config.quota_protection));
+    upkeep.spawn(crate::space::run(space, node.store().clone(), config.prefix_quota_file.clone(), config.quota_protection));
+    upkeep.spawn(leader_priority::run(node.clone(), config.leader_priority, config.leader_priority_file.clone()));
     tracing::info!("ready to serve client requests");
     notify_ready();
     memory::give_back();
@@ -153,7 +161,7 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     let Member { node, peers, hub, .. } = member;
     let (serving, data_dir) = (services.serving, config.data_dir.clone());
     let drain_timeout = config.request_timeout();
-    Ok(Server { node, peers, hub, client_listeners, peer_listeners, serving, upkeep, data_dir, drain_timeout, traces })
+    Ok(Server { node, peers, hub, client_listeners, peer_listeners, serving, upkeep, data_dir, drain_timeout, traces, audit_log })
 }
 
 /// How long peers' calls may take to end.
@@ -177,6 +185,9 @@ impl Server {
         self.client_listeners.close(self.drain_timeout).await;
         if let Some(traces) = self.traces {
             traces.finish().await;
+        }
+        if let Some(log) = self.audit_log {
+            let _ = tokio::task::spawn_blocking(move || log.flush()).await;
         }
         self.peers.stop();
         self.peer_listeners.close(PEER_DRAIN).await;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 /// Each module of a member, and those that it may know. `types` and the standard library are everybody's. Those of the crate `core` know
 /// nothing of the server's.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("api", &["auth", "net", "lease", "mvcc", "node", "quota_protection", "state", "telemetry", "watch"]),
+    ("api", &["auth", "net", "lease", "mvcc", "node", "quota_protection", "space", "state", "telemetry", "watch"]),
     ("auth", &["engine"]),
     ("engine", &["env"]),
     ("bolt", &[]),
@@ -17,7 +17,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("discovery", &["config"]),
     ("net", &["env"]),
     ("env", &[]),
-    ("gateway", &["net", "telemetry"]),
+    ("gateway", &["net", "space", "telemetry"]),
     ("lease", &["engine", "env", "mvcc"]),
     ("main", &["config", "env", "membership", "node", "tools", "startup", "telemetry"]),
     ("membership", &["api", "config", "env", "node", "peer", "state"]),
@@ -46,6 +46,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "snapshot",
             "nospace_alarm",
             "quota_protection",
+            "space",
             "state",
             "telemetry",
             "v2",
@@ -55,6 +56,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("snapshot", &["engine", "bolt", "env", "mvcc"]),
     ("nospace_alarm", &["node", "quota_protection"]),
     ("quota_protection", &["mvcc", "node"]),
+    ("space", &["config", "mvcc", "quota_protection"]),
     ("state", &["auth", "engine", "env", "lease", "mvcc"]),
     ("telemetry", &["net"]),
     ("types", &[]),

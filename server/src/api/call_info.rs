@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tonic::{Extensions, metadata::MetadataMap};
 
-use crate::net::ConnInfo;
+use crate::net::{ConnInfo, Origin};
 
 /// Metadata, and who sent them.
 #[derive(Clone, Copy)]
@@ -13,11 +13,13 @@ pub struct CallInfo<'a> {
     pub metadata: &'a MetadataMap,
     /// Who is on the other side, if a connection brought the call.
     pub client: Option<&'a Arc<ConnInfo>>,
+    /// Set if the JSON or v2 API made the call for a client.
+    pub origin: Option<&'a Origin>,
 }
 
 impl<'a> CallInfo<'a> {
     /// That of a request.
     pub fn new(metadata: &'a MetadataMap, extensions: &'a Extensions) -> CallInfo<'a> {
-        CallInfo { metadata, client: extensions.get() }
+        CallInfo { metadata, client: extensions.get(), origin: extensions.get() }
     }
 }

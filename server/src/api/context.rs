@@ -17,6 +17,7 @@ use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
 use super::{
     Context, Limits,
+    audit::AuditRecord,
     authz::Caller,
     call_info::CallInfo,
     client_version::{ClientVersions, RpcKind},
@@ -76,7 +77,7 @@ impl ApiContext {
     }
 
     /// Runs a unary method. `learner` looks at the message, since a learner serves some requests of a method and not others.
-    pub async fn unary<M, R, F>(
+    pub async fn unary<M: 'static, R: 'static, F>(
         &self,
         method: Method,
         request: Request<M>,
@@ -93,7 +94,7 @@ impl ApiContext {
 
     /// The same for a message by itself. `work` is told who asks once that matters: while authentication is off it costs a call one look at a
     /// flag.
-    pub async fn answer<M, R, F>(
+    pub async fn answer<M: 'static, R: 'static, F>(
         &self,
         method: Method,
         info: CallInfo<'_>,
@@ -107,6 +108,10 @@ impl ApiContext {
         let metadata = info.metadata;
         let call = self.context.counters.start(method).with_metadata(metadata).followed(self.call_span(method, metadata));
         call.received();
+        let record = match self.audit(method, info, &message) {
+            Some(record) => record.await,
+            None => None,
+        };
         let caller = match self.admit(method, metadata, learner, RpcKind::Unary) {
             Ok(_) if self.context.shared.auth().is_on() => {
                 let caller = Caller::of(info);
@@ -129,13 +134,16 @@ impl ApiContext {
         if took >= self.limits.slow_call {
             self.slow(method, took, result.as_ref().err());
         }
+        if let Some(record) = record {
+            record.finish(result.as_ref().map(|response| response as _), self.context.store.revision());
+        }
         call.end(&result);
         result
     }
 
     /// Runs a streaming method: `work` writes its messages to the [`CountingSender`] it gets. A stream that asked for a leader is cut when there has
     /// been none for too long.
-    pub async fn stream<M, T, F>(
+    pub async fn stream<M: 'static, T, F>(
         self: &Arc<Self>,
         method: Method,
         request: Request<M>,
@@ -150,7 +158,12 @@ impl ApiContext {
         let span = self.call_span(method, &metadata);
         let call = Arc::new(self.context.counters.start(method).with_metadata(&metadata).followed(span));
         // A stream may outlive the time when nobody had to say who they are.
-        let caller = Caller::of(CallInfo::new(&metadata, &extensions));
+        let info = CallInfo::new(&metadata, &extensions);
+        let caller = Caller::of(info);
+        let record: Option<Arc<AuditRecord>> = match self.audit(method, info, &message) {
+            Some(record) => record.await.map(Arc::from),
+            None => None,
+        };
         let admitted = match self.admit(method, &metadata, learner, RpcKind::Stream) {
             Ok(need_leader) => self.judge(method, &caller).await.map(|()| need_leader),
             Err(refusal) => Err(refusal.into()),
@@ -158,6 +171,7 @@ impl ApiContext {
         let need_leader = match admitted {
             Ok(need_leader) => need_leader,
             Err(status) => {
+                self.end_stream_record(record, Some(&status));
                 let refused = Err(status);
                 if let Some(call) = Arc::into_inner(call) {
                     call.end(&refused);
@@ -165,10 +179,13 @@ impl ApiContext {
                 return refused;
             }
         };
+        if let Some(record) = &record {
+            record.log_event("open", &(), None, self.context.store.revision());
+        }
         let ctx = self.clone();
         let shows_data = method.shows_data();
         Ok(Response::new(generate(|yielder| {
-            let work = work(ctx.clone(), caller, message, CountingSender { yielder, call: call.clone() });
+            let work = work(ctx.clone(), caller, message, CountingSender { yielder, call: call.clone(), audit: record.clone() });
             async move {
                 let result = tokio::select! {
                     result = work => result,
@@ -179,9 +196,16 @@ impl ApiContext {
                 if let Some(call) = Arc::into_inner(call) {
                     call.end(&result);
                 }
+                ctx.end_stream_record(record, result.as_ref().err());
                 result
             }
         })))
+    }
+
+    fn end_stream_record(&self, record: Option<Arc<AuditRecord>>, error: Option<&Status>) {
+        if let Some(record) = record.and_then(Arc::into_inner) {
+            record.finish(error.map_or(Ok(&()), Err), self.context.store.revision());
+        }
     }
 
     /// The checks before any handler, in etcd's order. Ok says whether the client asked for a leader to be known.
@@ -447,6 +471,7 @@ pub fn mismatched(method: Method) -> Status {
 pub struct CountingSender<T> {
     yielder: Yielder<T>,
     call: Arc<super::counters::Call>,
+    pub(super) audit: Option<Arc<AuditRecord>>,
 }
 
 impl<T> CountingSender<T> {

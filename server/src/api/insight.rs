@@ -77,6 +77,14 @@ async fn usage(ctx: &ApiContext, request: &pb::UsageRequest, mut out: CountingSe
         }
         tokio::time::sleep(began.elapsed() * PAUSE).await;
     }
-    out.send(summary.finish(survey.revision, survey.compacted)).await;
+    let space = ctx.context.space.clone();
+    let quotas = ctx.look(false, move |store| {
+        space.quotas.catch_up(store);
+        Ok(space.quotas.all())
+    });
+    let prefix = request.grouping.as_ref().map_or(&[][..], |grouping| &grouping.prefix);
+    let quotas = quotas.await?.into_iter().filter(|quota| quota.prefix.starts_with(prefix) || prefix.starts_with(&quota.prefix));
+    let quotas = quotas.map(|quota| pb::PrefixQuota { prefix: quota.prefix, limit_bytes: quota.limit, usage_bytes: quota.usage });
+    out.send(pb::UsageResponse { quotas: quotas.collect(), ..summary.finish(survey.revision, survey.compacted) }).await;
     Ok(())
 }

@@ -37,9 +37,9 @@ const FIRST_CHUNK_KEYS: i64 = 10;
 pub struct Kv(pub Arc<ApiContext>);
 
 /// A call on keys: one request, one answer.
-pub trait KeyCall: Message + Touches<Self::Answer> + Default {
+pub trait KeyCall: Message + Touches<Self::Answer> + Default + 'static {
     /// What it is answered with.
-    type Answer: Lists;
+    type Answer: Lists + 'static;
     /// Its name.
     const METHOD: Method;
 
@@ -181,7 +181,9 @@ fn range_response(result: RangeResult, header: pb::ResponseHeader) -> pb::RangeR
 }
 
 async fn put(ctx: &ApiContext, caller: Caller, request: pb::PutRequest) -> Answered<pb::PutResponse> {
-    ctx.check_quota(&caller, quota::put_cost(&request), || vec![&request]).await?;
+    let (cost, puts) = (quota::put_cost(&request), || vec![&request]);
+    ctx.check_prefix_quotas(&caller, cost, puts).await?;
+    ctx.check_quota(&caller, cost, puts).await?;
     match ctx.propose(&caller, entry::command::Op::Put(decode::put(request)?)).await? {
         (ApplyResult::Put { prev, stored: None }, header) => Ok(pb::PutResponse { header: Some(header), prev_kv: prev }.into()),
         (ApplyResult::Put { stored, .. }, header) => {
@@ -214,7 +216,9 @@ pub async fn txn(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> R
 }
 
 async fn txn_with_lists(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> Answered<pb::TxnResponse> {
-    ctx.check_quota(&caller, quota::txn_cost(&request), || super::quota_reserve::puts_of(&request)).await?;
+    let (cost, puts) = (quota::txn_cost(&request), || super::quota_reserve::puts_of(&request));
+    ctx.check_prefix_quotas(&caller, cost, puts).await?;
+    ctx.check_quota(&caller, cost, puts).await?;
     let txn = decode::txn(request, ctx.limits.max_txn_ops)?;
     if decode::is_read_only(&txn) {
         return read_txn(ctx, caller, txn).await;

@@ -8,6 +8,8 @@
 
 mod activity;
 pub mod age;
+mod audit;
+mod audit_subject;
 pub mod auth;
 pub mod authz;
 pub mod backup;
@@ -32,6 +34,7 @@ pub mod lock;
 pub mod maintenance;
 pub mod migration;
 mod overlap;
+mod prefix_quota;
 pub mod quota;
 mod quota_reserve;
 pub mod snapshot;
@@ -81,8 +84,10 @@ use crate::{
     auth::SignIn,
     mvcc,
     net::UnaryCalls,
-    node, state,
-    telemetry::{Metrics, trace::Tracer},
+    node,
+    space::Space,
+    state,
+    telemetry::{Metrics, audit_log::AuditLog, trace::Tracer},
     watch::WatchHub,
 };
 
@@ -117,6 +122,10 @@ pub struct Context {
     pub sign_in: Arc<SignIn>,
     /// Follows calls; `None` when none is to be followed.
     pub tracer: Option<Arc<Tracer>>,
+    /// Prefix quotas and their usage.
+    pub space: Arc<Space>,
+    /// `None` without `--audit-log-path`.
+    pub audit_log: Option<Arc<AuditLog>>,
 }
 
 /// Numbers and names fixed at start.

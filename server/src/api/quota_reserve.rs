@@ -23,15 +23,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A write's priority, as the usage up to which it is admitted, in percent of the quota. A class that
 /// exhausts its part of the reserve leaves room for the higher ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Priority {
+pub(super) enum Priority {
     Growth = 100,
     SmallGrowth = 105,
     NoGrowth = 108,
     Renewal = 110,
 }
 
+impl Priority {
+    /// Returns the usage up to which a write of this priority is admitted under `quota`.
+    pub(super) fn limit(self, quota: u64) -> u64 {
+        quota.saturating_add(quota / 100 * (self as u64 - 100))
+    }
+}
+
 /// Returns the priority of `put`. `stored_bytes` is the size of the key's current value.
-fn priority(put: &pb::PutRequest, stored_bytes: Option<usize>) -> Priority {
+pub(super) fn priority(put: &pb::PutRequest, stored_bytes: Option<usize>) -> Priority {
     let is_small_with =
         |part: &[u8]| put.value.len() <= MAX_GROWTH_BYTES && put.key.windows(part.len()).any(|window| window == part);
     match stored_bytes {
@@ -46,7 +53,7 @@ fn priority(put: &pb::PutRequest, stored_bytes: Option<usize>) -> Priority {
     }
 }
 
-fn stored_bytes(store: &Store, put: &pb::PutRequest) -> Option<usize> {
+pub(super) fn stored_bytes(store: &Store, put: &pb::PutRequest) -> Option<usize> {
     let found = store.range(&entry::Range { key: put.key.clone(), ..Default::default() }).ok()?;
     Some(found.kvs.first()?.decode().ok()?.value.len())
 }
@@ -81,7 +88,7 @@ impl ApiContext {
         if puts.len() <= MAX_PUTS && self.allow_reads(caller, keys).await.is_ok() {
             lowest = puts.iter().map(|put| priority(put, stored_bytes(store, put))).min().unwrap_or(Priority::Renewal);
         }
-        let (limit, began) = (quota.saturating_mul(lowest as u64) / 100, Instant::now());
+        let (limit, began) = (lowest.limit(quota), Instant::now());
         while store.quota_usage().saturating_add(cost) >= limit {
             if began.elapsed() >= MAX_WAIT && !self.is_full.swap(true, Ordering::Relaxed) {
                 tracing::warn!(usage = store.quota_usage(), quota, "the store is at its quota; rejecting writes that add data");

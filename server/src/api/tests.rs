@@ -209,6 +209,8 @@ impl World {
             metrics: crate::telemetry::Metrics::new(false),
             sign_in: Arc::new(SignIn::new(TokenKind::Simple { ttl: Duration::from_secs(300) }, false, 4)),
             tracer: None,
+            space: Arc::default(),
+            audit_log: None,
         };
         adjust(&mut context);
         let ctx = Arc::new(ApiContext::new(context.clone(), limits.clone()));

@@ -40,7 +40,7 @@ impl KvCalls {
             let body = BodyReader::new(received, rest);
             let message = MessageReader { body, encoding: Encoding::Identity, max_bytes, is_txn: C::METHOD == Method::Txn }.only();
             let request = C::decode(message.await?).map_err(|error| Status::internal(error.to_string()))?;
-            kv::answer(&ctx, CallInfo { metadata: &metadata, client: Some(&client) }, request).await?.encode(&ctx)
+            kv::answer(&ctx, CallInfo { metadata: &metadata, client: Some(&client), origin: None }, request).await?.encode(&ctx)
         })
     }
 }

@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     ApiContext, MESSAGE_OVERHEAD_BYTES, Method,
+    audit::AuditRecord,
     authz::Caller,
     context::{CountingSender, LearnerPolicy},
     status::ApiError,
@@ -62,7 +63,7 @@ async fn serve(
             request = next_request(&handle, &mut requests), if open => match request {
                 Some(Ok(request)) => {
                     out.received();
-                    take(&ctx, &caller, &handle, &mut claims, request).await;
+                    take(&ctx, &caller, &handle, &mut claims, out.audit.as_deref(), request).await;
                 }
                 Some(Err(error)) => return Err(ctx.refused_message("watch", error)),
                 // A client may stop asking and go on listening.
@@ -120,14 +121,26 @@ async fn next_request(
 }
 
 /// Hands a request to the hub. Every answer comes from there: clients tell answers to creates apart by their order alone.
-async fn take(ctx: &ApiContext, caller: &Caller, handle: &StreamHandle, claims: &mut WatchPermissions, request: pb::WatchRequest) {
+async fn take(
+    ctx: &ApiContext,
+    caller: &Caller,
+    handle: &StreamHandle,
+    claims: &mut WatchPermissions,
+    audit: Option<&AuditRecord>,
+    request: pb::WatchRequest,
+) {
     use pb::watch_request::RequestUnion;
     match request.request_union {
         Some(RequestUnion::CreateRequest(mut request)) => {
             // Slices would keep the whole request buffer for the life of the watch.
             (request.key, request.range_end) = (Bytes::copy_from_slice(&request.key), Bytes::copy_from_slice(&request.range_end));
             let wish = create(&request);
-            match claim(ctx, caller, &wish.range.start, request.range_end).await {
+            let claimed = claim(ctx, caller, &wish.range.start, request.range_end.clone()).await;
+            if let Some(audit) = audit {
+                let rejection = claimed.as_ref().err().map(|reason| Status::permission_denied(*reason));
+                audit.log_event("create", &request, rejection.as_ref(), ctx.context.store.revision());
+            }
+            match claimed {
                 Ok(claim) => {
                     claims.ask(claim);
                     handle.create(&wish);

@@ -119,6 +119,11 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
             "off" | "false" => Some(false),
             other => return Err(ConfigError::refused("quota-protection", format!("unknown value {other:?}; use auto, on or off"))),
         },
+        prefix_quota_file: s.path("prefix-quota-file"),
+        audit: log::audit(s, warnings)?,
+        leader_priority: i32::try_from(s.int("leader-priority")?)
+            .map_err(|_| ConfigError::refused("leader-priority", "must be between -2147483648 and 2147483647"))?,
+        leader_priority_file: s.path("leader-priority-file"),
         max_txn_ops: txn_ops(s, warnings)?,
         max_request_bytes: request_bytes(s, warnings)?,
         max_concurrent_streams: u32::try_from(s.uint("max-concurrent-streams")?).ok().filter(|n| *n != 0 && *n != u32::MAX),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 
 use super::error::{ConfigError, Origin, Warning};
-use super::model::{LogFormat, LogLevel, LogOutput, LogRotation, LogSettings};
+use super::model::{AuditSettings, LogFormat, LogLevel, LogOutput, LogRotation, LogSettings};
 use super::settings::Settings;
 
 pub(super) fn settings(s: &Settings, warnings: &mut Vec<Warning>) -> Result<LogSettings, ConfigError> {
@@ -63,6 +63,20 @@ pub(super) fn settings(s: &Settings, warnings: &mut Vec<Warning>) -> Result<LogS
     }
     let rotation = if s.bool("enable-log-rotation")? { Some(rotation(s, &outputs, warnings)?) } else { None };
     Ok(LogSettings { level, format, outputs, rotation })
+}
+
+/// Returns the settings of the audit log, or `None` if it is disabled.
+pub(super) fn audit(s: &Settings, warnings: &mut Vec<Warning>) -> Result<Option<AuditSettings>, ConfigError> {
+    let excluded_users: BTreeSet<String> = s.list("audit-exclude-users").into_iter().filter(|user| !user.is_empty()).collect();
+    let Some(path) = s.path("audit-log-path") else {
+        if !excluded_users.is_empty() {
+            warnings.push(Warning::warn("audit-exclude-users", "has no effect without --audit-log-path"));
+        }
+        return Ok(None);
+    };
+    let max_bytes = Some(s.bytes("audit-log-max-size")?).filter(|bytes| *bytes > 0).unwrap_or(u64::MAX);
+    let max_backups = usize::try_from(s.uint("audit-log-max-backups")?).unwrap_or(usize::MAX);
+    Ok(Some(AuditSettings { path, max_bytes, max_backups, excluded_users }))
 }
 
 const MIB: u64 = 1 << 20;

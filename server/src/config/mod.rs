@@ -50,7 +50,8 @@ pub use flags::flags;
 pub use help::{ETCD_VERSION, VERSION, flags_markdown, help_text, version_text};
 pub use identity::member_id;
 pub use model::{
-    AllowList, AuthToken, AutoCompaction, ClusterState, Config, Keepalive, LogFormat, LogLevel, LogOutput, LogRotation, LogSettings,
+    AllowList, AuditSettings, AuthToken, AutoCompaction, ClusterState, Config, Keepalive, LogFormat, LogLevel, LogOutput,
+    LogRotation, LogSettings,
 };
 pub use tls::{CertPair, CipherSuite, SUITES, TlsBounds, TlsSettings, TlsVersion};
 pub use tracing::Tracing;

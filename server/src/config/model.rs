@@ -63,6 +63,11 @@ pub struct Config {
     pub quota_bytes: Option<u64>,
     /// `None` turns it on for a store that Kubernetes uses.
     pub quota_protection: Option<bool>,
+    pub prefix_quota_file: Option<PathBuf>,
+    /// `None` disables the audit log.
+    pub audit: Option<AuditSettings>,
+    pub leader_priority: i32,
+    pub leader_priority_file: Option<PathBuf>,
     /// Operations in one transaction; 0 refuses every transaction with any.
     pub max_txn_ops: usize,
     /// Bytes of one client request, > 0.
@@ -119,6 +124,17 @@ pub struct Config {
     pub memory_limit_bytes: Option<u64>,
     /// Bytes a second at which snapshots go to followers; `None` is no bound.
     pub snapshot_rate_bytes_per_second: Option<u64>,
+}
+
+/// The settings of the audit log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AuditSettings {
+    /// `-` is standard output.
+    pub path: PathBuf,
+    pub max_bytes: u64,
+    /// 0 keeps all rotated files.
+    pub max_backups: usize,
+    pub excluded_users: BTreeSet<String>,
 }
 
 impl Config {

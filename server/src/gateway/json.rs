@@ -27,7 +27,7 @@ use tower::ServiceExt;
 use super::json_answers::{Answers, Piece};
 use super::json_stream::next_object;
 use super::route_table::ROUTES;
-use crate::net::{BodyReader, ConnInfo, grpc, grpc_timeout};
+use crate::net::{BodyReader, ConnInfo, Origin, grpc, grpc_timeout};
 
 /// What gRPC allows a message above --max-request-bytes.
 const GRPC_ROOM: usize = 512 << 10;
@@ -127,6 +127,7 @@ impl JsonTranscoder {
         if let Some(info) = parts.extensions.get::<Arc<ConnInfo>>() {
             let anonymous = ConnInfo { listener: info.listener, remote: info.remote.clone(), tls: info.tls, common_name: None };
             call.extensions_mut().insert(Arc::new(anonymous));
+            call.extensions_mut().insert(Origin { api: "json", client: info.clone() });
         }
         let response = self.router.clone().oneshot(call).await.unwrap_or_else(|never| match never {});
         if let Some(status) = Status::from_header_map(response.headers())

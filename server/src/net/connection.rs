@@ -51,6 +51,13 @@ pub struct ConnInfo {
     pub common_name: Option<String>,
 }
 
+/// The client for which the JSON or v2 API makes a gRPC call. The audit log shows it; it grants no rights.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    pub api: &'static str,
+    pub client: Arc<ConnInfo>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Remote {
     Tcp(SocketAddr),

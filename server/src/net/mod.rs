@@ -28,7 +28,7 @@ mod tls_errors;
 
 pub use address::{Address, BindError, HostOrPath, Listener};
 pub use byte_counter::{ByteCounts, Metered};
-pub use connection::{ConnInfo, Remote};
+pub use connection::{ConnInfo, Origin, Remote};
 pub use limit::ConnectionLimit;
 pub use quorate_http2::{MemoryAccount, Settings as Http2};
 pub use request_body::BodyReader;

@@ -14,6 +14,8 @@ use crate::node::{holds_etcd_data, read_identity};
 pub fn check(config: &Config) -> Result<(), ExitError> {
     let refused = |e: &dyn std::fmt::Display| ExitError::new(1, e);
     sign_in::sign_in(config)?;
+    super::observers::open_space(config)?;
+    config.leader_priority_file.as_deref().map(super::leader_priority::read).transpose().map_err(|e| refused(&e))?;
     // A certificate that is to be made is made by the first start.
     if config.client_tls.server.is_some() {
         tls::server_tls(config, &config.client_tls, &config.listen_client_urls, "client")?;

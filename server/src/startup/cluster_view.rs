@@ -7,6 +7,7 @@ use crate::gateway::{Alarm, ClusterSource, ClusterView, MemberAnswer, MemberView
 use crate::net::ServerTls;
 use crate::node::NodeHandle;
 use crate::peer::{self, Dial};
+use crate::space::Space;
 use crate::telemetry::Metrics;
 use jiff::{SignedDuration, Timestamp};
 use quorate_proto::entry::AlarmKind;
@@ -39,6 +40,8 @@ pub(super) struct ClusterObserver {
     dial: Arc<dyn Dial>,
     certificates: Certificates,
     quota: Option<u64>,
+    protection: Option<bool>,
+    space: Arc<Space>,
     data_dir: PathBuf,
     last: Mutex<Option<(Instant, Arc<ClusterView>)>>,
 }
@@ -50,6 +53,7 @@ impl ClusterObserver {
         metrics: &Arc<Metrics>,
         dial: &Arc<dyn Dial>,
         certificates: Certificates,
+        space: Arc<Space>,
     ) -> Self {
         Self {
             node: node.clone(),
@@ -57,6 +61,8 @@ impl ClusterObserver {
             dial: dial.clone(),
             certificates,
             quota: config.quota_bytes,
+            protection: config.quota_protection,
+            space,
             data_dir: config.data_dir.clone(),
             last: Mutex::default(),
         }
@@ -92,6 +98,10 @@ impl ClusterObserver {
             members,
             alarms: shared.alarms().iter().filter_map(|raised| Some((alarm(raised.kind)?, raised.member))).collect(),
             quota: self.quota,
+            is_quota_protected: crate::quota_protection::is_on(self.protection, store),
+            prefix_quotas: self.space.quotas.all(),
+            quota_file_error: self.space.file_error.lock().clone(),
+            forecast: super::observers::forecast(&self.space, store, self.quota),
             committed: status.raft_index,
             revision: store.revision(),
             compacted: store.compact_revision(),

@@ -10,7 +10,9 @@ use crate::auth::SignIn;
 use crate::config::{self, Config};
 use crate::gateway::{self, Access, JsonTranscoder, StatusSources};
 use crate::net::{Http2, UnaryCalls};
+use crate::space::Space;
 use crate::telemetry::Metrics;
+use crate::telemetry::audit_log::AuditLog;
 use crate::telemetry::trace::Tracer;
 use crate::v2::KeysApi;
 use axum::Router;
@@ -33,13 +35,20 @@ pub(super) struct Services {
     pub led: Arc<AtomicBool>,
 }
 
+/// The parts that observe calls and the store.
+pub(super) struct Observers {
+    pub tracer: Option<Arc<Tracer>>,
+    pub space: Arc<Space>,
+    pub audit_log: Option<Arc<AuditLog>>,
+}
+
 impl Services {
     pub fn new(
         config: &Config,
         member: &Member,
         metrics: &Arc<Metrics>,
         sign_in: Arc<SignIn>,
-        tracer: Option<Arc<Tracer>>,
+        Observers { tracer, space, audit_log }: Observers,
         certificates: Certificates,
     ) -> Self {
         let node = member.node.handle();
@@ -66,13 +75,16 @@ impl Services {
             metrics: metrics.clone(),
             sign_in,
             tracer,
+            space: space.clone(),
+            audit_log,
         };
         context.store.set_max_selection_bytes(memory_budget::selection_bytes(config.memory_limit_bytes));
         let (routes, kv) = api::routes(context, limits(config));
         let grpc = routes.into_axum_router();
         status_pages::observe(config, metrics, node, &member.hub, &counters, &member.peers);
         status_pages::observe_certificates(metrics, certificates.clone());
-        let cluster = ClusterObserver::new(config, node, metrics, &member.dial, certificates);
+        super::observers::export_space(metrics, space.clone(), node.store().clone(), config);
+        let cluster = ClusterObserver::new(config, node, metrics, &member.dial, certificates, space);
         let status = status_pages::pages(node, metrics, cluster);
         let calls = config.grpc_gateway.then(|| JsonTranscoder::new(grpc.clone(), config.max_request_bytes));
         let v2 = config.enable_v2.then(|| {

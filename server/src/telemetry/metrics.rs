@@ -204,6 +204,14 @@ metrics! {
     client_memory: Gauge = gauge(), "quorate_client_memory_bytes", "Bytes that client connections, requests and responses are charged.";
     client_memory_limit: Gauge = gauge(), "quorate_client_memory_limit_bytes", "Value of quorate_client_memory_bytes above which stalled and heavy clients are rejected.";
     client_memory_rejections: Counter = counter(), "quorate_client_memory_rejections_total", "Requests and connections that were rejected to free memory.";
+    quota_protection: Gauge = gauge(), "quorate_quota_protection_enabled", "1 if the leader compacts the history near the quota.";
+    prefix_quota: Family<Gauge> = Family::new(&["prefix"], gauge), "quorate_prefix_quota_bytes", "Quota of a key prefix.";
+    prefix_usage: Family<Gauge> = Family::new(&["prefix"], gauge), "quorate_prefix_usage_bytes", "Size of the live keys under a prefix that has a quota.";
+    prefix_quota_rejections: Family<Counter> = Family::new(&["prefix"], counter), "quorate_prefix_quota_rejections_total", "Requests that this member rejected because of a prefix quota.";
+    prefix_quota_file_broken: Gauge = gauge(), "quorate_prefix_quota_file_broken", "1 if the prefix quota file cannot be loaded and the previous rules are in force.";
+    fastest_growth: Family<Gauge> = Family::new(&["resource"], gauge), "quorate_fastest_growth_bytes_per_second", "Estimated growth of the fastest-growing resource or key prefix.";
+    quota_exhaustion: Family<Gauge> = Family::new(&["resource"], gauge), "quorate_quota_exhaustion_seconds", "Estimated time until the store reaches its quota. The label names the fastest-growing resource.";
+    audit_dropped: Counter = counter(), "quorate_audit_records_dropped_total", "Audit records that were dropped because the log's disk was slow or full.";
     quota_usage: Gauge = gauge(), "quorate_quota_usage_bytes", "Bytes that count against the space quota: the kept history before it is compressed, the same on every member.";
     quota: Gauge = gauge(), "etcd_server_quota_backend_bytes", "Space quota in bytes.";
     range_seconds: Family<Histogram> = Family::new(&["success"], apply), "etcd_server_range_duration_seconds", "Time to read a range.";

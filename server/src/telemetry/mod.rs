@@ -1,5 +1,6 @@
 //! What the outside may see of the inside: metrics under etcd's names, logs in etcd's shape, and traces.
 
+pub mod audit_log;
 pub mod instrument;
 pub mod log;
 mod metrics;

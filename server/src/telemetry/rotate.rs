@@ -68,6 +68,13 @@ impl Rotated {
         self.file.write_all(line)
     }
 
+    /// Writes `lines`. After a failure, removes the part that was written, so the file ends with a whole line.
+    pub(super) fn write_or_revert(&mut self, lines: &[u8]) -> io::Result<()> {
+        // Another program may have truncated the file.
+        self.size = self.file.metadata()?.size();
+        self.write(lines).inspect_err(|_| drop(self.file.set_len(self.size - lines.len() as u64)))
+    }
+
     /// Moves the file aside and begins a new one with its rights.
     fn turn(&mut self, at: SystemTime) -> io::Result<()> {
         let rights = self.file.metadata()?.permissions();

@@ -32,7 +32,7 @@ use self::sign_in::{Credentials, SignIns};
 use self::store::{Outcome, Store};
 use self::watch::Wait;
 use crate::gateway::{form_fields, unescape};
-use crate::net::BodyReader;
+use crate::net::{BodyReader, ConnInfo, Origin};
 
 const KEYS: &str = "/v2/keys";
 
@@ -89,22 +89,28 @@ impl KeysApi {
         // In a path a plus is a plus.
         let path = unescape(&parts.uri.path()[KEYS.len()..].replace('+', "%2B"));
         let request = KeyRequest::read(&parts.method, &path, &fields)?;
-        let answer = self.carry_out(&parts.method, &request, credentials.as_ref()).await;
+        let origin = parts.extensions.get::<Arc<ConnInfo>>().map(|client| Origin { api: "v2", client: client.clone() });
+        let store = Store { router: self.grpc.clone(), token: None, origin };
+        let answer = self.carry_out(store.clone(), &parts.method, &request, credentials.as_ref()).await;
         match (answer, &credentials) {
             (Err(refusal), Some(credentials)) if refusal.is_stale => {
                 self.sign_ins.forget(credentials);
-                self.carry_out(&parts.method, &request, Some(credentials)).await
+                self.carry_out(store, &parts.method, &request, Some(credentials)).await
             }
             (answer, _) => answer,
         }
     }
 
-    async fn carry_out(&self, method: &Method, request: &KeyRequest, who: Option<&Credentials>) -> Result<Response, Error> {
-        let token = match who {
-            Some(credentials) => self.sign_ins.token(&self.grpc, credentials).await?,
-            None => None,
-        };
-        let store = Store { router: self.grpc.clone(), token };
+    async fn carry_out(
+        &self,
+        mut store: Store,
+        method: &Method,
+        request: &KeyRequest,
+        who: Option<&Credentials>,
+    ) -> Result<Response, Error> {
+        if let Some(credentials) = who {
+            store.token = self.sign_ins.token(&store, credentials).await?;
+        }
         if request.wait {
             return Ok(self.waiting(store.wait(request.clone()).await?));
         }

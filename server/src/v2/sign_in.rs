@@ -4,7 +4,6 @@
 
 use std::collections::HashMap;
 
-use axum::Router;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, header};
@@ -14,6 +13,7 @@ use sha2::{Digest, Sha256};
 use tonic::Code;
 
 use super::error::{Error, ErrorCode};
+use super::store::Store;
 
 /// Tokens that are kept; all go when there are more.
 const MAX_TOKENS: usize = 1024;
@@ -58,14 +58,14 @@ impl SignIns {
     }
 
     /// A token for a name and its password; none while nobody has to say who they are.
-    pub async fn token(&self, router: &Router, credentials: &Credentials) -> Result<Option<String>, Error> {
+    pub async fn token(&self, store: &Store, credentials: &Credentials) -> Result<Option<String>, Error> {
         let key = self.key(credentials);
         if let Some(token) = self.tokens.lock().get(&key) {
             return Ok(Some(token.clone()));
         }
         let Credentials { name, password } = credentials;
         let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        match AuthClient::new(router.clone()).authenticate(request).await {
+        match AuthClient::new(store.router.clone()).authenticate(store.call(request)).await {
             Ok(answer) => {
                 let token = answer.into_inner().token;
                 let mut tokens = self.tokens.lock();

@@ -50,6 +50,7 @@ pub struct Outcome {
 pub struct Store {
     pub router: Router,
     pub token: Option<String>,
+    pub origin: Option<crate::net::Origin>,
 }
 
 pub fn now() -> i64 {
@@ -72,6 +73,9 @@ impl Store {
         let mut request = Request::new(message);
         if let Some(token) = self.token.as_ref().and_then(|token| token.parse().ok()) {
             request.metadata_mut().insert("token", token);
+        }
+        if let Some(origin) = &self.origin {
+            request.extensions_mut().insert(origin.clone());
         }
         request
     }

@@ -11,8 +11,7 @@ use super::{Alarm, ClusterView, MemberView};
 const BEHIND: u64 = 10_000;
 /// Revisions of history that a cluster has when nobody compacts it.
 const HISTORY: i64 = 10_000_000;
-/// The part of a quota that may be used, and the part of a disk, and of a certificate's time, that should be left, in percent.
-const QUOTA_USED: u64 = 80;
+/// The part of a disk, and of a certificate's lifetime, that should be left, in percent.
 const DISK_LEFT: u64 = 10;
 const TIME_LEFT: i64 = 10;
 
@@ -44,7 +43,7 @@ pub struct Finding {
     pub to_do: String,
 }
 
-fn finding(severity: Severity, what: impl Into<String>, to_do: impl Into<String>) -> Finding {
+pub(super) fn finding(severity: Severity, what: impl Into<String>, to_do: impl Into<String>) -> Finding {
     Finding { severity, what: what.into(), to_do: to_do.into() }
 }
 
@@ -53,6 +52,7 @@ pub fn findings(view: &ClusterView) -> Vec<Finding> {
     let mut found = quorum(view);
     found.extend(alarms(view));
     found.extend(view.members.iter().flat_map(|member| of_member(view, member)));
+    found.extend(super::space::findings(view));
     found.extend(history(view));
     found.extend(versions(view));
     found.extend(certificates(view));
@@ -183,21 +183,6 @@ fn of_member(view: &ClusterView, member: &MemberView) -> Vec<Finding> {
             Severity::Warning,
             format!("The disk of {title} has only {} of {} left.", size(usage.disk_free), size(usage.disk_size)),
             "Enlarge it, or see what fills it: `quoratectl du` tells what the store holds.",
-        ));
-    }
-    // All members have the same; it is said once.
-    if let Some(quota) = view.quota
-        && member.id == view.own
-        && usage.quota_usage > quota / 100 * QUOTA_USED
-    {
-        found.push(finding(
-            Severity::Warning,
-            format!(
-                "{} of the space quota of {} are used. At its end the cluster refuses writes.",
-                size(usage.quota_usage),
-                size(quota)
-            ),
-            "See what fills it with `quoratectl du`, compact, or raise --quota-backend-bytes on all members.",
         ));
     }
     found

@@ -5,6 +5,7 @@
 
 mod findings;
 mod page;
+mod space;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -18,6 +19,7 @@ use jiff::Timestamp;
 use super::pages::query;
 use super::{Alarm, pages};
 use crate::net::tls::Validity;
+use crate::space::{Forecast, QuotaUsage};
 use crate::telemetry::SlowCall;
 
 pub type ViewFuture<'a> = Pin<Box<dyn Future<Output = Arc<ClusterView>> + Send + 'a>>;
@@ -44,6 +46,12 @@ pub struct ClusterView {
     pub alarms: Vec<(Alarm, u64)>,
     /// Bytes; none without a quota.
     pub quota: Option<u64>,
+    /// The leader compacts near the quota.
+    pub is_quota_protected: bool,
+    pub prefix_quotas: Vec<QuotaUsage>,
+    /// Why the prefix quota file is not in force.
+    pub quota_file_error: Option<String>,
+    pub forecast: Option<Forecast>,
     /// The newest index known to be committed.
     pub committed: u64,
     pub revision: i64,

@@ -44,6 +44,7 @@ pub fn page(view: &ClusterView, refresh: Option<u32>) -> String {
                 main {
                     @if !findings.is_empty() { (to_do(&findings)) }
                     (members(view))
+                    (super::space::section(view))
                     (slow_calls(view))
                 }
             }

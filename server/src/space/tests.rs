@@ -1,0 +1,106 @@
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::quota_file::Rules;
+use super::*;
+use crate::engine::MemEngine;
+use crate::mvcc::FlushPolicy;
+use crate::types::KeyRange;
+
+fn store() -> Store {
+    Store::open(Arc::new(MemEngine::new()), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap()
+}
+
+fn put(store: &Store, key: &str, bytes: usize) {
+    let mut write = store.write();
+    write.put(key.as_bytes(), &vec![0; bytes], 0).unwrap();
+    write.finish();
+}
+
+fn delete_prefix(store: &Store, prefix: &str) {
+    let mut write = store.write();
+    write
+        .delete_range(&KeyRange::from_request(&prefix.to_owned().into(), &quorate_client::prefix_end(prefix.as_bytes()).into()))
+        .unwrap();
+    write.finish();
+}
+
+/// Returns the size of the live keys with `prefix`, as `du` computes it.
+fn du(store: &Store, prefix: &[u8]) -> u64 {
+    let (mut survey, mut bytes) = (store.survey(), 0);
+    let mut add = |row: crate::mvcc::SurveyedRow| bytes += row.bytes * u64::from(row.alive && row.key.starts_with(prefix));
+    while store.survey_page(&mut survey, 1 << 20, &mut add).unwrap() {}
+    bytes
+}
+
+#[test]
+fn usage_matches_du_through_writes_compactions_and_rule_changes() {
+    const PREFIXES: [&str; 5] = ["/a", "/a/", "/a/1", "/a/2", "/b/"];
+    for seed in 0..8 {
+        let (store, quotas, mut random) = (store(), PrefixQuotas::default(), StdRng::seed_from_u64(seed));
+        for step in 1..=1500 {
+            let key = format!("/{}/{}", ["a", "ab", "b", "c"][random.random_range(0..4)], random.random_range(0..40));
+            match random.random_range(0..100) {
+                0 => quotas.set_rules(PREFIXES.iter().filter(|_| random.random()).map(|prefix| ((*prefix).into(), 1)).collect()),
+                1 => drop(store.compact(store.revision() - random.random_range(0..5))),
+                2..6 => delete_prefix(&store, &key),
+                6..9 => {
+                    store.freeze();
+                    store.checkpoint(true).unwrap();
+                }
+                9..25 => drop(quotas.count_next_page(&store)),
+                25..35 => quotas.catch_up(&store),
+                // Large values make a count take several pages.
+                _ => put(&store, &key, random.random_range(0..90_000)),
+            }
+            if step % 150 == 0 {
+                while quotas.count_next_page(&store) {}
+                for quota in quotas.all() {
+                    assert_eq!(quota.usage, du(&store, &quota.prefix), "seed {seed}, step {step}: {quota:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn uncounted_writes_leave_the_fast_path() {
+    let (store, quotas) = (store(), PrefixQuotas::default());
+    quotas.set_rules(Rules::from([("/a/".into(), 10_000), ("/a/b/".into(), 1000), ("/a/c/".into(), 1)]));
+    while quotas.count_next_page(&store) {}
+    let fits = |key: &str| quotas.certainly_fits(&store, key.as_bytes(), 500);
+    assert_eq!(["/a/b/1", "/a/c/1", "/a/d", "/z"].map(fits), [true, false, true, true]);
+    put(&store, "/other", 9600);
+    assert_eq!(["/a/b/1", "/a/d", "/z"].map(fits), [false, false, true]);
+    quotas.catch_up(&store);
+    assert_eq!(["/a/b/1", "/a/d"].map(fits), [true, true]);
+}
+
+/// Returns the forecast for 100 MB after 90 s. Each second updates Leases with 300 kB and adds 20 kB of widgets.
+fn forecast(is_protected: bool) -> Forecast {
+    let (store, growth, start) = (store(), Mutex::default(), Instant::now());
+    for second in 0..=90 {
+        for write in 0..320 {
+            match write % 16 {
+                0 => put(&store, &format!("/registry/example.com/widgets/a/{second}-{write}"), 935),
+                _ => put(&store, &format!("/registry/leases/a/{write}"), 950),
+            }
+        }
+        Growth::sample(&growth, &store, start + Duration::from_secs(second), is_protected);
+    }
+    growth.lock().forecast(Some(100_000_000)).unwrap()
+}
+
+#[test]
+fn forecast_of_a_compacted_store_names_the_resource_whose_live_data_grows() {
+    let forecast = forecast(true);
+    assert_eq!(forecast.resource, "widgets.example.com");
+    assert!((3800..7000).contains(&forecast.until_full.unwrap().as_secs()), "{forecast:?}");
+}
+
+#[test]
+fn forecast_of_an_uncompacted_store_includes_history() {
+    let forecast = forecast(false);
+    assert_eq!(forecast.resource, "leases");
+    assert!((290..340).contains(&forecast.until_full.unwrap().as_secs()), "{forecast:?}");
+}
