@@ -108,5 +108,5 @@ upgrade: build ## three real members from an older build (OLDER=commit) to this 
 
 MINUTES ?= 30
 SEED ?= 1
-robustness: build ## three real members under faults for MINUTES (30), SEED (1); keeps its table in docs/testing.md (root)
-	@$(BIN)/robustness --server $(BIN)/quorate --minutes $(MINUTES) --seed $(SEED) --out $(dir $(BIN))robustness --keep docs/testing.md
+robustness: build ## three real members under faults for MINUTES (30), SEED (1) (root)
+	@$(BIN)/robustness --server $(BIN)/quorate --minutes $(MINUTES) --seed $(SEED) --out $(dir $(BIN))robustness

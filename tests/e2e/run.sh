@@ -35,6 +35,7 @@ mkdir -p "$work/keys"
 . "$here/isolation.sh"
 . "$here/mistakes.sh"
 . "$here/tenants.sh"
+. "$here/quotas.sh"
 . "$here/volume_snapshots.sh"
 . "$here/older.sh"
 . "$here/connections.sh"
@@ -145,6 +146,7 @@ if [ "$tier" = full ]; then
   step "kill the operator while it recovers a quorum" 5 killed_while_recovering
   step "kill the operator while it restores in place" 5 killed_while_restoring
   step "a full store, maintenance windows, a larger volume" 5 full_store_healed
+  step "prefix quotas and a preferred leader zone" 5 quotas_and_leader_zone_follow_the_spec
   step "kubectl quorate" 5 plugin_used
   step "plain text, and certificates of one's own" 5 other_certificates
   step "an operator that members do not trust" 5 operator_locked_out

@@ -74,12 +74,43 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.namespace }}/{{ $labels.job }} are failing"
           description: Members are returning server-side errors. Check the status page and the members' logs.
       - alert: QuorateQuotaNear
-        expr: max by (namespace, job) (quorate_quota_usage_bytes / (etcd_server_quota_backend_bytes > 0)) > 0.8
+        # With quota protection, history alone takes up to 90%.
+        expr: >-
+          max by (namespace, job) (quorate_quota_usage_bytes / (etcd_server_quota_backend_bytes > 0) > 0.95
+          or (quorate_quota_usage_bytes / (etcd_server_quota_backend_bytes > 0) > 0.8 unless quorate_quota_protection_enabled == 1))
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota"
           description: At the quota, the cluster rejects writes that add data. Delete keys and compact, or raise spec.config.quotaBackendBytes.
+      - alert: QuorateQuotaExhaustion
+        expr: min by (namespace, job, resource) (quorate_quota_exhaustion_seconds) < 6 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.job }} reaches its quota in about {{ $value | humanizeDuration }}; {{ $labels.resource }} grows fastest"
+          description: Stop the client that creates this resource, delete unneeded objects, or limit the resource in spec.prefixQuotas.
+      - alert: QuoratePrefixQuotaNear
+        expr: max by (namespace, job, prefix) (quorate_prefix_usage_bytes / quorate_prefix_quota_bytes) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The prefix {{ $labels.prefix }} in {{ $labels.namespace }}/{{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota"
+          description: At the quota, the cluster rejects new keys under this prefix. Delete keys under it, or raise its limit in spec.prefixQuotas.
+      - alert: QuoratePrefixQuotaFileBroken
+        expr: max by (namespace, job) (quorate_prefix_quota_file_broken) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member of {{ $labels.namespace }}/{{ $labels.job }} cannot load its prefix quota file"
+          description: The previous rules stay in force, but the member cannot restart until the file is valid. Its log and status page name the line.
+      - alert: QuorateAuditRecordsDropped
+        expr: sum by (namespace, job) (increase(quorate_audit_records_dropped_total[10m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.job }} dropped {{ $value | humanize }} audit records in 10 minutes"
+          description: The disk or the reader of the audit log is full or too slow. Requests are not affected.
       - alert: QuorateVolumeFilling
         expr: >-
           min by (namespace, persistentvolumeclaim) (kubelet_volume_stats_available_bytes{persistentvolumeclaim=~"data-.+-[0-9]+"}

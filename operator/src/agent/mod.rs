@@ -270,7 +270,7 @@ fn sentence(words: &str) -> String {
         Some(rest.split_once(&format!("</{name}>"))?.0.trim())
     };
     if let (Some(code), message) = (tag("Code"), tag("Message")) {
-        let rights = if code == "AccessDenied" { "; the rights that backups need are in docs/kubernetes.md" } else { "" };
+        let rights = if code == "AccessDenied" { "; the rights that backups need are in docs/backup.md" } else { "" };
         return format!("request rejected with {code}: {}{rights}", message.unwrap_or("no reason given"));
     }
     words.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(LONGEST).collect()

@@ -1,6 +1,6 @@
-//! The image and the storage class of a cluster whose spec names none.
+//! The image, the storage class and the quota of a cluster whose spec names none.
 //!
-//! Both are taken from what has worked, and that is recorded on the volume claims, which outlive the
+//! The image and the class are taken from what has worked, and that is recorded on the volume claims, which outlive the
 //! StatefulSet and the QuorateCluster. Removing a mistyped field therefore reverts it.
 
 use kube::ResourceExt;
@@ -27,4 +27,29 @@ pub(super) fn unset_fields(cluster: &mut ValidatedCluster, objects: &ObservedObj
     };
     cluster.image = image.unwrap_or_else(|| cluster.image.clone());
     cluster.spec.storage.storage_class_name = cluster.spec.storage.storage_class_name.take().or(class);
+    if !is_formed {
+        let has_data = adopts || (objects.set.is_some() && cluster.default_quota_bytes.is_none());
+        cluster.default_quota_bytes = default_quota(&cluster.spec.storage.size, has_data);
+    }
+}
+
+/// Returns half of the volume's size. The other half holds the WAL, compactions and a received snapshot.
+/// Existing data may have been written under the server's default quota, so its quota is never lower.
+fn default_quota(volume_size: &str, has_data: bool) -> Option<i64> {
+    const SERVER_DEFAULT: i64 = 2 << 30;
+    let half = i64::try_from(crate::quantity(volume_size)? / 2000).ok()?;
+    Some(if has_data { half.max(SERVER_DEFAULT) } else { half }).filter(|bytes| *bytes > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_quota_is_half_of_the_volume_and_never_shrinks_for_existing_data() {
+        assert_eq!(
+            [("10Gi", false), ("1Gi", false), ("1Gi", true)].map(|(size, has_data)| default_quota(size, has_data)),
+            [5 << 30, 1 << 29, 2 << 30].map(Some)
+        );
+    }
 }

@@ -21,6 +21,7 @@ pub(crate) mod fake;
 pub mod import;
 pub mod import_state;
 mod inherit;
+mod leader_zone;
 pub mod maintenance;
 pub(crate) mod observe;
 pub mod plan;
@@ -282,6 +283,7 @@ async fn observe_plan_act(
     let importing = import::ImportView { cluster: &cluster, objects: &objects, survey: &survey, status: &old, request, now };
     old_now.import = import::advance(context, &importing).await?;
     cluster.awaits_import = crate::crd::import::is_open(old_now.import.as_ref());
+    cluster.preferred_leaders = leader_zone::preferred_pods(client, &cluster, &objects).await;
     let cluster = cluster;
     let mut stage = match from_volumes && !paused && old.origin.is_none() {
         true => take_up_volumes(&cluster, &objects, &mut old_now),
@@ -316,6 +318,8 @@ async fn observe_plan_act(
     if survey.members.is_some() && !cluster.awaits_import && !cluster.spec.auth.is_some_and(|auth| auth.enabled) {
         old_now.served_without_auth = Some(true);
     }
+    old_now.default_quota_bytes = cluster.default_quota_bytes;
+    old_now.preferred_leaders.clone_from(&cluster.preferred_leaders);
     old_now.assigned_user_ids = cluster.has_assigned_user_ids.then_some(true);
     let trouble = rejection.or(trouble).or_else(|| import_state::trouble(&old_now)).or_else(window);
     let plan = plan_for(&observed, stage, from_volumes);

@@ -34,6 +34,10 @@ pub struct ValidatedCluster {
     pub awaits_import: bool,
     /// The platform assigns the user and group IDs of pods.
     pub has_assigned_user_ids: bool,
+    /// The quota without `spec.config.quotaBackendBytes`. `None` leaves it to the server.
+    pub default_quota_bytes: Option<i64>,
+    /// The names of the pods in the preferred leader zone.
+    pub preferred_leaders: Vec<String>,
 }
 
 /// Why a cluster cannot be built; only a change of its spec helps.
@@ -105,6 +109,8 @@ pub fn validate(cluster: &QuorateCluster, default_image: Option<&str>) -> Result
         listen: crate::address::every_address(""),
         volume_node_labels: Vec::new(),
         has_assigned_user_ids: cluster.status.as_ref().is_some_and(|status| status.assigned_user_ids == Some(true)),
+        default_quota_bytes: cluster.status.as_ref().and_then(|status| status.default_quota_bytes),
+        preferred_leaders: cluster.status.as_ref().map(|status| status.preferred_leaders.clone()).unwrap_or_default(),
         awaits_import: crate::crd::import::is_open(cluster.status.as_ref().and_then(|status| status.import.as_ref())),
     })
 }

@@ -13,6 +13,7 @@ use super::amount::Amount;
 use super::import::ImportSource;
 use super::kubernetes_types;
 use super::maintenance::MaintenanceSpec;
+use super::prefix_quota::PrefixQuota;
 pub use super::reference::NameReference;
 use super::rules::{OWN_FLAGS, amounts, any_object, byte_count, request_within_limit};
 use super::status::ClusterStatus;
@@ -93,6 +94,17 @@ pub struct QuorateClusterSpec {
     /// Settings of the server. A change restarts the members one by one, the leader last.
     #[serde(default)]
     pub config: ConfigSpec,
+    /// Size limits for key prefixes. Adding the first or removing the last one restarts the members one by one. Other changes take
+    /// effect within about a minute, without a restart. Requires server version 0.2.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1000), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["prefix"]))]
+    pub prefix_quotas: Vec<PrefixQuota>,
+    /// The zone that should have the leader, as in the node label `topology.kubernetes.io/zone`. Members in other zones vote, and lead
+    /// only while no member in this zone is healthy. Adding or removing the field restarts the members one by one. Requires server
+    /// version 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), regex(pattern = "^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$"))]
+    pub preferred_leader_zone: Option<String>,
     /// Certificates.
     #[serde(default)]
     pub tls: TlsSpec,
@@ -404,7 +416,8 @@ pub struct PodSpec {
 #[x_kube(validation = Rule::new("(has(self.electionTimeout) ? self.electionTimeout : 1000) >= 5 * (has(self.heartbeatInterval) ? self.heartbeatInterval : 100)")
     .message("electionTimeout (default 1000) must be at least five times heartbeatInterval (default 100)"))]
 pub struct ConfigSpec {
-    /// Quota of the data, in bytes or as a quantity such as 8Gi; beyond it writes are refused. Default: the server's.
+    /// The store's quota, in bytes or as a quantity such as 8Gi. Writes that add data beyond it are rejected. Default:
+    /// `status.defaultQuotaBytes`, or 2Gi if that is not set.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::amount::bytes")]
     #[schemars(schema_with = "byte_count")]
     pub quota_backend_bytes: Option<i64>,

@@ -14,6 +14,7 @@ mod deprecated;
 pub mod import;
 mod kubernetes_types;
 pub mod maintenance;
+pub mod prefix_quota;
 mod reference;
 pub mod restore;
 mod rules;

@@ -55,6 +55,13 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub volume_size: Option<String>,
+    /// The quota that applies without `spec.config.quotaBackendBytes`: half of `spec.storage.size` when the cluster was created. Not set
+    /// for a cluster that operator 0.1.0 created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_quota_bytes: Option<i64>,
+    /// The members that run in `spec.preferredLeaderZone`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub preferred_leaders: Vec<String>,
     /// The current operation. There is never more than one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<OperationStatus>,

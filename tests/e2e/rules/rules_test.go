@@ -132,6 +132,24 @@ var examples = map[string][]example{
 		{"half", members + series("quorate_quota_usage_bytes", "50x60") + series("etcd_server_quota_backend_bytes", "100x60"), 30, 0},
 		{"nine tenths", members + series("quorate_quota_usage_bytes", "90x60") + series("etcd_server_quota_backend_bytes", "100x60"), 30, 1},
 		{"no quota", members + series("quorate_quota_usage_bytes", "90x60") + series("etcd_server_quota_backend_bytes", "0x60"), 30, 0},
+		{"protected history", members + series("quorate_quota_usage_bytes", "90x60") + series("etcd_server_quota_backend_bytes", "100x60") + series("quorate_quota_protection_enabled", "1x60"), 30, 0},
+		{"protected and full", members + series("quorate_quota_usage_bytes", "99x60") + series("etcd_server_quota_backend_bytes", "100x60") + series("quorate_quota_protection_enabled", "1x60"), 30, 1},
+	},
+	"QuorateQuotaExhaustion": {
+		{"in a day", members + one("quorate_quota_exhaustion_seconds", `resource="pods"`, "86400x60"), 30, 0},
+		{"in an hour", members + one("quorate_quota_exhaustion_seconds", `resource="pods"`, "3600x60"), 30, 1},
+	},
+	"QuoratePrefixQuotaNear": {
+		{"half", members + one("quorate_prefix_usage_bytes", `prefix="/a/"`, "50x60") + one("quorate_prefix_quota_bytes", `prefix="/a/"`, "100x60"), 30, 0},
+		{"full", members + one("quorate_prefix_usage_bytes", `prefix="/a/"`, "99x60") + one("quorate_prefix_quota_bytes", `prefix="/a/"`, "100x60"), 30, 1},
+	},
+	"QuoratePrefixQuotaFileBroken": {
+		{"valid", members + series("quorate_prefix_quota_file_broken", "0x60"), 30, 0},
+		{"broken", members + series("quorate_prefix_quota_file_broken", "0x60", "1x60"), 30, 1},
+	},
+	"QuorateAuditRecordsDropped": {
+		{"long ago", members + series("quorate_audit_records_dropped_total", "7x60"), 30, 0},
+		{"dropping", members + series("quorate_audit_records_dropped_total", "0+5x60"), 30, 1},
 	},
 	"QuorateVolumeFilling": {
 		{"half", volume("50x60"), 30, 0},

@@ -271,7 +271,7 @@ fn the_cluster_charts_schema_is_the_definitions() {
     map.insert("$schema".to_string(), json!("http://json-schema.org/draft-07/schema#"));
     map.insert(
         "title".to_string(),
-        json!("Values of the chart quorate-cluster: the spec of a QuorateCluster, and four of the chart's own"),
+        json!("Values of the quorate-cluster chart: the spec of a QuorateCluster, plus nameOverride, labels, annotations and keep"),
     );
     let strings = json!({"type": "object", "additionalProperties": {"type": "string"}});
     let properties = map["properties"].as_object_mut().unwrap();

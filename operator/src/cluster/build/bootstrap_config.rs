@@ -9,6 +9,11 @@ use super::super::validate::ValidatedCluster;
 use super::super::view::Ordinal;
 use super::metadata;
 
+/// The ConfigMap's key for the server's `--prefix-quota-file`.
+pub(super) const PREFIX_QUOTAS: &str = "prefix-quotas";
+/// With a pod's name appended, the key for its `--leader-priority-file`.
+pub(super) const LEADER_PRIORITY: &str = "leader-priority.";
+
 /// A boot ticket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BootstrapConfig {
@@ -40,8 +45,10 @@ pub fn ticket(cluster: &ValidatedCluster, form: bool, slots: impl IntoIterator<I
 
 pub(super) fn config_map(cluster: &ValidatedCluster, ticket: &BootstrapConfig) -> Value {
     let text = serde_json::to_string(ticket).expect("a ticket is plain data");
-    json!({
-        "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(cluster, &cluster.named("boot")),
-        "data": {"ticket.json": text},
-    })
+    // The quota file always exists, because a pod of an earlier spec cannot restart without it.
+    let mut data = json!({"ticket.json": text, PREFIX_QUOTAS: crate::crd::prefix_quota::file(&cluster.spec.prefix_quotas)});
+    for pod in &cluster.preferred_leaders {
+        data[format!("{LEADER_PRIORITY}{pod}")] = "1".into();
+    }
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(cluster, &cluster.named("boot")), "data": data})
 }

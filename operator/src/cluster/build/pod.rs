@@ -6,6 +6,7 @@
 use serde_json::{Map, Value, json};
 
 use super::super::validate::ValidatedCluster;
+use super::bootstrap_config::{LEADER_PRIORITY, PREFIX_QUOTAS};
 use super::pod_template::{self, SERVER};
 use super::{CRL, REVOKED, labels, merge, merge_template, selector};
 use crate::crd::cluster::{AntiAffinity, AutoCompaction, CompactionMode, LogLevel, TlsMode};
@@ -55,6 +56,7 @@ fn container(cluster: &ValidatedCluster) -> Value {
         // A server of version 0.1.0 would reject the flag, and ignores the variable.
         env.push(json!({"name": "QUORATE_CERT_SCOPE", "value": cluster.domain()}));
     }
+    env.extend(reloaded_files(cluster));
     let mut mounts = vec![
         json!({"name": "data", "mountPath": DATA}),
         json!({"name": "boot", "mountPath": "/etc/quorate/boot", "readOnly": true}),
@@ -94,6 +96,17 @@ fn container(cluster: &ValidatedCluster) -> Value {
     container
 }
 
+/// Returns the variables that name the files of the ConfigMap which the server reloads.
+pub(super) fn reloaded_files(cluster: &ValidatedCluster) -> Vec<Value> {
+    let spec = &cluster.spec;
+    let files = [
+        (!spec.prefix_quotas.is_empty(), "QUORATE_PREFIX_QUOTA_FILE", PREFIX_QUOTAS.to_string()),
+        (spec.preferred_leader_zone.is_some(), "QUORATE_LEADER_PRIORITY_FILE", format!("{LEADER_PRIORITY}$(POD_NAME)")),
+    ];
+    let used = files.into_iter().filter(|(is_used, ..)| *is_used);
+    used.map(|(_, name, file)| json!({"name": name, "value": format!("/etc/quorate/boot/{file}")})).collect()
+}
+
 fn probe(path: &str, period: u32, failures: u32) -> Value {
     json!({
         "httpGet": {"path": path, "port": "metrics", "scheme": "HTTP"},
@@ -130,7 +143,7 @@ fn arguments(cluster: &ValidatedCluster) -> Vec<String> {
     }
     let config = &cluster.spec.config;
     let numbers = [
-        ("quota-backend-bytes", config.quota_backend_bytes),
+        ("quota-backend-bytes", config.quota_backend_bytes.or(cluster.default_quota_bytes)),
         ("max-request-bytes", config.max_request_bytes),
         ("heartbeat-interval", config.heartbeat_interval.map(i64::from)),
         ("election-timeout", config.election_timeout.map(i64::from)),

@@ -89,6 +89,10 @@ pub fn hashes(cluster: &ValidatedCluster) -> (String, String) {
     if spec.pod_template.is_some() {
         wishes["podTemplate"] = pod_template::for_members(cluster);
     }
+    let files = pod::reloaded_files(cluster);
+    if !files.is_empty() {
+        wishes["files"] = files.into();
+    }
     let generation = if cluster.tls() { TLS_GENERATION } else { GENERATION };
     let mut wish = json!({"generation": generation, "image": cluster.image, "secrets": secrets, "spec": wishes});
     let hash = |wish: &Value| crate::short_hash(wish.to_string().as_bytes());

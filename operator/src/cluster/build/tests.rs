@@ -214,3 +214,21 @@ fn every_certificate_of_a_shared_issuer_names_its_cluster() {
     assert_eq!(server["env"][1], json!({"name": "QUORATE_CERT_SCOPE", "value": "kv-peer.ns.svc"}));
     assert!(server["args"].as_array().unwrap().contains(&json!("--peer-cert-allowed-hostname=kv-0.kv-peer.ns.svc")));
 }
+
+#[test]
+fn only_the_first_prefix_quota_and_leader_zone_restart_members() {
+    let with = |quotas: Value, zone: Value| {
+        let spec = serde_json::from_value(json!({"prefixQuotas": quotas, "preferredLeaderZone": zone})).unwrap();
+        validate(&QuorateCluster { spec, ..sample() }, Some("quorate:0.2.0")).unwrap()
+    };
+    let mut first = with(json!([{"prefix": "/a\"\n/", "limit": "1Ki"}]), json!("a"));
+    assert_ne!(hashes(&first), hashes(&with(json!([]), json!("a"))));
+    assert_ne!(hashes(&first), hashes(&with(json!(first.spec.prefix_quotas), Value::Null)));
+    assert_eq!(hashes(&first), hashes(&with(json!([{"prefix": "/b/", "limit": 5}]), json!("b"))));
+    first.preferred_leaders = vec![first.pod(1)];
+    let data = bootstrap_config::config_map(&first, &ticket(&first, false, 0..3))["data"].take();
+    assert_eq!(
+        (&data["prefix-quotas"], &data[format!("leader-priority.{}", first.pod(1))]),
+        (&json!("\"/a\\\"\\n/\" 1024\n"), &json!("1"))
+    );
+}

@@ -89,7 +89,7 @@ pub(super) fn findings(status: &ClusterStatus, seen: &StatusInput<'_>, ill: &[St
 
 fn serving(seen: &StatusInput<'_>, ill: &[String]) -> [ConditionUpdate; 3] {
     let available = if seen.survey.stopped {
-        let message = "members hold different data and no majority agrees, so all requests are refused: restore a backup, or see docs/operations.md";
+        let message = "members hold different data and no majority agrees, so all requests are refused: restore a backup, or see docs/troubleshooting.md#corruption-checks";
         finding("Available", false, Reason::MembersDiffer, message)
     } else if seen.survey.closed {
         finding("Available", false, Reason::HandedOver, "another cluster has taken over, so this one rejects writes")
