@@ -45,11 +45,8 @@ paths! {
     ReadHoldExpired,
     ReadCacheHit,
     ReadCacheMiss,
-    CountCacheHit,
     /// The count of a later page came from the count of the page before it.
     CountOfNextPage,
-    /// A cached count was moved to another revision through the history.
-    CountFromHistory,
     CountFromIntervals,
     IntervalSplit,
     IntervalMerged,

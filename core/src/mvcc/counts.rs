@@ -1,141 +1,77 @@
-//! Counts: how many keys live in an interval, without walking it for every page and every revision.
+//! Counts the live keys of a range. Every page of a list reports the count of its whole range.
 //!
-//! A limited range tells the count of its whole interval. The first answer adds up what [`super::interval_counts`] knows and walks the rest;
-//! later ones start from what is remembered: the same interval at another revision differs by the keys made and deleted between the
-//! two, which the history tells; the page after this one begins where this one stopped, so its interval holds what is left over.
-//!
-//! Invariant: only counts of published revisions are remembered, and only those that no compaction overtook: a transaction still
-//! adds to its own revision, and rows may go from under a walk.
+//! A page continues from the count that the previous page left in [`CountCache`]. Any other count
+//! adds up [`super::interval_counts`] if the revision is recent enough, and otherwise walks the keys.
+//! A paged list therefore walks its range at most twice.
 
 use super::scan::Scan;
 use super::{Caches, ReadError, StoreVersion};
 use crate::env::paths::{self, Path};
-use crate::types::{KeyRange, RangeEnd, Revision};
+use crate::types::{KeyRange, RangeEnd};
 use bytes::Bytes;
-use prost::Message;
-use quorate_proto::mvccpb::KeyValue;
-use std::collections::HashMap;
+use std::collections::VecDeque;
 
-/// What is remembered.
+/// The unread remainders of recent pages, newest first, each with its revision and its count.
+///
+/// It holds only counts of published revisions that no compaction overtook. A transaction still adds
+/// keys to its own revision, and a sweep can remove rows during a walk.
 #[derive(Default)]
-pub(super) struct CountCache {
-    /// By interval as it was asked for: the newest revision it was counted at, and the count.
-    asked: HashMap<KeyRange, (i64, i64)>,
-    /// By interval from a live key on, and revision.
-    tails: HashMap<(KeyRange, i64), i64>,
-}
+pub(super) struct CountCache(VecDeque<(KeyRange, i64, i64)>);
 
-/// Intervals remembered of either kind; beyond it that kind starts anew.
-const MOST: usize = 256;
-/// Longest bounds remembered, in bytes: they come from clients.
-const LONGEST: usize = 4096;
-/// A revision of the history costs about as much as so many keys of a walk.
-const REVISION_COST: i64 = 4;
-/// History read at once, in bytes of KeyValues.
-const CHUNK: usize = 1 << 20;
+/// The number of lists that can be paged concurrently without counting their range again.
+const MAX_CACHED: usize = 256;
+/// Limits the size of a cached range's bounds, because clients choose them.
+const MAX_BOUND_BYTES: usize = 4096;
 
 impl CountCache {
-    fn keep_tail(&mut self, tail: KeyRange, at: i64, count: i64) {
-        if tail.bound_bytes() <= LONGEST {
-            if self.tails.len() >= MOST {
-                self.tails.clear();
-            }
-            self.tails.insert((tail.detached(), at), count);
+    fn insert(&mut self, rest: &KeyRange, at: i64, count: i64) {
+        if rest.bound_bytes() <= MAX_BOUND_BYTES {
+            self.0.truncate(MAX_CACHED - 1);
+            self.0.push_front((rest.detached(), at, count));
         }
     }
 
-    fn keep(&mut self, range: &KeyRange, at: i64, count: i64) {
-        if range.bound_bytes() <= LONGEST {
-            if self.asked.len() >= MOST {
-                self.asked.clear();
-            }
-            self.asked.insert(range.detached(), (at, count));
-        }
+    /// Returns the start and the count of a cached remainder of `range` that starts at or before `unread`.
+    fn find(&self, range: &KeyRange, unread: &Bytes, at: i64) -> Option<(Bytes, i64)> {
+        let fits = |rest: &KeyRange| rest.end == range.end && (&range.start..=unread).contains(&&rest.start);
+        let (rest, _, count) = self.0.iter().find(|(rest, revision, _)| *revision == at && fits(rest))?;
+        Some((rest.start.clone(), *count))
     }
-}
-
-/// The part of an interval that was read: its first live key, how many keys, and the first live key after them.
-pub(super) struct Page<'a> {
-    pub first: &'a Bytes,
-    pub keys: i64,
-    pub past: Bytes,
 }
 
 impl StoreVersion {
-    /// Live keys of `range` as of `at`; `page` is what was read of it from its start.
-    pub(super) fn count_at(&self, range: &KeyRange, at: i64, page: Option<Page>, caches: Caches) -> Result<i64, ReadError> {
-        let from = |start: &Bytes| KeyRange { start: start.clone(), end: range.end.clone() };
-        // What is left to count when the page is.
-        let (read, rest) = page.as_ref().map_or((0, range.clone()), |page| (page.keys, from(&page.past)));
-        if at > self.revision() {
-            return Ok(read + self.walk(&rest, at)?);
+    /// Returns the number of live keys in `range` at revision `at`. The caller has found `read` of
+    /// them before the key `unread`.
+    pub(super) fn count_after_page(
+        &self,
+        range: &KeyRange,
+        at: i64,
+        read: i64,
+        unread: Bytes,
+        caches: Caches,
+    ) -> Result<i64, ReadError> {
+        let rest = KeyRange { start: unread, end: range.end.clone() };
+        if caches != Caches::Use || at > self.revision() {
+            return Ok(read + self.count_at(&rest, at)?);
         }
-        if caches != Caches::Use {
-            return self.count_anew(range, None, &rest, read, at);
-        }
-        let (asked, tail) = {
-            let cache = self.counts.lock();
-            let tail = page.as_ref().and_then(|page| cache.tails.get(&(from(page.first), at)).copied());
-            (cache.asked.get(range).copied(), tail)
-        };
-        let count = match (asked, tail) {
-            (Some((known_at, count)), _) if known_at == at => {
-                paths::hit(Path::CountCacheHit);
-                count
-            }
-            (_, Some(count)) => {
+        let cached = self.counts.lock().find(range, &rest.start, at);
+        let count = match cached {
+            Some((start, count)) => {
                 paths::hit(Path::CountOfNextPage);
-                count
+                self.walk(&KeyRange { start: range.start.clone(), end: RangeEnd::Before(start) }, at)? + count
             }
-            _ => self.count_anew(range, asked, &rest, read, at)?,
+            None => read + self.count_at(&rest, at)?,
         };
-        let min_count = self.thresholds.min_cached_count;
-        if at >= self.compact_revision() && count >= min_count {
-            let mut cache = self.counts.lock();
-            if cache.asked.get(range).is_none_or(|(known_at, _)| *known_at <= at) {
-                cache.keep(range, at, count);
-            }
-            if let Some(page) = page.as_ref().filter(|page| count - page.keys >= min_count) {
-                cache.keep_tail(from(&page.past), at, count - page.keys);
-            }
+        if at >= self.compact_revision() {
+            self.counts.lock().insert(&rest, at, count - read);
         }
         Ok(count)
     }
 
-    /// By the cheapest way there is: `asked` is the revision and the count of an earlier answer, and `read` keys are counted before `rest`.
-    fn count_anew(
-        &self,
-        range: &KeyRange,
-        asked: Option<(i64, i64)>,
-        rest: &KeyRange,
-        read: i64,
-        at: i64,
-    ) -> Result<i64, ReadError> {
-        let from_asked = |most: i64| {
-            let Some((known_at, count)) = asked else { return Ok(None) };
-            if (at - known_at).abs().saturating_mul(REVISION_COST) >= most.min(count) {
-                return Ok(None);
-            }
-            match self.change(range, known_at, at) {
-                Ok(change) => {
-                    paths::hit(Path::CountFromHistory);
-                    Ok(Some(count + change))
-                }
-                Err(ReadError::Compacted | ReadError::FutureRevision) => Ok(None),
-                Err(e) => Err(e),
-            }
-        };
-        // A count by intervals walks about one interval at each end of the range.
-        if let Some(count) = from_asked(2 * self.thresholds.interval_keys)? {
-            return Ok(count);
-        }
-        if let Some(rest) = self.counted(rest, at)? {
-            return Ok(read + rest);
-        }
-        match from_asked(i64::MAX)? {
-            Some(count) => Ok(count),
-            None => Ok(read + self.walk(rest, at)?),
-        }
+    /// Returns the number of live keys in `range` at revision `at`.
+    pub(super) fn count_at(&self, range: &KeyRange, at: i64) -> Result<i64, ReadError> {
+        let counted = if at <= self.revision() { self.counted(range, at)? } else { None };
+        counted.map_or_else(|| self.walk(range, at), Ok)
     }
 
     /// By what is known of whole intervals of keys; `None` when nothing is.
@@ -161,33 +97,6 @@ impl StoreVersion {
             true
         })?;
         Ok(count)
-    }
-
-    /// Live keys of `range` at `to`, less those at `from`, which may be the later one.
-    fn change(&self, range: &KeyRange, from: i64, to: i64) -> Result<i64, ReadError> {
-        if to < from {
-            return Ok(-self.change(range, to, from)?);
-        }
-        if to > self.revision() {
-            return Err(ReadError::FutureRevision);
-        }
-        let (mut next, mut sum) = (Revision::new(from + 1, 0), 0);
-        loop {
-            let page = self.history(next, to, CHUNK)?;
-            for row in &page.rows {
-                let corrupt = |error| ReadError::Corrupt(format!("revision {}: {error}", row.revision.main));
-                let kv = KeyValue::decode(row.kv.clone()).map_err(corrupt)?;
-                if range.contains(&kv.key) {
-                    sum += if row.tombstone { -1 } else { i64::from(kv.version == 1) };
-                }
-            }
-            match page.rows.last() {
-                Some(last) if page.more => next = Revision::new(last.revision.main, last.revision.sub + 1),
-                _ => break,
-            }
-        }
-        // A compaction takes deletions at its own revision along, so even that one must not be among what was read.
-        if from < self.compact_revision() { Err(ReadError::Compacted) } else { Ok(sum) }
     }
 }
 
@@ -231,20 +140,38 @@ mod tests {
         let query = entry::Range { key: request.slice(..1), range_end: request.slice(1..), limit: 1, ..Default::default() };
         assert_eq!(store.range(&query).unwrap().count, 1100);
         drop(query);
-        assert_eq!(store.with_rows(|rows| rows.counts.lock().asked.len()), 1);
+        assert_eq!(store.with_rows(|rows| rows.counts.lock().0.len()), 1);
         assert!(request.is_unique());
     }
 
     #[test]
     fn transaction_ignores_a_wrong_cached_count() {
         let store = store(1100);
-        let all = KeyRange::from_request(&Bytes::from_static(b"\0"), &Bytes::from_static(b"\0"));
-        store.with_rows(|rows| rows.counts.lock().keep(&all, store.revision(), 5000));
-        let count_only = entry::Range { count_only: true, ..page(b"\0", 0, 0) };
-        for query in [page(b"\0", 1, 0), page(b"\0", 10, 0), count_only] {
+        let rest = KeyRange { start: "key-00001".into(), end: RangeEnd::Unbounded };
+        store.with_rows(|rows| rows.counts.lock().insert(&rest, store.revision(), 4999));
+        for query in [page(b"\0", 1, 0), page(b"\0", 10, 0)] {
             assert_eq!(store.range(&query).unwrap().count, 5000, "the wrong count is in the cache");
             assert_eq!(store.range_at(&query, store.revision(), &mut |_| true).unwrap().count, 1100);
         }
+    }
+
+    #[test]
+    fn interleaved_lists_at_old_revisions_count_their_range_once() {
+        let store = store(3000);
+        let at = store.revision();
+        (0..3000).for_each(|n| put(&store, &format!("key-{:05}{}", n, "x".repeat(n % 2))));
+        store.freeze();
+        store.checkpoint(true).unwrap();
+        let mut lists = [(at, 3000, Vec::from(b"k")), (at - 1000, 2000, Vec::from(b"k"))];
+        let before = paths::hits(Path::CountOfNextPage);
+        for _ in 0..300 {
+            for (revision, left, start) in &mut lists {
+                let result = store.range(&page(start, 5, *revision)).unwrap();
+                assert_eq!(result.count, *left);
+                (*left, *start) = (*left - 5, [&result.kvs[4].decode().unwrap().key[..], b"\0"].concat());
+            }
+        }
+        assert_eq!(paths::hits(Path::CountOfNextPage) - before, 2 * 299);
     }
 
     /// A transaction that reads between two of its writes leaves no count behind that lacks the second.

@@ -150,18 +150,20 @@ impl Memtable {
         self.rows(place).find(|row| row.rev.main <= at).map(Row::found)
     }
 
-    /// The first `max` keys of `[from, upper)` that have a row at or before `at`; true when there may be more of them.
-    pub fn scan(&self, from: &[u8], upper: Option<&[u8]>, at: i64, max: usize, out: &mut Vec<(Bytes, VersionRef)>) -> bool {
-        let before = out.len();
-        for place in self.keys.places(from).take_while(|place| upper.is_none_or(|upper| self.keys.key(*place) < upper)) {
-            if let Some(row) = self.rows(place).find(|row| row.rev.main <= at) {
-                out.push((row.key.clone(), row.found()));
-                if out.len() - before == max {
-                    return true;
-                }
-            }
-        }
-        false
+    /// Visits the first `max` keys of `[from, upper)` and adds those with a row at or before `at` to `out`.
+    /// Returns the next key, if there is one.
+    pub fn scan(
+        &self,
+        from: &[u8],
+        upper: Option<&[u8]>,
+        at: i64,
+        max: usize,
+        out: &mut Vec<(Bytes, VersionRef)>,
+    ) -> Option<Bytes> {
+        let mut places = self.keys.places(from).take_while(|place| upper.is_none_or(|upper| self.keys.key(*place) < upper));
+        let visible = places.by_ref().take(max).filter_map(|place| self.rows(place).find(|row| row.rev.main <= at));
+        out.extend(visible.map(|row| (row.key.clone(), row.found())));
+        places.next().map(|place| Bytes::copy_from_slice(self.keys.key(place)))
     }
 
     /// Rows from main revision `from` on, ascending.

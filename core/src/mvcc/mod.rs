@@ -9,7 +9,7 @@
 //! [`gc_hold`] keeps them from being swept while somebody copies them, [`meta_changes`] tells what changed beside them, [`replay`] puts
 //! copied rows back, [`import`] takes up those of another store. [`kv_cache`] caches point reads.
 //! [`read_hold`] delays sweeps for responses in transit. [`thresholds`] select the code paths.
-//! [`interval_counts`] spares counts most of their walk, [`counts`] remembers them.
+//! [`interval_counts`] spares counts most of their walk, [`counts`] carries them from page to page.
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
 //! durable rows; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
 

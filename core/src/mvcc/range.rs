@@ -105,7 +105,7 @@ impl StoreVersion {
             });
         }
         if q.count_only {
-            return Ok(counted(self.count_at(range, at, None, caches)?));
+            return Ok(counted(self.count_at(range, at)?));
         }
         let Selection { mut versions, count, more, .. } = self.select(q, range, at, caches)?;
         Ok(RangeResult { kvs: self.load_all(&versions.read(usize::MAX))?, more, ..counted(count) })
@@ -114,7 +114,7 @@ impl StoreVersion {
     /// Live keys of `range` as of `at`.
     pub fn count(&self, range: &KeyRange, at: i64) -> Result<i64, ReadError> {
         let at = self.check_revision(at, self.revision())?;
-        let count = self.count_at(range, at, None, Caches::Use)?;
+        let count = self.count_at(range, at)?;
         self.check_revision(at, self.revision())?;
         Ok(count)
     }

@@ -74,13 +74,8 @@ impl<'a> Scan<'a> {
             let layers = self.store.layers.read();
             dropped = layers.dropped;
             for delta in layers.deltas() {
-                if delta.scan(&self.from, upper, self.at, self.chunk_size, &mut rows) {
-                    let mut next = rows.last().expect("a full chunk has a last key").0.to_vec();
-                    next.push(0);
-                    if bound.as_ref().is_none_or(|b| next.as_slice() < b.as_ref()) {
-                        bound = Some(next.into());
-                    }
-                }
+                let next = delta.scan(&self.from, upper, self.at, self.chunk_size, &mut rows);
+                bound = bound.into_iter().chain(next).min();
             }
         }
         self.chunk_size = (self.chunk_size * 4).min(LARGEST_CHUNK);

@@ -5,7 +5,7 @@
 
 use super::scan::Scan;
 use super::versions::Versions;
-use super::{Caches, ReadError, StoreVersion, VersionRef, counts, encode};
+use super::{Caches, ReadError, StoreVersion, VersionRef, encode};
 use crate::types::{KeyRange, Revision};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
@@ -191,13 +191,12 @@ impl StoreVersion {
         mut most: usize,
         mut take: impl FnMut(&[u8], VersionRef) -> Result<(), ReadError>,
     ) -> Result<i64, ReadError> {
-        let (mut first, mut past, mut keys, mut taken) = (None, None, 0, Ok(()));
+        let (mut past, mut keys, mut taken) = (None, 0, Ok(()));
         Scan::new(self, range, at).each(|key, found| {
             if most == 0 {
                 past = Some(Bytes::copy_from_slice(key));
                 return false;
             }
-            first.get_or_insert_with(|| Bytes::copy_from_slice(key));
             keys += 1;
             taken = self.passes(q, &found).and_then(|passes| {
                 most -= usize::from(passes);
@@ -206,10 +205,7 @@ impl StoreVersion {
             taken.is_ok()
         })?;
         taken?;
-        match first.zip(past) {
-            Some((first, past)) => self.count_at(range, at, Some(counts::Page { first: &first, keys, past }), caches),
-            None => Ok(keys),
-        }
+        past.map_or(Ok(keys), |past| self.count_after_page(range, at, keys, past, caches))
     }
 
     /// Whether the filters let a version through.

@@ -272,7 +272,7 @@ impl StoreVersion {
         }
         let count = match count.or(kvs.as_ref().map(|kvs| kvs.len() as i64)) {
             Some(count) => count,
-            None => self.count_at(&range, at, None, caches)?,
+            None => self.count_at(&range, at)?,
         };
         Ok(RangeResult { stored: kvs.is_none().then_some(stored), kvs: kvs.unwrap_or_default(), more, count, revision })
     }

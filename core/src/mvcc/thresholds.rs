@@ -18,8 +18,6 @@ pub struct Thresholds {
     pub first_read_pairs: usize,
     /// The target number of keys in a counted interval. An interval is split at twice as many.
     pub interval_keys: i64,
-    /// A smaller count is not worth caching.
-    pub min_cached_count: i64,
     pub holds: HoldLimits,
 }
 
@@ -30,7 +28,6 @@ impl Thresholds {
         max_applied_response_bytes: 1 << 20,
         first_read_pairs: 4,
         interval_keys: 2048,
-        min_cached_count: 1000,
         holds: HoldLimits::DEFAULT,
     };
 }
