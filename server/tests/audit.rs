@@ -69,7 +69,9 @@ async fn every_method_is_logged() {
         let (service, name, _) = method.labels();
         grpc.ready().await.unwrap();
         let (path, codec) = (format!("/{service}/{name}").parse().unwrap(), tonic_prost::ProstCodec::<(), ()>::default());
-        let _response = grpc.server_streaming(tonic::Request::new(()), path, codec).await;
+        // A call that waits, such as Campaign, is logged when it is canceled.
+        let _response =
+            tokio::time::timeout(Duration::from_secs(5), grpc.server_streaming(tonic::Request::new(()), path, codec)).await;
         let record = find(&log, json!({"service": service, "method": name, "api": "grpc"})).await;
         assert!(record["address"].as_str().unwrap().starts_with("127.0.0.1:") && record["result"].is_string(), "{record}");
     }
@@ -122,7 +124,10 @@ async fn records_show_users_keys_and_results_but_no_secret() {
     let basic = "Authorization: Basic cm9vdDpzM2NyM3Q=\r\n";
     http(&member, &format!("PUT /v2/keys/old?value={SECRET}"), basic, "").await;
     let record = find(&log, json!({"api": "v2", "user": "root", "method": "Txn"})).await;
-    assert!(record["keys"].to_string().contains("/_v2/old") && record["address"].as_str().unwrap().starts_with("127."), "{record}");
+    assert!(
+        record["keys"].to_string().contains("/_v2/keys//old") && record["address"].as_str().unwrap().starts_with("127."),
+        "{record}"
+    );
 
     let mut watch = pb::watch_client::WatchClient::connect(member.port.url()).await.unwrap();
     let create = pb::watch_request::RequestUnion::CreateRequest(pb::WatchCreateRequest { key: "w".into(), ..Default::default() });

@@ -114,6 +114,7 @@ mod tests {
         (1..=1000).filter(|second| tick(*second).is_some()).collect()
     }
 
+    const NONE: [u64; 0] = [];
     const HIGH: Preference = Preference { priority: 1, has_stepped_down: false };
 
     #[test]
@@ -123,10 +124,10 @@ mod tests {
 
     #[test]
     fn equal_lagging_and_flapping_voters_get_no_transfer() {
-        assert_eq!(transfers(|second| Some((Preference::default(), second, second))), []);
-        assert_eq!(transfers(|second| Some((HIGH, second / 2, second))), []);
-        assert_eq!(transfers(|second| Some((HIGH, second, second / 2))), []);
-        assert_eq!(transfers(|second| (second % 10 != 0).then_some((HIGH, second, second))), []);
+        assert_eq!(transfers(|second| Some((Preference::default(), second, second))), NONE);
+        assert_eq!(transfers(|second| Some((HIGH, second / 2, second))), NONE);
+        assert_eq!(transfers(|second| Some((HIGH, second, second / 2))), NONE);
+        assert_eq!(transfers(|second| (second % 10 != 0).then_some((HIGH, second, second))), NONE);
     }
 
     #[test]

@@ -85,6 +85,6 @@ fn random_faults_end_with_the_highest_priority_leading() {
         assert!(run(&mut sim, 320).len() <= 2, "seed {seed}: {:?}", sim.leaders);
         let running = (0..priorities.len()).filter(|at| sim.members[*at].running.is_some());
         assert_eq!(sim.leader().map(|at| priorities[at]), running.map(|at| priorities[at]).max(), "seed {seed}");
-        assert_eq!(run(&mut sim, 60), []);
+        assert!(run(&mut sim, 60).is_empty(), "seed {seed}");
     }
 }
