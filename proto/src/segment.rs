@@ -14,6 +14,9 @@ use sha2::{Digest, Sha256};
 
 use crate::backup::Segment;
 
+/// The largest file that the backup agent compresses. A reader rejects compressed content above this size.
+pub const MAX_COMPRESSED_CONTENT_BYTES: usize = 64 << 20;
+
 const MAGIC: &[u8; 8] = b"QUORDELT";
 const VERSION: u32 = 1;
 const HEAD: usize = 20;

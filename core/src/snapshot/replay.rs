@@ -170,6 +170,7 @@ impl<'a> ReplayWriter<'a> {
     /// Takes one file; true when the target is reached.
     fn segment(&mut self, path: &Path) -> Result<bool, SnapshotError> {
         let bytes = std::fs::read(path).map_err(|error| SnapshotError::Io { path: path.to_path_buf(), error })?;
+        let bytes = decompress(bytes).map_err(|e| damaged(format!("{} cannot be decompressed: {e}", path.display())))?;
         let (segment, hash) = segment::decode(&bytes).map_err(|e| damaged(format!("{} {e}", path.display())))?;
         self.follows(path, &segment)?;
         self.last = Some((segment.revision, hash));
@@ -311,4 +312,18 @@ impl<'a> ReplayWriter<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns the content of an incremental file, which the backup agent may have compressed with zstd.
+fn decompress(bytes: Vec<u8>) -> std::io::Result<Vec<u8>> {
+    use std::io::Read;
+    if !bytes.starts_with(&zstd::zstd_safe::MAGICNUMBER.to_le_bytes()) {
+        return Ok(bytes);
+    }
+    let mut content = Vec::new();
+    zstd::Decoder::new(&bytes[..])?.take(segment::MAX_COMPRESSED_CONTENT_BYTES as u64 + 1).read_to_end(&mut content)?;
+    if content.len() > segment::MAX_COMPRESSED_CONTENT_BYTES {
+        return Err(std::io::Error::other("its content is larger than the backup agent compresses"));
+    }
+    Ok(content)
 }

@@ -16,8 +16,9 @@ use quorate_client::{Client, EtcdError};
 use serde::{Deserialize, Serialize};
 
 use super::catalog::{self, Manifest};
+use super::compression::Compressor;
 use super::store::Store;
-use super::{DigestTrailer, Error, client, told_to_stop};
+use super::{DigestTrailer, Error, client, io, told_to_stop};
 
 /// How often a backup is begun when compactions come in between.
 const TRIES: usize = 5;
@@ -91,6 +92,7 @@ async fn copy(client: &Client, store: &Store, object: &str) -> Result<Option<Man
     let mut upload = store.create(object, u64::try_from(status.db_size).unwrap_or(0))?;
     let copied = async {
         let (mut digest, mut size, mut head) = (DigestTrailer::default(), 0i64, Vec::new());
+        let mut compressor = Compressor::new().map_err(io("zstd"))?;
         let mut seen: Option<Option<StoreObservation>> = None;
         while let Some(piece) = pieces.message().await.map_err(|status| Error::Refused(status.to_string()))? {
             if seen.is_none() {
@@ -104,8 +106,9 @@ async fn copy(client: &Client, store: &Store, object: &str) -> Result<Option<Man
             }
             digest.take(&piece.blob);
             size += i64::try_from(piece.blob.len()).unwrap_or(i64::MAX);
-            upload.write(&piece.blob).await?;
+            upload.write(&compressor.push(&piece.blob).map_err(io("zstd"))?).await?;
         }
+        upload.write(&compressor.finish().map_err(io("zstd"))?).await?;
         let seen = seen.flatten().ok_or_else(|| Error::Damaged("it ended early".into()))?;
         Ok::<_, Error>(Some((digest.verify()?, size, seen)))
     };

@@ -449,6 +449,7 @@ impl IncrementalWriter<'_> {
         let Some((name, content, last)) = self.last.as_ref().and_then(|last| file(self.folder, last, deltas)) else {
             return Ok(());
         };
+        let content = super::compression::compress_file(content).map_err(io("zstd"))?;
         let (size, revision) = (content.len() as u64, last.revision);
         let mut pause = BACKOFF.0;
         while let Err(error) = self.store.put(&name, content.clone()).await {

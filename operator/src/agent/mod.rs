@@ -13,6 +13,7 @@
 
 pub mod bucket;
 pub mod catalog;
+mod compression;
 pub mod encryption;
 pub mod full_backup;
 pub mod import;

@@ -54,6 +54,8 @@ struct RestoreRequest {
     revision: i64,
     /// What the full backup's manifest says of its content, where it was looked at.
     sha256: Option<String>,
+    /// The uncompressed size of the full backup, or 0 if its manifest was not read.
+    size: u64,
 }
 
 /// Files of deltas that are fetched at the same time.
@@ -121,7 +123,7 @@ pub(super) async fn fetch_and_make(
     loop {
         let wanted = bad.find(store, source).await?;
         DownloadDir::beside(member.data_dir).clear().await;
-        let shelf = DownloadDir::choose(member.data_dir, store.size(&wanted.full).await?);
+        let shelf = DownloadDir::choose(member.data_dir, store.size(&wanted.full).await?.max(wanted.size));
         shelf.clear().await;
         let made = async {
             fetch_segments(store, &wanted.segments, &shelf.folder).await.map_err(Failed::Else)?;
@@ -227,7 +229,14 @@ async fn find(store: &Store, source: &Source, unusable: impl Fn(&String) -> bool
         (None, None) => source.object.ends_with('/').then_some(RestoreTarget::Newest),
     };
     let Some(target) = target else {
-        return Ok(RestoreRequest { full: source.object.clone(), segments: Vec::new(), target: None, revision: 0, sha256: None });
+        return Ok(RestoreRequest {
+            full: source.object.clone(),
+            segments: Vec::new(),
+            target: None,
+            revision: 0,
+            sha256: None,
+            size: 0,
+        });
     };
     let (fulls, segments) = store.list(catalog::folder(&source.object)).await?;
     let named = Some(source.object.as_str()).filter(|name| !name.ends_with('/'));
@@ -242,6 +251,7 @@ async fn find(store: &Store, source: &Source, unusable: impl Fn(&String) -> bool
     );
     Ok(RestoreRequest {
         revision: full.manifest.revision,
+        size: full.manifest.size.unsigned_abs(),
         full: full.name,
         segments: segments.into_iter().map(|segment| segment.name).collect(),
         target: Some(target),

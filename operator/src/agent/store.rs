@@ -1,7 +1,7 @@
 //! Objects that go through encryption, in a store that [`super::bucket`] has opened; and what backups keep there besides.
 //!
 //! In: names and contents. Out: whole objects, streamed or at once. Invariant: what is written here is encrypted when the store has keys;
-//! what is read here is decrypted when it was encrypted; what is written is on the disk of a volume, or accepted by the service, on
+//! what is read here is decrypted and decompressed if necessary; what is written is on the disk of a volume, or accepted by the service, on
 //! return.
 
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutPayload};
 use super::Error;
 use super::bucket::{self, Place, StoreFlags};
 use super::catalog::{self, ChangeSegment, FullBackup, Manifest};
+use super::compression::Decompressor;
 use super::encryption::{Decryptor, Encryptor, Keys};
 use super::patience::{Patience, time_for};
 use super::upload::{PART, Parts, Upload};
@@ -129,8 +130,37 @@ impl Store {
         Ok(())
     }
 
-    /// Gives an object's content to `take`, piece by piece. A large object is asked for in parts, each until it has come.
-    pub async fn read(&self, name: &str, mut take: impl AsyncFnMut(&[u8]) -> Result<(), Error>) -> Result<(), Error> {
+    /// Passes an object's content to `take` in pieces.
+    pub async fn read(&self, name: &str, take: impl AsyncFnMut(&[u8]) -> Result<(), Error>) -> Result<(), Error> {
+        self.read_limited(name, usize::MAX, take).await
+    }
+
+    /// Works like [`Store::read`], but fails if the object decompresses to more than `max_bytes`.
+    async fn read_limited(
+        &self,
+        name: &str,
+        max_bytes: usize,
+        mut take: impl AsyncFnMut(&[u8]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let damaged = |error| Error::Refuted(format!("{name} is damaged and cannot be decompressed: {error}"));
+        let (mut decompressor, mut bytes) = (Decompressor::default(), 0_usize);
+        let read = self.read_decrypted(name, async |piece: &[u8]| {
+            decompressor.push(piece);
+            while let Some(content) = decompressor.next().map_err(damaged)? {
+                bytes = bytes.saturating_add(content.len());
+                if bytes > max_bytes && decompressor.is_compressed() {
+                    return Err(damaged(std::io::Error::other("its content is larger than the backup agent compresses")));
+                }
+                take(&content).await?;
+            }
+            Ok(())
+        });
+        read.await?;
+        take(&decompressor.finish().map_err(damaged)?).await
+    }
+
+    /// Passes the decrypted object to `take` in pieces. Fetches a large object in parts, and retries each part.
+    async fn read_decrypted(&self, name: &str, mut take: impl AsyncFnMut(&[u8]) -> Result<(), Error>) -> Result<(), Error> {
         let location = path(name)?;
         let mut opener = Decryptor::new(self.keys.as_ref());
         let named = |error| Error::Sealed { object: name.to_string(), error };
@@ -190,10 +220,10 @@ impl Store {
         }
     }
 
-    /// A whole object's content.
+    /// Returns the content of an incremental file or another small object.
     pub async fn get(&self, name: &str) -> Result<Vec<u8>, Error> {
         let mut out = Vec::new();
-        self.read(name, async |piece| {
+        self.read_limited(name, quorate_client::proto::segment::MAX_COMPRESSED_CONTENT_BYTES, async |piece| {
             out.extend_from_slice(piece);
             Ok(())
         })

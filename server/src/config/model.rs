@@ -124,6 +124,7 @@ pub struct Config {
     pub memory_limit_bytes: Option<u64>,
     /// Bytes a second at which snapshots go to followers; `None` is no bound.
     pub snapshot_rate_bytes_per_second: Option<u64>,
+    pub peer_compression: bool,
 }
 
 /// The settings of the audit log.

@@ -3,8 +3,9 @@
 //! Raft's messages travel on lines: they come one by one, and gRPC's framing would cost more than all that a member does for one.
 //! A line begins on the peer port as a request of HTTP/1.1 to switch protocols, so that one port is enough. The sender of the messages
 //! opens it; its first message says who it is, and what comes back are acknowledgements, the first of which takes the line or
-//! refuses it.
+//! refuses it. The highest bit of a length marks a compressed message; see [`super::compression`].
 
+use super::compression::{FrameDecoder, FrameEncoder};
 use super::decode::{decode_frame, invalid};
 use super::dial::{Dial, PeerStream};
 use super::{MAX_MESSAGE, Service};
@@ -43,6 +44,7 @@ const PATH: &str = "/quorate/line";
 const PROTOCOL: &str = "quorate-line-1";
 /// Bytes before a message: its length.
 const HEAD: usize = 4;
+const COMPRESSED: u32 = 1 << 31;
 /// Bytes of a new buffer, read at once at most while messages are small.
 const ROOM: usize = 16 << 10;
 /// Free bytes below which a buffer is full: what is read into it stays there, and keeps the whole buffer.
@@ -58,11 +60,13 @@ pub struct FramedStream {
     written: BytesMut,
     /// Largest message that is taken.
     limit: usize,
+    encoder: Option<FrameEncoder>,
+    decoder: Option<FrameDecoder>,
 }
 
 impl FramedStream {
     pub(super) fn new(stream: Box<dyn PeerStream>) -> Self {
-        Self { stream, read: BytesMut::new(), written: BytesMut::new(), limit: MAX_GREETING }
+        Self { stream, read: BytesMut::new(), written: BytesMut::new(), limit: MAX_GREETING, encoder: None, decoder: None }
     }
 
     /// Opens a line to the member at `url`; gives up after twice `silence`, at least two seconds.
@@ -107,6 +111,12 @@ impl FramedStream {
         self.limit = MAX_MESSAGE;
     }
 
+    /// Compresses the following messages. The other side must have accepted that.
+    pub(super) fn compress(&mut self) -> io::Result<()> {
+        self.encoder = Some(FrameEncoder::new()?);
+        Ok(())
+    }
+
     /// The next message; `None` when the other side has closed the line. Nothing is lost when the future is dropped.
     ///
     /// # Errors
@@ -125,15 +135,22 @@ impl FramedStream {
     /// The first message that is there whole.
     fn frame(&mut self) -> io::Result<Option<Bytes>> {
         let Some(head) = self.read.first_chunk::<HEAD>() else { return Ok(None) };
-        let size = u32::from_le_bytes(*head) as usize;
+        let head = u32::from_le_bytes(*head);
+        // From an unidentified sender, the flag counts as part of the size, which is then too large.
+        let is_compressed = head & COMPRESSED != 0 && self.limit == MAX_MESSAGE;
+        let size = if is_compressed { head - COMPRESSED } else { head } as usize;
         if size > self.limit {
             return Err(invalid(format!("a message of {size} bytes exceeds the limit of {}", self.limit)));
         }
         if self.read.len() < HEAD + size {
             return Ok(None);
         }
-        let mut frame = self.read.split_to(HEAD + size);
-        Ok(Some(frame.split_off(HEAD).freeze()))
+        let frame = self.read.split_to(HEAD + size).split_off(HEAD).freeze();
+        if !is_compressed {
+            return Ok(Some(frame));
+        }
+        let decoder = self.decoder.take().map_or_else(FrameDecoder::new, Ok)?;
+        self.decoder.insert(decoder).decode(&frame).map(Some)
     }
 
     /// Reads what has come; false at the end of the stream.
@@ -152,7 +169,14 @@ impl FramedStream {
     pub async fn send_with(&mut self, encode: impl FnOnce(&mut BytesMut)) -> io::Result<()> {
         self.written.put_u32_le(0);
         encode(&mut self.written);
-        let size = u32::try_from(self.written.len() - HEAD).map_err(invalid)?;
+        let mut size = u32::try_from(self.written.len() - HEAD).map_err(invalid)?;
+        if let Some(encoder) = &mut self.encoder
+            && let Some(compressed) = encoder.encode(&self.written[HEAD..])?
+        {
+            self.written.truncate(HEAD);
+            self.written.put_slice(&compressed);
+            size = compressed.len() as u32 | COMPRESSED;
+        }
         self.written[..HEAD].copy_from_slice(&size.to_le_bytes());
         self.stream.write_all(&self.written).await?;
         self.stream.flush().await?;
@@ -235,6 +259,22 @@ mod tests {
         }
         sending.await.expect("no panic");
         assert_eq!(other.next::<Envelope>().await.expect("a clean end"), None);
+    }
+
+    #[tokio::test]
+    async fn compressed_and_plain_messages_mix_after_the_greeting() {
+        let (mut one, mut other) = pair();
+        one.compress().unwrap();
+        other.trust();
+        for size in [0, 5000, 3, 1 << 20, 5 << 20, 200] {
+            let message = envelope(size);
+            let (sent, received) = tokio::join!(one.send(&message), other.next::<Envelope>());
+            assert!(sent.is_ok() && received.unwrap() == Some(message), "{size}");
+        }
+        let (mut one, mut stranger) = pair();
+        one.compress().unwrap();
+        one.send(&envelope(5000)).await.unwrap();
+        assert!(stranger.next::<Envelope>().await.is_err());
     }
 
     /// Small messages that somebody keeps share their buffers: an entry of a few bytes does not hold the room that was made for reading.

@@ -16,6 +16,7 @@
 //! yet; [`usage()`] tells how full this one is.
 
 mod change;
+mod compression;
 mod counts;
 mod decode;
 mod dial;
@@ -78,6 +79,8 @@ pub struct PeerSettings {
     pub election: Duration,
     /// Bytes a second at which a snapshot goes to a peer, > 0; `None` is no bound.
     pub snapshot_rate: Option<u64>,
+    /// Compresses the log entries and proposals that this member sends.
+    pub compresses_entries: bool,
     pub dial: Arc<dyn Dial>,
     /// What this member tells the others of its program.
     pub speaks: MemberVersion,
@@ -108,6 +111,7 @@ pub(crate) struct Inner {
     pub member_id: MemberId,
     pub election: Duration,
     pub snapshot_rate: Option<u64>,
+    pub compresses_entries: bool,
     pub dial: Arc<dyn Dial>,
     /// Tells this process's streams from those of an earlier life.
     pub boot: u64,
@@ -164,6 +168,7 @@ impl Transport {
             member_id: settings.member_id,
             election: settings.election,
             snapshot_rate: settings.snapshot_rate,
+            compresses_entries: settings.compresses_entries,
             dial: settings.dial,
             boot: rand::random(),
             node: OnceLock::new(),

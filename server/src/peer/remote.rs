@@ -294,7 +294,12 @@ impl RemotePeer {
             line.next::<Ack>().await
         };
         match tokio::time::timeout(self.inner.election * 3, greeting).await {
-            Ok(Ok(Some(ack))) if ack.code == 0 => {}
+            Ok(Ok(Some(ack))) if ack.code == 0 => {
+                let compresses = ack.accepts_zstd && self.inner.compresses_entries && kind == ChannelKind::Append;
+                if compresses && let Err(e) = line.compress() {
+                    return causes(&e);
+                }
+            }
             Ok(Ok(Some(ack))) => {
                 let status = status_of(ack);
                 self.inner.heed(&status);

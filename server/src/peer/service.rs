@@ -177,7 +177,7 @@ struct Reader {
 impl Reader {
     /// Takes in what comes until the line is over.
     async fn run(self, mut line: FramedStream) -> io::Result<()> {
-        line.send(&Ack { received: 1, ..Default::default() }).await?;
+        line.send(&Ack { received: 1, accepts_zstd: true, ..Default::default() }).await?;
         let (mut received, mut told) = (1, None::<Instant>);
         while let Some(envelope) = line.next::<Envelope>().await? {
             received += 1;

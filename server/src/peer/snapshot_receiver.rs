@@ -1,6 +1,7 @@
 //! Intake: the receiving side of a snapshot. Rows are written off the connection's thread; raft hears of the snapshot only when all
 //! of them are on disk.
 
+use super::compression::decompress_chunk;
 use super::counts::PeerCount;
 use crate::node::NodeHandle;
 use crate::snapshot::{ReadCursor, SnapshotError, Staging};
@@ -41,7 +42,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, SnapshotEr
 }
 
 fn receipt(place: ReadCursor) -> SnapshotReceipt {
-    SnapshotReceipt { family: place.family, after: place.after, done: false }
+    SnapshotReceipt { family: place.family, after: place.after, done: false, accepts_zstd: true }
 }
 
 impl SnapshotStreamReceiver {
@@ -115,8 +116,11 @@ impl SnapshotStreamReceiver {
     async fn write(&self, chunk: SnapshotChunk) -> Result<SnapshotReceipt, Status> {
         self.count.received(chunk.rows.len());
         let (staging, attempt) = (self.staging.clone(), self.attempt);
-        let place = blocking(move || staging.write(attempt, chunk.family, &chunk.rows, chunk.crc32c)).await?;
-        Ok(receipt(place))
+        let place = blocking(move || {
+            let rows = decompress_chunk(chunk.rows, chunk.decompressed_bytes).map_err(|e| SnapshotError::Damaged(e.to_string()))?;
+            staging.write(attempt, chunk.family, &rows, chunk.crc32c)
+        });
+        Ok(receipt(place.await?))
     }
 
     async fn finish(&self, end: SnapshotEnd) -> Result<SnapshotReceipt, Status> {

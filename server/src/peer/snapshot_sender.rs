@@ -4,6 +4,7 @@
 //! end carries a count and a checksum. Whatever happens, raft is told how it went: a follower that nobody reports about would wait
 //! for ever.
 
+use super::compression::compress_chunk;
 use super::counts::PeerCount;
 use super::refusal::text_of;
 use super::{Inner, MAX_MESSAGE};
@@ -115,13 +116,17 @@ impl SnapshotTarget {
                 }
                 end.rows += chunk.count;
                 end.crc32c = crc32c::crc32c_append(end.crc32c, &chunk.rows);
-                self.count.sent(chunk.rows.len());
+                let crc32c = crc32c::crc32c(&chunk.rows);
+                let (rows, decompressed_bytes) = match place.accepts_zstd {
+                    true => tokio::task::spawn_blocking(|| compress_chunk(chunk.rows)).await.map_err(|e| e.to_string())?,
+                    false => (chunk.rows, 0),
+                };
+                self.count.sent(rows.len());
                 if let Some(pace) = &mut pace {
                     tokio::time::sleep_until(pace.due()).await;
-                    pace.sent(chunk.rows.len());
+                    pace.sent(rows.len());
                 }
-                let crc32c = crc32c::crc32c(&chunk.rows);
-                let chunk = SnapshotChunk { family: chunk.family, rows: chunk.rows, crc32c, ..Default::default() };
+                let chunk = SnapshotChunk { family: chunk.family, rows, crc32c, decompressed_bytes, ..Default::default() };
                 // A closed channel says that the call is over; the receipts say why.
                 if tokio::time::timeout(SILENCE, chunks.send(chunk)).await.is_err() {
                     return Err("the peer stopped receiving".into());

@@ -74,6 +74,7 @@ pub(super) fn run(config: &Config, opened: NodeBuilder, dial: &Arc<dyn Dial>, ne
         member_id: identity.member,
         election: config.election_timeout,
         snapshot_rate: config.snapshot_rate_bytes_per_second,
+        compresses_entries: config.peer_compression,
         dial: dial.clone(),
         speaks: version.clone(),
         data_dir: config.data_dir.clone(),

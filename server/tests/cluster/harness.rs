@@ -218,6 +218,7 @@ impl Cluster {
             member_id: self.slots[at].id,
             election: Duration::from_millis(500),
             snapshot_rate: None,
+            compresses_entries: at.is_multiple_of(2),
             dial: Arc::new(PlainDial),
             speaks: Default::default(),
             data_dir: Default::default(),

@@ -8,6 +8,7 @@ fn link() -> (super::super::Transport, Arc<RemotePeer>) {
         member_id: 7,
         election: Duration::from_secs(1),
         snapshot_rate: None,
+        compresses_entries: false,
         dial: Arc::new(super::super::dial::PlainDial),
         speaks: Default::default(),
         data_dir: Default::default(),
