@@ -3,6 +3,7 @@
 //! ```text
 //! load     one workload against running endpoints; prints one JSON line
 //! compare  starts both servers itself, alternates runs, keeps raw results as JSON lines
+//! objects  the life of real Kubernetes objects, phase by phase, in several servers
 //! table    the markdown table of kept results
 //! proxy    what many clients cost a member, directly and through a proxy
 //! kube     the load of Kubernetes' API servers for so many nodes
@@ -23,6 +24,7 @@ mod link;
 mod load;
 mod member;
 mod memory;
+mod objects;
 mod order;
 mod process;
 mod proxy;
@@ -53,6 +55,8 @@ enum BenchCommand {
     Load(load::Plan),
     /// Starts both servers, alternates runs, appends each result to a file
     Compare(compare::Options),
+    /// Creates, updates, lists, watches and compacts real Kubernetes objects in each server
+    Objects(objects::Options),
     /// Prints the markdown table of kept results
     Table(table::Options),
     /// One put under strace: is the answer written after the sync that covers it?
@@ -75,6 +79,7 @@ fn main() -> ExitCode {
     let done = match Arguments::parse().verb {
         BenchCommand::Load(plan) => load::run(&plan, &mut ()).map(|report| println!("{}", report.line())),
         BenchCommand::Compare(options) => compare::run(&options),
+        BenchCommand::Objects(options) => objects::run(&options),
         BenchCommand::Table(options) => table::print(&options),
         BenchCommand::Order(options) => order::run(&options),
         BenchCommand::Proxy(options) => proxy::run(&options),

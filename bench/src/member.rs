@@ -105,6 +105,8 @@ impl Cluster {
                 command.arg(flag).arg(file);
             }
             command.args(["--client-cert-auth", "--peer-client-cert-auth"]);
+            // With TLS, etcd uses its faster gRPC server only if HTTP has a listener of its own.
+            command.arg("--listen-client-http-urls=https://127.0.0.1:0");
         }
         command.args(&self.program.extra);
         let log = File::options().create(true).append(true).open(self.dir.join(format!("m{i}.log")))?;
