@@ -39,9 +39,9 @@ shows() { local name=$1; shift; mkdir -p "$work/$name" && node "$work/check.mjs"
 check "three members serve" within 30 healthy
 check "a healthy cluster" shows healthy "The cluster is healthy" "leader" "10.0.0.3:2379"
 kill -9 "${pids[3]}"
-check "a member is down" shows one-down "The cluster works, with 2 warnings" "when one more fails" "m3 does not answer"
+check "a member is down" shows one-down "The cluster is available, with 2 warnings" "If one more fails" "m3 is unreachable"
 kill -9 "${pids[2]}"
 leaderless() { grep -q '^etcd_server_has_leader 0' <(curl -s http://10.0.0.1:2381/metrics); }
 check "the last one sees no leader" within 20 leaderless
-check "the quorum is gone" shows no-quorum "The cluster needs help now" "only 1 of 3 voting members answer"
+check "the quorum is gone" shows no-quorum "The cluster needs immediate attention" "only 1 of 3 voting members are reachable"
 verdict

@@ -205,7 +205,7 @@ async fn status_page() {
     }
     member.no_leader.store(true, Ordering::Relaxed);
     let (code, page) = get(&routers[0], "/").await;
-    assert!(code == 200 && page.contains("The cluster needs help now"), "{code} {page}");
+    assert!(code == 200 && page.contains("The cluster needs immediate attention"), "{code} {page}");
     assert_eq!(get(&routers[1], "/").await.0, 404, "as at an etcd");
 }
 

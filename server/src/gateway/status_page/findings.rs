@@ -76,25 +76,25 @@ fn quorum(view: &ClusterView) -> Vec<Finding> {
         found.push(if there < needed {
             finding(
                 Severity::Critical,
-                format!("No leader{age}: only {there} of {all} voting members answer, and {needed} are needed. Nothing can be written."),
+                format!("No leader{age}: only {there} of {all} voting members are reachable, and a quorum requires {needed}. The cluster cannot accept writes."),
                 format!(
-                    "Start {} again. Only if their data are lost for good, make a new cluster of what is left with `quorate recover`.",
+                    "Restart {}. Only if their data is permanently lost, create a new cluster from a surviving member with `quorate recover`.",
                     names(silent.iter().copied())
                 ),
             )
         } else {
             finding(
                 Severity::Critical,
-                format!("No leader{age}, though {there} of {all} voting members answer. Nothing can be written."),
-                "An election takes a second or two: load this page again. If it stays so, look into the members' logs, and whether messages between \
-                 them take longer than --heartbeat-interval.",
+                format!("No leader{age}, although {there} of {all} voting members are reachable. The cluster cannot accept writes."),
+                "An election takes 1 to 2 seconds, so reload this page. If there is still no leader, check the members' logs, and check whether \
+                 the latency between members exceeds --heartbeat-interval.",
             )
         });
     } else if !silent.is_empty() && there == needed {
         found.push(finding(
             Severity::Warning,
-            format!("{there} of {all} voting members answer: when one more fails, nothing can be written."),
-            format!("Start {} again before anything else.", names(silent.iter().copied())),
+            format!("{there} of {all} voting members are reachable. If one more fails, the cluster loses its quorum."),
+            format!("Restart {} before you make any other change.", names(silent.iter().copied())),
         ));
     }
     found
@@ -106,23 +106,23 @@ fn alarms(view: &ClusterView) -> Vec<Finding> {
     if view.alarms.iter().any(|(alarm, _)| *alarm == Alarm::NoSpace) {
         found.push(finding(
             Severity::Critical,
-            "The space quota is used up (alarm NOSPACE): the cluster refuses writes.",
-            "See what fills it with `quoratectl du`, delete that, compact, and run `quoratectl alarm disarm`. Or start all members with a higher \
-             --quota-backend-bytes, and disarm.",
+            "The space quota is exceeded (NOSPACE alarm). The cluster rejects writes.",
+            "Find the largest resources with `quoratectl du`, delete unneeded keys, and compact. Alternatively, restart all members with a higher \
+             --quota-backend-bytes. Then run `quoratectl alarm disarm`.",
         ));
     }
     for (_, member) in view.alarms.iter().filter(|(alarm, _)| *alarm == Alarm::Corrupt) {
         found.push(match member {
             0 => finding(
                 Severity::Critical,
-                "Members hold different data, and no majority agrees (alarm CORRUPT): the cluster serves nobody.",
-                "Restore a backup; or keep the member that you trust, remove the others, run `quoratectl alarm disarm`, and add them again with empty \
+                "The members' data is inconsistent, and no majority agrees (CORRUPT alarm). The cluster rejects client requests.",
+                "Restore a backup. Alternatively, keep one member that you trust, remove the others, run `quoratectl alarm disarm`, and add them again with empty \
                  data directories.",
             ),
             id => finding(
                 Severity::Warning,
-                format!("{} holds other data than the majority (alarm CORRUPT). It serves nobody until it is repaired.", name(*id)),
-                "Nothing: it takes the data from the leader. Check its disk and its memory; something has changed bits there.",
+                format!("The data of {} differs from the majority's (CORRUPT alarm). The member rejects client requests until it is repaired.", name(*id)),
+                "The member repairs itself with a snapshot from the leader. Check its disk and memory for hardware faults.",
             ),
         });
     }
@@ -147,12 +147,12 @@ fn of_member(view: &ClusterView, member: &MemberView) -> Vec<Finding> {
                 String::new()
             } else {
                 let id = member.id;
-                format!(" If its data are lost, run `quoratectl member remove {id:x}` and add it again with a new data directory.")
+                format!(" If its data is lost, run `quoratectl member remove {id:x}` and add it again with a new data directory.")
             };
             return vec![finding(
                 Severity::Warning,
-                format!("{title} does not answer at {}: {why}.", member.peer_urls.join(", ")),
-                format!("Start it again, and check the network between the members.{replace}"),
+                format!("{title} is unreachable at {}: {why}.", member.peer_urls.join(", ")),
+                format!("Restart the member, and check the network between the members.{replace}"),
             )];
         }
     };
@@ -162,12 +162,12 @@ fn of_member(view: &ClusterView, member: &MemberView) -> Vec<Finding> {
         found.push(finding(
             Severity::Warning,
             format!("{title} is {behind} entries behind."),
-            "It catches up by itself. If the number grows, its disk or its processor is slower than the others'.",
+            "The member catches up automatically. If the lag grows, check whether its disk or CPU is slower than the other members'.",
         ));
     } else if member.is_learner {
         found.push(finding(
             Severity::Notice,
-            format!("{title} is a learner: it has caught up, and does not vote."),
+            format!("{title} is a learner that has caught up. It does not vote."),
             format!("Run `quoratectl member promote {:x}` to make it a voting member.", member.id),
         ));
     }
@@ -175,14 +175,14 @@ fn of_member(view: &ClusterView, member: &MemberView) -> Vec<Finding> {
     if usage.disk_full {
         found.push(finding(
             Severity::Critical,
-            format!("The disk of {title} is full: its writes wait."),
-            "Make space on it, or enlarge it. Writes go on within seconds.",
+            format!("The disk of {title} is full. The member's writes are blocked."),
+            "Free space on the disk, or expand it. Writes resume within seconds.",
         ));
     } else if usage.disk_size > 0 && usage.disk_free < usage.disk_size / 100 * DISK_LEFT {
         found.push(finding(
             Severity::Warning,
             format!("The disk of {title} has only {} of {} left.", size(usage.disk_free), size(usage.disk_size)),
-            "Enlarge it, or see what fills it: `quoratectl du` tells what the store holds.",
+            "Expand the disk, or free space on it. `quoratectl du` shows the store's largest resources.",
         ));
     }
     found
@@ -193,8 +193,8 @@ fn history(view: &ClusterView) -> Option<Finding> {
     (kept > HISTORY).then(|| {
         finding(
             Severity::Warning,
-            format!("{kept} old revisions are kept: nobody compacts them."),
-            "An API server compacts every five minutes; without one, start the members with --auto-compaction-retention.",
+            format!("{kept} old revisions have not been compacted."),
+            "kube-apiserver compacts every 5 minutes. If no client compacts the history, start the members with --auto-compaction-retention.",
         )
     })
 }
@@ -206,7 +206,7 @@ fn versions(view: &ClusterView) -> Option<Finding> {
         finding(
             Severity::Notice,
             format!("The members run different versions: {}.", builds.into_iter().collect::<Vec<_>>().join(", ")),
-            "Upgrade the others: what is new is used only once all members know it.",
+            "Finish the upgrade. New features are enabled only when all members support them.",
         )
     })
 }
@@ -216,11 +216,11 @@ fn certificates(view: &ClusterView) -> Vec<Finding> {
     let ending = view.certificates.iter().filter(|(_, time)| soon(time.until, time.until.duration_since(time.from)));
     let told = ending.map(|(listener, time)| {
         let severity = if time.until <= view.at { Severity::Critical } else { Severity::Warning };
-        let verb = if time.until <= view.at { "ended" } else { "ends" };
+        let verb = if time.until <= view.at { "expired" } else { "expires" };
         finding(
             severity,
-            format!("The certificate that this member shows to {listener}s {verb} at {}.", super::page::time(time.until)),
-            "Put a new one in the place of its file: the member takes it up within seconds, without a restart.",
+            format!("The certificate that this member presents to {listener}s {verb} at {}.", super::page::time(time.until)),
+            "Replace the certificate file. The member reloads it within seconds, without a restart.",
         )
     });
     told.collect()

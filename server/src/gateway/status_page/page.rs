@@ -36,7 +36,7 @@ pub fn page(view: &ClusterView, refresh: Option<u32>) -> String {
                 header {
                     h1 class=(findings.first().map_or("good", |worst| worst.severity.name())) { (verdict) }
                     p.soft {
-                        "Cluster " code { (format!("{:x}", view.cluster_id)) } ", as " (own(view)) " saw it at "
+                        "Cluster " code { (format!("{:x}", view.cluster_id)) } ", as seen by " (own(view)) " at "
                         time datetime=(time(view.at)) { (time(view.at)) } ". "
                         @if refresh.is_some() { a href="?" { "Stop reloading" } } @else { a href="?refresh=10" { "Reload every 10 seconds" } }
                     }
@@ -62,16 +62,16 @@ fn verdict(findings: &[Finding]) -> String {
     let count = |severity| findings.iter().filter(|finding| finding.severity == severity).count();
     match (count(Severity::Critical), count(Severity::Warning)) {
         (0, 0) => "The cluster is healthy".into(),
-        (0, 1) => "The cluster works, with one warning".into(),
-        (0, warnings) => format!("The cluster works, with {warnings} warnings"),
-        _ => "The cluster needs help now".into(),
+        (0, 1) => "The cluster is available, with 1 warning".into(),
+        (0, warnings) => format!("The cluster is available, with {warnings} warnings"),
+        _ => "The cluster needs immediate attention".into(),
     }
 }
 
 fn to_do(findings: &[Finding]) -> Markup {
     html! {
         section aria-labelledby="to-do" {
-            h2 id="to-do" { "What to do" }
+            h2 id="to-do" { "Recommended actions" }
             ol {
                 @for finding in findings {
                     li {
@@ -102,16 +102,16 @@ fn members(view: &ClusterView) -> Markup {
                     thead {
                         tr {
                             th scope="col" { "Name" } th scope="col" { "ID" } th scope="col" { "Role" }
-                            th.number scope="col" { "Entries behind" } th.number scope="col" { "Data" } th.number scope="col" { "Disk left" }
-                            th scope="col" { "Version" } th scope="col" { "Clients reach it at" }
+                            th.number scope="col" { "Entries behind" } th.number scope="col" { "Data size" } th.number scope="col" { "Free disk space" }
+                            th scope="col" { "Version" } th scope="col" { "Client URL" }
                         }
                     }
                     tbody { @for member in &view.members { (row(view, member)) } }
                 }
             }
             p.soft {
-                "Data is what the quota counts: the kept history before it is compressed"
-                @match view.quota { Some(quota) => { "; the quota is " (size(quota)) "." } None => { ". There is no quota." } }
+                "Data size is the uncompressed size of the retained history, which counts against the quota"
+                @match view.quota { Some(quota) => { ". The quota is " (size(quota)) "." } None => { ". There is no quota." } }
                 " Revision " (view.revision) ", compacted at " (view.compacted.max(0)) "."
             }
         }
@@ -122,7 +122,7 @@ fn row(view: &ClusterView, member: &MemberView) -> Markup {
     let role = match member {
         member if member.id == view.leader => "leader",
         MemberView { is_learner: true, .. } => "learner",
-        MemberView { answer: Err(_), .. } => "does not answer",
+        MemberView { answer: Err(_), .. } => "unreachable",
         _ => "follower",
     };
     let (answer, usage) = (member.answer.as_ref().ok(), member.usage());
@@ -149,19 +149,19 @@ fn slow_calls(view: &ClusterView) -> Markup {
         section aria-labelledby="slow" {
             h2 id="slow" { "Slow requests" }
             @if calls.is_empty() {
-                p { "None in the last quarter of an hour at this member." }
+                p { "This member had no slow requests in the last 15 minutes." }
             } @else {
-                p { (calls.len()) " in the last quarter of an hour at this member. " code { "quoratectl top" } " shows who asks, and for what." }
+                p { (calls.len()) " on this member in the last 15 minutes. " code { "quoratectl top" } " shows request rates by client and resource." }
                 div.scroll role="group" aria-labelledby="slow" tabindex="0" {
                     table {
-                        thead { tr { th scope="col" { "Ended" } th scope="col" { "Method" } th.number scope="col" { "Took" } th scope="col" { "Outcome" } } }
+                        thead { tr { th scope="col" { "Completed" } th scope="col" { "Method" } th.number scope="col" { "Duration" } th scope="col" { "Result" } } }
                         tbody {
                             @for call in calls.iter().take(LISTED) {
                                 tr {
                                     td { (time(call.ended)) }
                                     td { code { (call.method) } }
                                     td.number { (format!("{:.2} s", call.took.as_secs_f64())) }
-                                    td { @if call.failed { "failed" } @else { "answered" } }
+                                    td { @if call.failed { "failed" } @else { "succeeded" } }
                                 }
                             }
                         }

@@ -61,15 +61,15 @@ fn what_is_found() {
         (
             "a lost quorum",
             Critical,
-            "only 1 of 3 voting members answer",
+            "only 1 of 3 voting members are reachable",
             after(|v| {
                 silent(v, &[2, 3]);
                 v.leader = 0;
             }),
         ),
-        ("an election", Critical, "though 3 of 3 voting members answer", after(|v| v.leader = 0)),
-        ("one is away", Warning, "when one more fails", after(|v| silent(v, &[3]))),
-        ("one is away", Warning, "m3 does not answer at http://10.0.0.3:2380: connection refused", after(|v| silent(v, &[3]))),
+        ("an election", Critical, "although 3 of 3 voting members are reachable", after(|v| v.leader = 0)),
+        ("one is away", Warning, "If one more fails", after(|v| silent(v, &[3]))),
+        ("one is away", Warning, "m3 is unreachable at http://10.0.0.3:2380: connection refused", after(|v| silent(v, &[3]))),
         (
             "never started",
             Notice,
@@ -79,9 +79,9 @@ fn what_is_found() {
                 v.members.push(MemberView { name: String::new(), is_learner: true, answer, ..member(4) });
             }),
         ),
-        ("no space", Critical, "refuses writes", after(|v| v.alarms = vec![(Alarm::NoSpace, 1)])),
-        ("one differs", Warning, "m2 holds other data", after(|v| v.alarms = vec![(Alarm::Corrupt, 2)])),
-        ("nobody agrees", Critical, "serves nobody", after(|v| v.alarms = vec![(Alarm::Corrupt, 0)])),
+        ("no space", Critical, "rejects writes", after(|v| v.alarms = vec![(Alarm::NoSpace, 1)])),
+        ("one differs", Warning, "The data of m2 differs", after(|v| v.alarms = vec![(Alarm::Corrupt, 2)])),
+        ("nobody agrees", Critical, "rejects client requests", after(|v| v.alarms = vec![(Alarm::Corrupt, 0)])),
         ("a full disk", Critical, "The disk of m2 is full", after(|v| usage(&mut v.members[1]).disk_full = true)),
         ("a disk that fills", Warning, "has only 5.4 GB of 107 GB left", after(|v| usage(&mut v.members[1]).disk_free = 5 << 30)),
         ("the quota", Warning, "of the space quota of 8.6 GB are used", after(|v| usage(&mut v.members[0]).quota_usage = 7 << 30)),
@@ -109,7 +109,7 @@ fn what_is_found() {
         (
             "a certificate",
             Critical,
-            "ended at 2026-12-21T11:00:00Z",
+            "expired at 2026-12-21T11:00:00Z",
             after(|v| {
                 v.certificates = vec![("client", Validity { from: at("2026-01-01T00:00:00Z"), until: at("2026-12-21T11:00:00Z") })];
             }),
@@ -147,7 +147,7 @@ fn text_stays_text() {
     for bad in ["<script", "<img", "<b>", "<c>", "a&b"] {
         assert!(!page.contains(bad), "{bad}");
     }
-    for good in ["&lt;script&gt;", "1.50 s", "http-equiv=\"refresh\" content=\"1\"", "The cluster works, with 2 warnings"] {
+    for good in ["&lt;script&gt;", "1.50 s", "http-equiv=\"refresh\" content=\"1\"", "The cluster is available, with 2 warnings"] {
         assert!(page.contains(good), "{good}: {page}");
     }
 }
