@@ -34,27 +34,47 @@ impl ProxyMetrics {
     /// The page, in Prometheus' text form.
     pub fn render(&self) -> String {
         let mut out = String::new();
-        show(&mut out, "etcd_grpc_proxy_cache_hits_total", "Serializable reads answered by the cache.", &self.cache_hits);
-        show(&mut out, "etcd_grpc_proxy_cache_keys_total", "Answers in the cache.", &self.cache_keys);
-        show(&mut out, "etcd_grpc_proxy_cache_misses_total", "Serializable reads that members answered.", &self.cache_misses);
+        show(&mut out, "etcd_grpc_proxy_cache_hits_total", "Number of serializable reads served from the cache.", &self.cache_hits);
+        show(&mut out, "etcd_grpc_proxy_cache_keys_total", "Number of responses in the cache.", &self.cache_keys);
+        show(
+            &mut out,
+            "etcd_grpc_proxy_cache_misses_total",
+            "Number of serializable reads forwarded to a member.",
+            &self.cache_misses,
+        );
         show(
             &mut out,
             "etcd_grpc_proxy_events_coalescing_total",
-            "Events that members did not have to send.",
+            "Number of event deliveries that coalescing saved the members.",
             &self.events_coalescing,
         );
-        show(&mut out, "etcd_grpc_proxy_watchers_coalescing_total", "Watches that members do not have.", &self.watchers_coalescing);
-        show(&mut out, "quorate_proxy_upstream_watches", "Watches that members have for this proxy.", &self.upstream_watches);
-        show(&mut out, "quorate_proxy_lease_renewals_total", "Renewals of leases that clients asked for.", &self.lease_renewals);
+        show(
+            &mut out,
+            "etcd_grpc_proxy_watchers_coalescing_total",
+            "Number of client watches that share another client's upstream watch.",
+            &self.watchers_coalescing,
+        );
+        show(
+            &mut out,
+            "quorate_proxy_upstream_watches",
+            "Number of watches that this proxy has open on members.",
+            &self.upstream_watches,
+        );
+        show(
+            &mut out,
+            "quorate_proxy_lease_renewals_total",
+            "Number of lease renewals received from clients.",
+            &self.lease_renewals,
+        );
         let sent = &self.upstream_lease_renewals;
-        show(&mut out, "quorate_proxy_upstream_lease_renewals_total", "Renewals of leases that members were asked for.", sent);
+        show(&mut out, "quorate_proxy_upstream_lease_renewals_total", "Number of lease renewals forwarded to members.", sent);
         let process = Process::now();
         for (name, help, value) in [
-            ("process_cpu_seconds_total", "User and system time, in seconds.", process.cpu_seconds),
-            ("process_open_fds", "Open files.", process.open_fds as f64),
-            ("process_max_fds", "Files that may be open.", process.max_fds as f64),
-            ("process_resident_memory_bytes", "Memory in use.", process.resident_bytes as f64),
-            ("process_start_time_seconds", "Start, in Unix time.", process.start_seconds),
+            ("process_cpu_seconds_total", "User and system CPU time, in seconds.", process.cpu_seconds),
+            ("process_open_fds", "Number of open file descriptors.", process.open_fds as f64),
+            ("process_max_fds", "Maximum number of open file descriptors.", process.max_fds as f64),
+            ("process_resident_memory_bytes", "Resident memory size, in bytes.", process.resident_bytes as f64),
+            ("process_start_time_seconds", "Unix time at which the process started.", process.start_seconds),
         ] {
             let gauge = Gauge::default();
             gauge.set(value);
