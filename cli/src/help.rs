@@ -11,7 +11,7 @@ pub fn page<R>(program: &str, found: &Match<R>) -> String {
     out.push_str(&usage(program, found));
     let root = found.path[0];
     if root.children.iter().any(|child| child.name == "options") {
-        writeln!(out, "Use \"{program} options\" for the flags that every command takes.").expect("writing to a string");
+        writeln!(out, "Use \"{program} options\" to list the global flags.").expect("writing to a string");
     } else {
         out.push_str(&options(root.flags));
     }
@@ -46,7 +46,7 @@ pub fn usage<R>(program: &str, found: &Match<R>) -> String {
 /// The flags that every command takes.
 pub fn options(global: &'static [Flag]) -> String {
     let all: Vec<&Flag> = global.iter().collect();
-    format!("Flags that every command takes:\n\n{}", flags(&all, false))
+    format!("Global flags:\n\n{}", flags(&all, false))
 }
 
 fn children<R>(out: &mut String, command: &Command<R>) {
@@ -64,7 +64,7 @@ fn children<R>(out: &mut String, command: &Command<R>) {
 fn flags(flags: &[&Flag], with_help: bool) -> String {
     let mut rows: Vec<(String, String)> = flags.iter().map(|flag| row(flag)).collect();
     if with_help {
-        rows.push(("  -h, --help".to_string(), "show this".to_string()));
+        rows.push(("  -h, --help".to_string(), "show this help".to_string()));
     }
     rows.sort_by(|left, right| left.0[6..].cmp(&right.0[6..]));
     let width = rows.iter().map(|(left, _)| left.len()).max().unwrap_or_default();

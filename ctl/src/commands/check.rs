@@ -25,18 +25,18 @@ use crate::print;
 
 /// Flags of `check perf`.
 pub const PERF_FLAGS: &[Flag] = &[
-    flag("load", Kind::Text, "s(small), m(medium), l(large) or xl(xLarge)").or("s"),
-    flag("prefix", Kind::Text, "where to write").or("/etcdctl-check-perf/"),
-    flag("auto-compact", Kind::Bool, "compact afterwards"),
-    flag("auto-defrag", Kind::Bool, "defragment afterwards"),
+    flag("load", Kind::Text, "workload size: s (small), m (medium), l (large) or xl (extra large)").or("s"),
+    flag("prefix", Kind::Text, "key prefix for the test keys").or("/etcdctl-check-perf/"),
+    flag("auto-compact", Kind::Bool, "compact the history after the test"),
+    flag("auto-defrag", Kind::Bool, "defragment the members after the test"),
 ];
 
 /// Flags of `check datascale`.
 pub const DATASCALE_FLAGS: &[Flag] = &[
-    flag("load", Kind::Text, "s(small), m(medium), l(large) or xl(xLarge)").or("s"),
-    flag("prefix", Kind::Text, "where to write").or("/etcdctl-check-datascale/"),
-    flag("auto-compact", Kind::Bool, "compact afterwards"),
-    flag("auto-defrag", Kind::Bool, "defragment afterwards"),
+    flag("load", Kind::Text, "workload size: s (small), m (medium), l (large) or xl (extra large)").or("s"),
+    flag("prefix", Kind::Text, "key prefix for the test keys").or("/etcdctl-check-datascale/"),
+    flag("auto-compact", Kind::Bool, "compact the history after the test"),
+    flag("auto-defrag", Kind::Bool, "defragment the members after the test"),
 ];
 
 /// Seconds that `check perf` writes.

@@ -12,9 +12,9 @@ use crate::range;
 
 /// Flags of the command.
 pub const FLAGS: &[Flag] = &[
-    flag("prefix", Kind::Bool, "all keys that start with the key"),
+    flag("prefix", Kind::Bool, "select all keys that have <key> as a prefix"),
     flag("prev-kv", Kind::Bool, "show the previous key-value pairs"),
-    flag("from-key", Kind::Bool, "all keys greater than or equal to the key, in byte order"),
+    flag("from-key", Kind::Bool, "select all keys greater than or equal to <key>, in byte order"),
     flag("range", Kind::Bool, "delete a range without the warning and its delay"),
 ];
 

@@ -26,7 +26,7 @@ pub const FLAGS: &[Flag] = &[
     utl::DEPTH,
     utl::ETCD_PREFIX,
     utl::LIMIT,
-    flag("file", Kind::Text, "look into this snapshot, or stopped member's data directory, instead"),
+    flag("file", Kind::Text, "analyze this snapshot or stopped member's data directory instead of a running cluster"),
 ];
 
 /// Bytes of a page that is read of an etcd, about.

@@ -10,7 +10,7 @@ use crate::flags::{Flag, Kind, flag};
 use crate::print::Printer;
 
 /// Flags of the command.
-pub const FLAGS: &[Flag] = &[flag("listen", Kind::Bool, "watch only").short('l')];
+pub const FLAGS: &[Flag] = &[flag("listen", Kind::Bool, "observe the election without campaigning").short('l')];
 
 /// Seconds that leadership outlives a leader that went away.
 const TTL: i64 = 60;

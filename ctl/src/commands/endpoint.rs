@@ -12,11 +12,11 @@ use crate::go_format;
 use crate::print::Health;
 
 /// Asks all members.
-pub const CLUSTER: Flag = flag("cluster", Kind::Bool, "ask every member of the cluster instead of --endpoints");
+pub const CLUSTER: Flag = flag("cluster", Kind::Bool, "use the endpoints of all members instead of --endpoints");
 /// Flags of all three.
 pub const FLAGS: &[Flag] = &[CLUSTER];
 /// Flags of `hashkv`.
-pub const HASH_FLAGS: &[Flag] = &[flag("rev", Kind::Int, "newest revision to hash (0: the newest there is)")];
+pub const HASH_FLAGS: &[Flag] = &[flag("rev", Kind::Int, "highest revision to hash (0: the latest revision)")];
 
 /// `endpoint health`: each endpoint must answer a read and have no alarm. All are asked at the same time. One that refuses whoever asks
 /// is no less healthy for it, so that has an exit code of its own.

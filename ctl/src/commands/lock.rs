@@ -20,7 +20,7 @@ use crate::print::Printer;
 /// Flags of the command.
 pub const FLAGS: &[Flag] = &[
     flag("ttl", Kind::Int, "seconds after which the lock of a crashed holder is released").or("10"),
-    flag("stop-on-loss", Kind::Bool, "stop the program and its children when the lock is lost: SIGTERM, after 5 s SIGKILL"),
+    flag("stop-on-loss", Kind::Bool, "if the lock is lost, send SIGTERM to the command and its children, then SIGKILL after 5 s"),
 ];
 
 /// Time for a program to end by itself once its lock is lost.

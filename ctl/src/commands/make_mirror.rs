@@ -20,17 +20,18 @@ use crate::{global, print};
 
 /// Flags of the command.
 pub const FLAGS: &[Flag] = &[
-    flag("prefix", Kind::Text, "what to copy"),
-    flag("rev", Kind::Int, "revision to start at; 0 copies what is there first"),
-    flag("max-txn-ops", Kind::Uint, "most operations in one transaction").or("128"),
-    flag("dest-prefix", Kind::Text, "prefix at the destination that replaces the prefix here"),
+    flag("prefix", Kind::Text, "key prefix to mirror"),
+    flag("rev", Kind::Int, "revision to start at (0: copy the existing keys first)"),
+    flag("max-txn-ops", Kind::Uint, "maximum number of operations in one transaction").or("128"),
+    flag("dest-prefix", Kind::Text, "key prefix that replaces --prefix at the destination"),
     flag("no-dest-prefix", Kind::Bool, "remove the prefix at the destination"),
-    flag("dest-cert", Kind::Text, "TLS certificate file to identify with at the destination"),
-    flag("dest-key", Kind::Text, "key file of that certificate"),
-    flag("dest-cacert", Kind::Text, "CA file to verify the destination's servers with"),
-    flag("dest-insecure-transport", Kind::Bool, "use no TLS unless an endpoint or a certificate requires it").or("true"),
-    flag("dest-user", Kind::Text, "name[:password] to sign in with at the destination"),
-    flag("dest-password", Kind::Text, "password to sign in with at the destination"),
+    flag("dest-cert", Kind::Text, "TLS client certificate file for the destination"),
+    flag("dest-key", Kind::Text, "private key file for --dest-cert"),
+    flag("dest-cacert", Kind::Text, "CA bundle that verifies the destination's certificates"),
+    flag("dest-insecure-transport", Kind::Bool, "connect without TLS, unless an endpoint or a certificate flag requires TLS")
+        .or("true"),
+    flag("dest-user", Kind::Text, "name[:password] for authentication at the destination"),
+    flag("dest-password", Kind::Text, "password for authentication at the destination"),
 ];
 
 /// Pairs to read at a time.

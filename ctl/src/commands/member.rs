@@ -14,12 +14,13 @@ use crate::{go_format, print};
 /// Flags of `add`.
 pub const ADD_FLAGS: &[Flag] = &[
     flag("peer-urls", Kind::Text, "peer URLs of the new member, comma-separated"),
-    flag("learner", Kind::Bool, "add it as a learner, without a vote"),
+    flag("learner", Kind::Bool, "add the member as a non-voting learner"),
 ];
 /// Flags of `update`.
 pub const UPDATE_FLAGS: &[Flag] = &[flag("peer-urls", Kind::Text, "new peer URLs of the member, comma-separated")];
 /// Flags of `list`.
-pub const LIST_FLAGS: &[Flag] = &[flag("consistency", Kind::Text, "l: linearizable, s: serializable").or("l")];
+pub const LIST_FLAGS: &[Flag] =
+    &[flag("consistency", Kind::Text, "read consistency: l (linearizable) or s (serializable)").or("l")];
 
 /// `member add`. The simple format adds the settings that the new member is to be started with.
 pub async fn add(mut cx: Context) -> CommandResult {

@@ -14,8 +14,8 @@ use crate::flags::{Flag, Kind, Parsed, flag};
 
 /// Flags of `grant-permission` and `revoke-permission`.
 pub const RANGE_FLAGS: &[Flag] = &[
-    flag("prefix", Kind::Bool, "all keys that start with the key"),
-    flag("from-key", Kind::Bool, "all keys greater than or equal to the key, in byte order"),
+    flag("prefix", Kind::Bool, "select all keys that have <key> as a prefix"),
+    flag("from-key", Kind::Bool, "select all keys greater than or equal to <key>, in byte order"),
 ];
 
 /// `role add`.

@@ -25,8 +25,12 @@ use crate::go_format::system_text;
 use crate::print;
 
 /// Flags of `save`.
-pub const FLAGS: &[Flag] =
-    &[flag("format", Kind::Text, "etcd: for etcdutl and quorate; quorate: restores faster, for quorate only").or("etcd")];
+pub const FLAGS: &[Flag] = &[flag(
+    "format",
+    Kind::Text,
+    "snapshot format: etcd (etcd and Quorate can restore it) or quorate (restores faster, but only to Quorate)",
+)
+.or("etcd")];
 
 /// Bytes of the checksum at the end.
 const SUM: usize = 32;

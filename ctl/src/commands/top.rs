@@ -25,10 +25,10 @@ use crate::print::{self, Printer};
 
 /// Flags of the command.
 pub const FLAGS: &[Flag] = &[
-    flag("interval", Kind::Duration, "time between two looks").or("2s"),
-    flag("count", Kind::Uint, "looks to take (0: until it is stopped)"),
-    flag("cluster", Kind::Bool, "ask all members, not only those of --endpoints"),
-    flag("output", Kind::Text, "another name of --write-out"),
+    flag("interval", Kind::Duration, "interval between samples").or("2s"),
+    flag("count", Kind::Uint, "number of samples to show (0: run until interrupted)"),
+    flag("cluster", Kind::Bool, "query all members instead of only --endpoints"),
+    flag("output", Kind::Text, "alias for --write-out"),
     utl::DEPTH,
     utl::ETCD_PREFIX,
     utl::LIMIT,

@@ -14,11 +14,11 @@ use crate::{print, terminal};
 /// Flags of `add`.
 pub const ADD_FLAGS: &[Flag] = &[
     flag("interactive", Kind::Bool, "read the password from the terminal instead of standard input").or("true"),
-    flag("new-user-password", Kind::Text, "the password"),
-    flag("no-password", Kind::Bool, "create a user without a password, who signs in with a certificate"),
+    flag("new-user-password", Kind::Text, "password of the new user"),
+    flag("no-password", Kind::Bool, "create a user who has no password and authenticates with a client certificate"),
 ];
 /// Flags of `get`.
-pub const GET_FLAGS: &[Flag] = &[flag("detail", Kind::Bool, "show what the user's roles may do")];
+pub const GET_FLAGS: &[Flag] = &[flag("detail", Kind::Bool, "show the permissions of the user's roles")];
 /// Flags of `passwd`.
 pub const PASSWD_FLAGS: &[Flag] =
     &[flag("interactive", Kind::Bool, "read the password from the terminal instead of standard input").or("true")];

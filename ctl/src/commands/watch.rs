@@ -23,8 +23,8 @@ use crate::print::{self, Printer};
 
 /// Flags of the command.
 pub const FLAGS: &[Flag] = &[
-    flag("interactive", Kind::Bool, "read watches from standard input").short('i'),
-    flag("prefix", Kind::Bool, "all keys that start with the key"),
+    flag("interactive", Kind::Bool, "read watch commands from standard input").short('i'),
+    flag("prefix", Kind::Bool, "select all keys that have <key> as a prefix"),
     flag("rev", Kind::Int, "revision to start at"),
     flag("prev-kv", Kind::Bool, "show the previous key-value pairs"),
     flag("progress-notify", Kind::Bool, "get progress notifications from the server"),

@@ -172,7 +172,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
 /// Says which flags change nothing, and refuses those whose meaning must not be dropped in silence.
 fn effects(s: &Settings, warnings: &mut Vec<Warning>) -> Result<(), ConfigError> {
     if s.text("discovery-fallback") == "proxy" && s.origin("discovery-fallback") != Some(Origin::File) {
-        let reason = "the v2 proxy is gone, so discovery cannot fall back to it; use exit";
+        let reason = "the v2 proxy was removed, so discovery cannot fall back to it; use exit";
         return Err(ConfigError::refused("discovery-fallback", reason));
     }
     for name in s.names() {

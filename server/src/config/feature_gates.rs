@@ -34,11 +34,11 @@ pub struct FeatureGate {
 /// etcd 3.7's gates, in alphabetical order.
 pub static GATES: [FeatureGate; 9] = [
     gate("CompactHashCheck", Stage::Alpha, false, None),
-    gate("FastLeaseKeepAlive", Stage::Beta, true, Some("the leader always renews from its own deadlines")),
+    gate("FastLeaseKeepAlive", Stage::Beta, true, Some("the leader always renews leases from its in-memory deadlines")),
     gate("InitialCorruptCheck", Stage::Alpha, false, None),
     gate("LeaseCheckpoint", Stage::Alpha, false, None),
     gate("LeaseCheckpointPersist", Stage::Alpha, false, Some("lease checkpoints are always persisted")),
-    gate("PriorityRequest", Stage::Alpha, false, Some("every queue is bounded, and requests are never reordered by kind")),
+    gate("PriorityRequest", Stage::Alpha, false, Some("every queue is bounded, and requests are never reordered by type")),
     gate("SetMemberLocalAddr", Stage::Alpha, false, None),
     gate("StopGRPCServiceOnDefrag", Stage::Alpha, false, Some("defragmentation never blocks requests")),
     gate("TxnModeWriteWithSharedBuffer", Stage::Beta, true, Some("transactions read a consistent view without copying a buffer")),

@@ -41,14 +41,14 @@ impl Group {
             Group::Member => "Member",
             Group::Clustering => "Clustering",
             Group::Security => "Security",
-            Group::Auth => "Auth",
+            Group::Auth => "Authentication",
             Group::Monitoring => "Monitoring",
             Group::Logging => "Logging",
             Group::Tracing => "Distributed tracing",
             Group::Features => "Checks, compaction and watch",
             Group::Unsafe => "Unsafe",
-            Group::Own => "Quorate's own (etcd has none of these)",
-            Group::Legacy => "Ignored, as etcd ignores them",
+            Group::Own => "Quorate-specific flags",
+            Group::Legacy => "Legacy flags that etcd also ignores",
         }
     }
 }

@@ -32,18 +32,18 @@ pub fn version_text() -> String {
 pub fn help_text() -> String {
     let mut out = String::from(
         "Usage: quorate [flags]\n\n\
-         Starts a server that speaks etcd's v3 API. Each flag may also be given as a variable: ETCD_DATA_DIR for --data-dir,\n\
-         QUORATE_ for flags that etcd does not have. The command line wins over the environment. With --config-file all\n\
-         settings come from that file. Durations are written 100ms, 5m or 1h30m.\n\n\
-         Commands on data that no server uses (--help lists their flags):\n\
-         \x20 quorate snapshot status|restore    show a snapshot; make a data directory from it\n\
+         Starts a server that implements etcd's v3 API. Each flag has an environment variable, such as ETCD_DATA_DIR for\n\
+         --data-dir; Quorate-specific flags use the prefix QUORATE_. Flags take precedence over environment variables.\n\
+         With --config-file, all settings come from that file. Write durations as 100ms, 5m or 1h30m.\n\n\
+         Offline commands, for snapshots and stopped members (add --help to list their flags):\n\
+         \x20 quorate snapshot status|restore    inspect a snapshot, or create a data directory from it\n\
          \x20 quorate snapshot export            write a snapshot or a data directory in etcd's format\n\
          \x20 quorate recover                    rebuild a cluster that lost its quorum from the most complete data directory\n\
-         \x20 quorate convert-to-etcd            convert a single member's data directory for etcd\n\
-         \x20 quorate etcdutl                    etcdutl's commands; also under a link named etcdutl\n\n\
-         Servers between clients and members (--help lists their flags):\n\
-         \x20 quorate gateway start              hands connections on\n\
-         \x20 quorate grpc-proxy start           combines watches, lease renewals and reads of many clients\n",
+         \x20 quorate convert-to-etcd            convert a single-member cluster's data directory to etcd's format\n\
+         \x20 quorate etcdutl                    run etcdutl's commands; a symlink named etcdutl also works\n\n\
+         Proxies (add --help to list their flags):\n\
+         \x20 quorate gateway start              forward TCP connections to the members\n\
+         \x20 quorate grpc-proxy start           coalesce the watches, lease renewals and reads of many clients\n",
     );
     for group in Group::ALL {
         if group == Group::Legacy {
@@ -59,7 +59,7 @@ pub fn help_text() -> String {
             }
         }
     }
-    out.push_str("\nGates of --feature-gates (AllAlpha and AllBeta set a whole stage):\n");
+    out.push_str("\nFeature gates for --feature-gates (AllAlpha and AllBeta set all gates of that stage):\n");
     for gate in &GATES {
         let stage = if gate.stage == Stage::Alpha { "alpha" } else { "beta" };
         let why = gate.no_effect.map(|why| format!("; no effect: {why}")).unwrap_or_default();

@@ -17,32 +17,32 @@ use super::{connections, discovery};
 use crate::startup::{ExitError, notify_ready};
 
 pub const FLAGS: &[Flag] = &[
-    Flag { name: "endpoints", kind: Kind::List, default: "127.0.0.1:2379", text: "The members' client addresses, comma-separated" },
-    Flag { name: "listen-addr", kind: Kind::Text, default: "127.0.0.1:23790", text: "Where clients connect" },
     Flag {
-        name: "retry-delay",
-        kind: Kind::Duration,
-        default: "1m",
-        text: "How long a member that refused a connection is passed over",
+        name: "endpoints",
+        kind: Kind::List,
+        default: "127.0.0.1:2379",
+        text: "Client endpoints of the members, comma-separated",
     },
+    Flag { name: "listen-addr", kind: Kind::Text, default: "127.0.0.1:23790", text: "Address to listen on for clients" },
+    Flag { name: "retry-delay", kind: Kind::Duration, default: "1m", text: "Time to wait before retrying an unreachable member" },
     Flag {
         name: "discovery-srv",
         kind: Kind::Text,
         default: "",
-        text: "A domain whose SRV records name the members, in place of --endpoints",
+        text: "DNS domain whose SRV records list the members; replaces --endpoints",
     },
-    Flag { name: "discovery-srv-name", kind: Kind::Text, default: "", text: "Suffix of the service's name in those records" },
+    Flag { name: "discovery-srv-name", kind: Kind::Text, default: "", text: "Suffix of the service name in the SRV lookup" },
     Flag {
         name: "insecure-discovery",
         kind: Kind::Bool,
         default: "",
-        text: "Take members found there without TLS, or without a certificate of the domain",
+        text: "Accept discovered members that have no TLS or no certificate for the discovery domain",
     },
     Flag {
         name: "trusted-ca-file",
         kind: Kind::Text,
         default: "",
-        text: "The authority that members found there are checked against",
+        text: "Path to the CA bundle that verifies the certificates of discovered members",
     },
 ];
 

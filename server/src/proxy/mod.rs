@@ -27,13 +27,13 @@ struct Command {
 
 const GATEWAY: Command = Command {
     name: "gateway",
-    about: "Hands TCP connections on to the members, in turn, and passes over those that do not answer.",
+    about: "Forwards TCP connections to the members in round-robin order, and skips unreachable members.",
     flags: gateway::FLAGS,
 };
 const GRPC_PROXY: Command = Command {
     name: "grpc-proxy",
-    about: "Answers clients in the members' place as far as it can: equal watches are one to the members, and so are renewals of one\n\
-            lease and repeated serializable reads.",
+    about: "Proxies the gRPC API and reduces the load on the members. It coalesces identical watches and renewals of the same\n\
+            lease, and caches serializable reads.",
     flags: grpc::FLAGS,
 };
 

@@ -27,14 +27,14 @@ const fn group(name: &'static str, short: &'static str, flags: &'static [Flag], 
 }
 
 const FORMAT: Flag =
-    flag("write-out", Kind::Text, "output format: json, simple or table; for snapshot status also fields").short('w');
+    flag("write-out", Kind::Text, "output format: json, simple or table; snapshot status also supports fields").short('w');
 
 const SNAPSHOT: &[Command<Run>] = &[
     command("status", "<file|->", "Shows a snapshot's hash, revision and size", &[], status::run),
     command(
         "restore",
         "<file|-|data directory>",
-        "Creates the data directory of a new cluster's member",
+        "Restores a snapshot to a data directory for a member of a new cluster",
         restore::FLAGS,
         restore::run,
     ),
@@ -46,14 +46,14 @@ const COMMANDS: &[Command<Run>] = &[
     command(
         "recover",
         "--data-dir DIR",
-        "Makes a new cluster from a member of one that lost its quorum",
+        "Creates a new cluster from a surviving member after a permanent loss of quorum",
         recover::FLAGS,
         recover::run,
     ),
     command(
         "convert-to-etcd",
         "--data-dir DIR",
-        "Converts a stopped single member's data directory for etcd",
+        "Converts a stopped single-member cluster's data directory to etcd's format",
         convert::FLAGS,
         convert::to_etcd,
     ),

@@ -23,8 +23,8 @@ use crate::telemetry::Metrics;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) const FLAGS: &[Flag] = &[
-    flag("data-dir", Kind::Text, "data directory of a stopped member that is alone in its cluster"),
-    flag("wal-dir", Kind::Text, "its write-ahead log, if kept elsewhere; start etcd without this flag"),
+    flag("data-dir", Kind::Text, "data directory of a stopped single-member cluster"),
+    flag("wal-dir", Kind::Text, "the member's WAL directory, if separate; afterwards, start etcd without --wal-dir"),
 ];
 
 /// The content of the file `member/snap`. etcd needs a directory there, so it fails to start whatever its `--wal-dir` is.

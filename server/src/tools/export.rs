@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 pub(super) const FLAGS: &[Flag] = &[
     flag("out", Kind::Text, "file to create, or - for standard output"),
     flag("format", Kind::Text, "format to write; only etcd").or("etcd"),
-    flag("wal-dir", Kind::Text, "write-ahead log of a Quorate data directory, if it is kept elsewhere"),
+    flag("wal-dir", Kind::Text, "WAL directory of a Quorate data directory, if separate"),
     flag("bump-revision", Kind::Text, "must be 0; pass it to etcdutl snapshot restore instead"),
     flag("mark-compacted", Kind::Bool, "must be false; pass it to etcdutl snapshot restore instead"),
     source::SKIP_HASH,

@@ -21,12 +21,12 @@ use std::path::PathBuf;
 
 pub(super) const FLAGS: &[Flag] = &[
     flag("data-dir", Kind::Text, "data directory of a stopped member; repeat it to compare several"),
-    flag("wal-dir", Kind::Text, "write-ahead log of the preceding --data-dir, if it is kept elsewhere"),
+    flag("wal-dir", Kind::Text, "WAL directory of the preceding --data-dir, if separate"),
     flag("name", Kind::Text, "new name of the recovered member"),
     flag("initial-advertise-peer-urls", Kind::Text, "new peer URLs of the recovered member"),
     flag("id", Kind::Text, "ID of this recovery (default: a random one)"),
-    flag("dry-run", Kind::Bool, "only report what the directories hold"),
-    flag("yes", Kind::Bool, "make the most recent member a cluster of one"),
+    flag("dry-run", Kind::Bool, "report the state of each data directory and change nothing"),
+    flag("yes", Kind::Bool, "convert the most up-to-date member into a single-member cluster"),
     flag("force", Kind::Bool, "recover even if other members seem to be running"),
 ];
 /// Code of a directory in use, or of a cluster that seems to be at work.

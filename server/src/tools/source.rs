@@ -11,13 +11,17 @@ use crate::snapshot::{ReplayTarget, RestoreOptions, etcd_v2_keys};
 use crate::startup::ExitError;
 
 pub(super) const SKIP_HASH: Flag =
-    flag("skip-hash-check", Kind::Bool, "accept a file without its sha256, such as a copy of member/snap/db");
-pub(super) const WITHOUT_AUTH: Flag = flag("without-auth", Kind::Bool, "leave out the users and roles of an etcd snapshot");
-pub(super) const INCREMENTAL: Flag =
-    flag("incremental", Kind::Text, "an incremental file that follows the snapshot, or their directory; repeatable");
+    flag("skip-hash-check", Kind::Bool, "accept a file without a SHA-256 checksum, such as a copy of member/snap/db");
+pub(super) const WITHOUT_AUTH: Flag = flag("without-auth", Kind::Bool, "omit the users and roles of an etcd snapshot");
+pub(super) const INCREMENTAL: Flag = flag(
+    "incremental",
+    Kind::Text,
+    "incremental backup file to apply after the snapshot, or a directory of such files; repeatable",
+);
 pub(super) const DELTA: Flag = flag("delta", Kind::Text, "the former name of --incremental");
-pub(super) const TO_REVISION: Flag = flag("to-revision", Kind::Text, "last revision to take from the incremental files");
-pub(super) const TO_TIME: Flag = flag("to-time", Kind::Text, "last point in time to take from them, such as 2026-11-21T10:15:00Z");
+pub(super) const TO_REVISION: Flag = flag("to-revision", Kind::Text, "last revision to apply from the incremental backups");
+pub(super) const TO_TIME: Flag =
+    flag("to-time", Kind::Text, "last point in time to apply from the incremental backups, such as 2026-11-21T10:15:00Z");
 pub(super) const MAP_SIZE: Flag = flag("initial-memory-map-size", Kind::Text, "accepted for compatibility; has no effect");
 
 /// Reads the flags above, and those that raise the revision.

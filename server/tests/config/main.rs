@@ -292,7 +292,7 @@ fn removed_flags_name_their_successor() {
     ] {
         check(&[flag], &[], Fails(2, text));
     }
-    check(&["--discovery-fallback=proxy"], &[], Fails(1, "v2 proxy is gone"));
+    check(&["--discovery-fallback=proxy"], &[], Fails(1, "v2 proxy was removed"));
     check(&["--discovery-fallback=exit"], &[], Warns("discovery-fallback", "no v2 proxy"));
 }
 

@@ -45,24 +45,37 @@ use crate::global;
 
 /// Flags of the command.
 pub const FLAGS: &[Flag] = &[
-    flag("from", Kind::List, "endpoints of the cluster to move (default: --endpoints)"),
+    flag("from", Kind::List, "endpoints of the source cluster (default: --endpoints)"),
     flag("to", Kind::List, "endpoints of all members of the new cluster"),
-    flag("to-data-dir", Kind::Text, "data directory to make in place of --to, on which `quorate` starts afterwards"),
+    flag(
+        "to-data-dir",
+        Kind::Text,
+        "migrate into this new data directory instead of a running cluster; start `quorate` on it afterwards",
+    ),
     flag("name", Kind::Text, "name of the member in --to-data-dir").or("default"),
     flag("initial-advertise-peer-urls", Kind::Text, "peer URLs of the member in --to-data-dir").or("http://localhost:2380"),
-    flag("initial-cluster", Kind::Text, "the member in --to-data-dir as name=peer URL (default: by the two flags above)"),
+    flag(
+        "initial-cluster",
+        Kind::Text,
+        "the member in --to-data-dir, as name=peer URL (default: from --name and --initial-advertise-peer-urls)",
+    ),
     flag("initial-cluster-token", Kind::Text, "token that distinguishes the cluster in --to-data-dir from others")
         .or("etcd-cluster"),
     flag("check", Kind::Bool, "only report whether the migration can start; change nothing"),
-    flag("cutover", Kind::Bool, "hand over as soon as the copy has caught up"),
-    flag("failover", Kind::Bool, "the same; if the source does not answer, take over without it: its last writes may be lost"),
+    flag("cutover", Kind::Bool, "cut over as soon as the destination has caught up"),
+    flag(
+        "failover",
+        Kind::Bool,
+        "like --cutover, but promote the destination even if the source is unreachable; the source's latest writes may be lost",
+    ),
     flag("max-txn-ops", Kind::Uint, "maximum number of operations in one transaction at the destination").or("128"),
-    flag("dest-cert", Kind::Text, "TLS certificate file to identify with at the destination"),
-    flag("dest-key", Kind::Text, "key file of that certificate"),
-    flag("dest-cacert", Kind::Text, "CA file to verify the destination's servers with"),
-    flag("dest-insecure-transport", Kind::Bool, "use no TLS unless an endpoint or a certificate requires it").or("true"),
-    flag("dest-user", Kind::Text, "name[:password] to sign in with at the destination; default: as at the source"),
-    flag("dest-password", Kind::Text, "password to sign in with at the destination"),
+    flag("dest-cert", Kind::Text, "TLS client certificate file for the destination"),
+    flag("dest-key", Kind::Text, "private key file for --dest-cert"),
+    flag("dest-cacert", Kind::Text, "CA bundle that verifies the destination's certificates"),
+    flag("dest-insecure-transport", Kind::Bool, "connect without TLS, unless an endpoint or a certificate flag requires TLS")
+        .or("true"),
+    flag("dest-user", Kind::Text, "name[:password] for authentication at the destination (default: the source's credentials)"),
+    flag("dest-password", Kind::Text, "password for authentication at the destination"),
 ];
 
 /// How often to look around, and to say how far it is.
