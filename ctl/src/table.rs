@@ -263,6 +263,34 @@ mod tests {
     use crate::flags::Parsed;
     use bytes::Bytes;
 
+    /// Returns the code in a Markdown page: lines of `sh` and `bash` fences, indented lines and
+    /// code spans.
+    fn code_in(page: &str) -> Vec<&str> {
+        let mut code = Vec::new();
+        let mut fence: Option<&str> = None;
+        for line in page.lines() {
+            if let Some(language) = line.trim_start().strip_prefix("```") {
+                fence = fence.is_none().then_some(language);
+            } else if let Some(language) = fence {
+                if ["sh", "bash"].contains(&language) {
+                    code.push(line);
+                }
+            } else if line.starts_with("    ") && !line.contains('`') {
+                code.push(line);
+            } else {
+                code.extend(line.split('`').skip(1).step_by(2));
+            }
+        }
+        code
+    }
+
+    /// Returns the arguments of `quoratectl` in `code`, up to a comment or a shell operator.
+    fn arguments(code: &str) -> Option<&str> {
+        let (_, rest) = code.split_once("quoratectl ")?;
+        let end = [" #", " | ", " > ", " && "].into_iter().filter_map(|operator| rest.find(operator)).min();
+        Some(&rest[..end.unwrap_or(rest.len())])
+    }
+
     /// Whoever copies a command line from the pages finds that its command and each of its flags exist.
     #[test]
     fn the_pages_speak_of_commands_that_exist() {
@@ -271,12 +299,7 @@ mod tests {
         let mut count = 0;
         for page in folder.chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|end| end == "md")) {
             let text = std::fs::read_to_string(&page).expect("a page").replace("\\\n", " ");
-            // Code is indented, or stands between backticks.
-            let code = text.lines().flat_map(|line| match line.strip_prefix("    ") {
-                Some(code) => vec![code],
-                None => line.split('`').skip(1).step_by(2).collect(),
-            });
-            for line in code.filter_map(|code| Some(code.split_once("quoratectl ")?.1.split(" #").next().unwrap_or_default())) {
+            for line in code_in(&text).into_iter().filter_map(arguments) {
                 // `a|b` stands for either.
                 let words = line.split_whitespace().map(|word| word.split('|').next().unwrap_or_default());
                 let words: Vec<Bytes> = words.filter(|word| *word != "...").map(|word| word.to_string().into()).collect();

@@ -13,11 +13,15 @@ fn pages() -> Vec<(PathBuf, String)> {
     let folders = [
         "",
         "docs",
+        "docs/reference",
+        "examples",
+        "core/src/wal",
         "charts/quorate-cluster",
         "charts/quorate-operator",
         "tests",
         "tests/e2e",
         "tests/conformance",
+        "tests/crash/fixtures",
         "tests/kubernetes",
     ];
     let mut found = Vec::new();
@@ -34,14 +38,82 @@ fn pages() -> Vec<(PathBuf, String)> {
     found
 }
 
+/// Returns the lines of a page, each with the language of the code fence that contains it, if any.
+/// Omits the fences' delimiters.
+fn lines_with_fence(text: &str) -> Vec<(Option<&str>, &str)> {
+    let mut lines = Vec::new();
+    let mut fence: Option<&str> = None;
+    for line in text.lines() {
+        match line.trim_start().strip_prefix("```") {
+            Some(language) => fence = fence.is_none().then_some(language),
+            None => lines.push((fence, line)),
+        }
+    }
+    lines
+}
+
 /// The anchors that a page's headings make.
 fn anchors(text: &str) -> BTreeSet<String> {
-    let headings = text.lines().filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
+    let prose = lines_with_fence(text).into_iter().filter(|(fence, _)| fence.is_none()).map(|(_, line)| line);
+    let headings = prose.filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
     let anchor = |heading: &str| {
         let kept = heading.to_lowercase().replace(' ', "-");
         kept.chars().filter(|c| c.is_alphanumeric() || *c == '-' || *c == '_').collect::<String>()
     };
     headings.map(anchor).collect()
+}
+
+/// Returns whether `file` exists and has a heading for `anchor`. An empty anchor needs no heading.
+fn has_target(file: &Path, anchor: &str) -> bool {
+    file.exists() && (anchor.is_empty() || std::fs::read_to_string(file).is_ok_and(|text| anchors(&text).contains(anchor)))
+}
+
+/// Returns the files under `directory`, without `tests` directories and `*tests.rs` files.
+fn non_test_files(directory: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(directory).expect("a directory") {
+        let path = entry.expect("an entry").path();
+        if path.ends_with("tests") || path.to_string_lossy().ends_with("tests.rs") {
+            continue;
+        }
+        if path.is_dir() {
+            files.extend(non_test_files(&path));
+        } else {
+            files.push(path);
+        }
+    }
+    files
+}
+
+/// Error messages, alerts and chart values refer to the manual as `docs/PAGE.md#anchor`.
+#[test]
+fn pages_named_in_source_and_charts_exist() {
+    let mut files = non_test_files(&root().join("charts"));
+    for entry in std::fs::read_dir(root()).expect("the repository") {
+        let source = entry.expect("an entry").path().join("src");
+        if source.is_dir() {
+            files.extend(non_test_files(&source));
+        }
+    }
+    let (mut count, mut broken) = (0, Vec::new());
+    for path in files {
+        let Ok(text) = std::fs::read_to_string(&path) else { continue };
+        for word in text.split(|c: char| !c.is_ascii_alphanumeric() && !"/.#-_".contains(c)) {
+            let Some(start) = word.find("docs/") else { continue };
+            let target = word[start..].trim_end_matches('.');
+            let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+            // The colon ends a word, so a URL of another project starts with two slashes.
+            if word.starts_with("//") || !file.ends_with(".md") {
+                continue;
+            }
+            count += 1;
+            if !has_target(&root().join(file), anchor) {
+                broken.push(format!("{}: {target}", path.display()));
+            }
+        }
+    }
+    assert!(count > 5, "only {count} references were found");
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
 
 #[test]
@@ -55,9 +127,7 @@ fn links_lead_somewhere() {
             }
             let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
             let there = if file.is_empty() { path.clone() } else { path.parent().expect("a folder").join(file) };
-            let is_there = there.exists()
-                && (anchor.is_empty() || std::fs::read_to_string(&there).is_ok_and(|text| anchors(&text).contains(anchor)));
-            if !is_there {
+            if !has_target(&there, anchor) {
                 broken.push(format!("{}: {target}", path.display()));
             }
         }
@@ -73,6 +143,7 @@ fn flags_exist() {
         "delta",
         "dry-run",
         "force",
+        "incremental",
         "mark-compacted",
         "out",
         "skip-hash-check",
@@ -86,8 +157,13 @@ fn flags_exist() {
     let mut unknown = Vec::new();
     for (path, text) in pages() {
         // A line that ends with a backslash goes on.
-        for line in text.replace("\\\n", " ").lines().filter_map(|line| line.strip_prefix("    ")) {
-            let Some(arguments) = line.trim_start().strip_prefix("quorate ") else { continue };
+        let text = text.replace("\\\n", " ");
+        for (fence, line) in lines_with_fence(&text) {
+            if !fence.map_or(line.starts_with("    "), |language| ["sh", "bash"].contains(&language)) {
+                continue;
+            }
+            let command = line.trim_start().trim_start_matches("target/debug/").trim_start_matches("target/release/");
+            let Some(arguments) = command.strip_prefix("quorate ") else { continue };
             let words = arguments.split(" #").next().unwrap_or_default().split_whitespace();
             let names = words.filter_map(|word| word.strip_prefix("--")).map(|flag| flag.split('=').next().unwrap_or_default());
             unknown.extend(names.filter(|name| !known.contains(name)).map(|name| format!("{}: --{name}", path.display())));
