@@ -70,7 +70,8 @@ keys() {
   done
   # The names that the pages give them.
   local pair
-  for pair in ca.crt:new-ca.crt client.crt:new.crt client.key:new.key ca.crt:ca.pem ca.crt:clients.pem client.crt:proxy.pem client.key:proxy.key server.crt:server.pem; do
+  for pair in ca.crt:new-ca.crt client.crt:new.crt client.key:new.key ca.crt:ca.pem ca.crt:clients.pem client.crt:proxy.pem client.key:proxy.key server.crt:server.pem \
+    client.crt:tls.crt client.key:tls.key; do
     cp "${pair%:*}" "${pair#*:}"
   done
 }
@@ -237,6 +238,27 @@ insight() {
     shows created run docs/insight.md "quoratectl history" && quoratectl snapshot save backup.db &&
     shows configmaps run docs/insight.md "du --file" && shows "namespace: web" run docs/insight.md "restore-object" && stop insight
 }
+# A member with TLS on 127.0.0.1:2379 replaces the port that kubectl forwards.
+forwarded_port() {
+  local tls="--listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379"
+  tls+=" --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --client-cert-auth"
+  serve forwarded docs/operations.md "--data-dir /var/lib/quorate$" "s#--data-dir .*#--data-dir forwarded $tls#" &&
+    within 30 shows OK run docs/kubernetes.md "put greeting" && stop forwarded
+}
+# Saves a snapshot of one member, and restores it to three members.
+backup_and_restore() {
+  local i
+  rm -f backup.db
+  serve saved docs/operations.md "--data-dir /var/lib/quorate$" "s#--data-dir .*#--data-dir saved#" &&
+    within 30 quoratectl put from backup && run docs/backup.md "snapshot save" && run docs/backup.md "snapshot status" &&
+    stop saved || return 1
+  for i in 1 2 3; do
+    run docs/backup.md "quorate snapshot restore" "s/--name m1/--name restored$i/; s/m([123]=)/restored\\1/g
+      s#--data-dir [^ ]*#--data-dir $work/restored$i#; s#(advertise-peer-urls https://10[.]0[.]0[.])1#\\1$i#" &&
+      three restored$i $i "s/m([123]=)/restored\\1/g" || return 1
+  done
+  within 30 shows backup secure 2 get from && stop restored1 restored2 restored3
+}
 # Nothing is in the manual that this file does not know.
 whole() {
   local page unasked=0
@@ -262,6 +284,8 @@ check "members that find each other by a token" by_token
 check "the v2 keys API" v2_keys
 check "traces" traced
 check "what fills a store, and who writes" insight
+check "etcdctl through a forwarded port" forwarded_port
+check "a snapshot is saved and restored" backup_and_restore
 check "from etcd, by a snapshot" from_etcd
 check "from one cluster to another while it runs" live
 check "a standby takes over" standby
