@@ -56,6 +56,8 @@ unit_tests() {
   local outcome=0
   cargo test --no-fail-fast --workspace --lib --bins --exclude differential || outcome=1
   cargo test --no-fail-fast --workspace --test '*' --exclude differential --exclude crash-tests || outcome=1
+  # Doctests, such as the client crate's example. --workspace keeps the features of the build stage.
+  cargo test --no-fail-fast --workspace --doc || outcome=1
   return $outcome
 }
 isolates() { [ "$(id -u)" = 0 ] && unshare --net true 2>/dev/null; }
