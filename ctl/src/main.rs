@@ -13,6 +13,8 @@ mod failure;
 mod global;
 mod print;
 mod range;
+#[cfg(test)]
+mod reference_tests;
 mod table;
 mod terminal;
 

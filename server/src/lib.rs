@@ -15,6 +15,8 @@ pub mod nospace_alarm;
 pub mod peer;
 pub mod proxy;
 pub mod quota_protection;
+#[cfg(test)]
+mod reference_tests;
 pub mod space;
 pub mod startup;
 pub mod telemetry;

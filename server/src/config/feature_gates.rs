@@ -29,23 +29,46 @@ pub struct FeatureGate {
     pub default: bool,
     /// Why the gate changes nothing here; `None` when it does what it does in etcd.
     pub no_effect: Option<&'static str>,
+    /// Help text of a gate that has an effect.
+    text: &'static str,
+}
+
+impl FeatureGate {
+    /// Returns one line that says what the gate does, or why it has no effect.
+    pub fn description(&self) -> String {
+        self.no_effect.map_or_else(|| self.text.to_owned(), |why| format!("Accepted without effect: {why}"))
+    }
 }
 
 /// etcd 3.7's gates, in alphabetical order.
 pub static GATES: [FeatureGate; 9] = [
-    gate("CompactHashCheck", Stage::Alpha, false, None),
-    gate("FastLeaseKeepAlive", Stage::Beta, true, Some("the leader always renews leases from its in-memory deadlines")),
-    gate("InitialCorruptCheck", Stage::Alpha, false, None),
-    gate("LeaseCheckpoint", Stage::Alpha, false, None),
-    gate("LeaseCheckpointPersist", Stage::Alpha, false, Some("lease checkpoints are always persisted")),
-    gate("PriorityRequest", Stage::Alpha, false, Some("every queue is bounded, and requests are never reordered by type")),
-    gate("SetMemberLocalAddr", Stage::Alpha, false, None),
-    gate("StopGRPCServiceOnDefrag", Stage::Alpha, false, Some("defragmentation never blocks requests")),
-    gate("TxnModeWriteWithSharedBuffer", Stage::Beta, true, Some("transactions read a consistent view without copying a buffer")),
+    gate("CompactHashCheck", Stage::Alpha, false, "Compare the members' compaction hashes every --compact-hash-check-time"),
+    ignored_gate("FastLeaseKeepAlive", Stage::Beta, true, "the leader always renews leases from its in-memory deadlines"),
+    gate(
+        "InitialCorruptCheck",
+        Stage::Alpha,
+        false,
+        "Compare this member's data with its peers' at startup, and exit if it differs",
+    ),
+    gate("LeaseCheckpoint", Stage::Alpha, false, "Record the remaining TTL of leases, so that a leader change does not reset it"),
+    ignored_gate("LeaseCheckpointPersist", Stage::Alpha, false, "lease checkpoints are always persisted"),
+    ignored_gate("PriorityRequest", Stage::Alpha, false, "every queue is bounded, and requests are never reordered by type"),
+    gate(
+        "SetMemberLocalAddr",
+        Stage::Alpha,
+        false,
+        "Connect to peers from the first non-loopback IP address in --initial-advertise-peer-urls",
+    ),
+    ignored_gate("StopGRPCServiceOnDefrag", Stage::Alpha, false, "defragmentation never blocks requests"),
+    ignored_gate("TxnModeWriteWithSharedBuffer", Stage::Beta, true, "transactions read a consistent view without copying a buffer"),
 ];
 
-const fn gate(name: &'static str, stage: Stage, default: bool, no_effect: Option<&'static str>) -> FeatureGate {
-    FeatureGate { name, stage, default, no_effect }
+const fn gate(name: &'static str, stage: Stage, default: bool, text: &'static str) -> FeatureGate {
+    FeatureGate { name, stage, default, no_effect: None, text }
+}
+
+const fn ignored_gate(name: &'static str, stage: Stage, default: bool, why: &'static str) -> FeatureGate {
+    FeatureGate { name, stage, default, no_effect: Some(why), text: "" }
 }
 
 /// The gates that do something here.

@@ -1,5 +1,4 @@
-//! Texts made from the catalogue: help, version, and the flag table of COMPAT.md. In: nothing. Out: strings; printing is
-//! the caller's.
+//! Builds the output of `--help` and `--version` from the flag catalogue.
 
 use std::fmt::Write as _;
 
@@ -62,26 +61,8 @@ pub fn help_text() -> String {
     out.push_str("\nFeature gates for --feature-gates (AllAlpha and AllBeta set all gates of that stage):\n");
     for gate in &GATES {
         let stage = if gate.stage == Stage::Alpha { "alpha" } else { "beta" };
-        let why = gate.no_effect.map(|why| format!("; no effect: {why}")).unwrap_or_default();
-        let _ = writeln!(out, "  {}=true|false ({stage}, default {}){why}", gate.name, gate.default);
-    }
-    out
-}
-
-/// The flags as a Markdown table, one row each, in the order of the help text.
-pub fn flags_markdown() -> String {
-    let mut out = String::from("| Group | Flag | Value | Default | Effect |\n|---|---|---|---|---|\n");
-    for group in Group::ALL {
-        for flag in flags().iter().filter(|flag| flag.group == group) {
-            let effect = match flag.effect {
-                Effect::Honoured => "honoured".to_owned(),
-                Effect::None(why) => format!("accepted without effect: {why}"),
-            };
-            let name = if flag.file_only { format!("`{}` (file only)", flag.name) } else { format!("`--{}`", flag.name) };
-            let default = if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
-            let label = flag.kind.label().replace('|', "\\|");
-            let _ = writeln!(out, "| {} | {name} | {label} | {default} | {effect} |", group.title());
-        }
+        let text = gate.description();
+        let _ = writeln!(out, "  {}=true|false ({stage}, default {})\n      {text}", gate.name, gate.default);
     }
     out
 }

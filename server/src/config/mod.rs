@@ -47,7 +47,7 @@ pub use error::{ConfigError, Level, Origin, Warning};
 pub use feature_gates::{FeatureGate, FeatureGates, GATES, Stage};
 pub use flag::{Effect, Flag, Group, Kind};
 pub use flags::flags;
-pub use help::{ETCD_VERSION, VERSION, flags_markdown, help_text, version_text};
+pub use help::{ETCD_VERSION, VERSION, help_text, version_text};
 pub use identity::member_id;
 pub use model::{
     AllowList, AuditSettings, AuthToken, AutoCompaction, ClusterState, Config, Keepalive, LogFormat, LogLevel, LogOutput,
@@ -57,6 +57,8 @@ pub use tls::{CertPair, CipherSuite, SUITES, TlsBounds, TlsSettings, TlsVersion}
 pub use tracing::Tracing;
 pub use url::{Bind, ListenUrl, Scheme, Url};
 pub(crate) use value::{parse_bool, parse_bytes, parse_duration, parse_uint};
+#[cfg(test)]
+pub(crate) use yaml::section_key;
 
 use crate::types::unmarked;
 use settings::{Action, Settings};

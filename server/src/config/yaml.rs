@@ -60,6 +60,15 @@ const DISCOVERY: &[(&str, &str)] = &[
 const SECTIONS: [&str; 4] = ["client-transport-security", "peer-transport-security", "socket-options", "discovery-config"];
 const SOCKET: &[(&str, &str)] = &[("reuse-port", "socket-reuse-port"), ("reuse-address", "socket-reuse-address")];
 
+/// Returns the dotted path of the key that sets `flag`, if that key is in a section of the file.
+#[cfg(test)]
+pub(crate) fn section_key(flag: &str) -> Option<String> {
+    SECTIONS
+        .into_iter()
+        .zip([CLIENT_TLS, PEER_TLS, SOCKET, DISCOVERY])
+        .find_map(|(section, keys)| keys.iter().find(|(_, name)| *name == flag).map(|(key, _)| format!("{section}.{key}")))
+}
+
 /// Reads the file's text.
 ///
 /// # Errors

@@ -47,7 +47,7 @@ macro_rules! metrics {
 
             /// Gives every family a member.
             #[cfg(test)]
-            fn exemplify(&self) {
+            pub(crate) fn exemplify(&self) {
                 $(Samples::exemplify(&self.$field);)*
             }
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use quorate::config::{
     AllowList, AuthToken, AutoCompaction, BootstrapSource, Config, ConfigError, Discovery, Effect, JwtMethod, Kind, Level,
-    LogLevel, LogOutput, Parsed, TlsVersion, Warning, flags, flags_markdown, help_text, version_text,
+    LogLevel, LogOutput, Parsed, TlsVersion, Warning, flags, help_text, version_text,
 };
 
 /// Where this host is reached, by its default route.
@@ -587,7 +587,7 @@ fn what_has_no_effect_is_warned_of_when_it_is_not_the_default() {
 }
 
 #[test]
-fn help_version_and_table_come_from_the_catalogue() {
+fn help_and_version_come_from_the_catalogue() {
     assert_eq!(parse(&["--version"], &[], None), Ok(Parsed::ShowVersion));
     assert_eq!(parse(&["-h"], &[], None), Ok(Parsed::ShowHelp));
     assert_eq!(parse(&["--name=a", "--help"], &[], None), Ok(Parsed::ShowHelp));
@@ -595,13 +595,10 @@ fn help_version_and_table_come_from_the_catalogue() {
     let labels: Vec<&str> = version.lines().filter_map(|line| line.split(": ").next()).collect();
     assert_eq!(labels, ["etcd Version", "Git SHA", "Rust Version", "Rust OS/Arch", "Quorate Version"]);
     assert!(version.starts_with("etcd Version: 3.7.3\n"));
-    let (help, table) = (help_text(), flags_markdown());
+    let help = help_text();
     for flag in flags().iter().filter(|f| f.kind != Kind::Ignored && !f.file_only) {
         assert!(help.contains(&format!("  --{}", flag.name)), "{}", flag.name);
-        assert!(table.contains(&format!("| `--{}` |", flag.name)), "{}", flag.name);
     }
-    let columns = |line: &str| line.replace("\\|", "").matches('|').count();
-    assert!(table.lines().all(|line| columns(line) == 6), "{table}");
 }
 
 /// A listener that has all addresses and nothing said of where to reach it: the host's own is advertised, with the port listened on.

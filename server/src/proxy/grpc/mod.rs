@@ -15,7 +15,7 @@ mod cluster;
 mod kv;
 mod lease;
 mod leasing;
-mod metrics;
+pub(crate) mod metrics;
 mod namespace;
 mod options;
 mod pages;
