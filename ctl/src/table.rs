@@ -63,37 +63,51 @@ const COMMANDS: &[Command] = &[
     top(
         "compaction",
         "<revision>",
-        "Removes superseded revisions below a revision",
+        "Compacts the key-value history up to a revision",
         KEYS,
         compaction::FLAGS,
         run!(compaction::run),
     ),
     top("del", "<key> [range_end]", "Deletes a key or a range of keys", KEYS, del::FLAGS, run!(del::run)),
     top("get", "<key> [range_end]", "Reads a key or a range of keys", KEYS, get::FLAGS, run!(get::run)),
-    top("history", "<key>", "Shows who changed what in a key, as far back as versions are kept", KEYS, &[], run!(history::run)),
-    noun("lease", "Leases: keys that are deleted unless renewed", KEYS, &[], LEASE),
-    top("put", "<key> <value>", "Writes a key; without a value reads it from standard input", KEYS, put::FLAGS, run!(put::run)),
+    top(
+        "history",
+        "<key>",
+        "Shows the changes to a key since the last compaction, and their authors",
+        KEYS,
+        &[],
+        run!(history::run),
+    ),
+    noun("lease", "Manages leases", KEYS, &[], LEASE),
+    top(
+        "put",
+        "<key> <value>",
+        "Writes a key; reads the value from standard input if it is omitted",
+        KEYS,
+        put::FLAGS,
+        run!(put::run),
+    ),
     top("txn", "", "Runs a transaction read from standard input", KEYS, txn::FLAGS, run!(txn::run)),
     top(
         "watch",
         "[key] [range_end] [--] [program arguments...]",
-        "Shows changes as they happen",
+        "Watches a key or a range of keys for changes",
         KEYS,
         watch::FLAGS,
         run!(watch::run),
     ),
-    noun("alarm", "Alarms", CLUSTER, &[], ALARM),
-    top("defrag", "", "Returns free disk space to the system", CLUSTER, defrag::FLAGS, run!(defrag::run)),
+    noun("alarm", "Lists and clears alarms", CLUSTER, &[], ALARM),
+    top("defrag", "", "Defragments a member's storage to release unused disk space", CLUSTER, defrag::FLAGS, run!(defrag::run)),
     noun("downgrade", "Downgrades the cluster to an older version", CLUSTER, &[], DOWNGRADE),
     top(
         "du",
         "[prefix]",
-        "Shows what fills a store: by Kubernetes resource and namespace, or by prefix",
+        "Shows storage usage by Kubernetes resource and namespace, or by key prefix",
         CLUSTER,
         du::FLAGS,
         run!(du::run),
     ),
-    noun("endpoint", "Health and status of members", CLUSTER, endpoint::FLAGS, ENDPOINT),
+    noun("endpoint", "Shows the health and status of members", CLUSTER, endpoint::FLAGS, ENDPOINT),
     top(
         "hashkv",
         "<file or data directory>",
@@ -102,23 +116,30 @@ const COMMANDS: &[Command] = &[
         offline::HASHKV_FLAGS,
         run!(offline::hash_kv),
     ),
-    noun("member", "Membership", CLUSTER, &[], MEMBER),
+    noun("member", "Manages cluster membership", CLUSTER, &[], MEMBER),
     top("move-leader", "<member id>", "Transfers leadership to another member", CLUSTER, &[], run!(move_leader::run)),
     top(
         "restore-object",
         "<file> [key or prefix]",
-        "Shows Kubernetes objects of a snapshot as kubectl apply takes them",
+        "Prints Kubernetes objects from a snapshot as manifests for kubectl apply",
         CLUSTER,
         utl::OBJECTS,
         run!(offline::objects),
     ),
-    noun("snapshot", "Snapshots of a member's data", CLUSTER, &[], SNAPSHOT),
-    top("top", "[prefix]", "Shows who writes, as it happens", CLUSTER, top::FLAGS, run!(top::run)),
+    noun("snapshot", "Saves, inspects and restores snapshots", CLUSTER, &[], SNAPSHOT),
+    top("top", "[prefix]", "Shows live request rates by client and by resource or key prefix", CLUSTER, top::FLAGS, run!(top::run)),
     top("elect", "<election> [proposal]", "Campaigns in an election, or observes one", CONCURRENCY, elect::FLAGS, run!(elect::run)),
-    top("lock", "<lock> [program arguments...]", "Holds a lock", CONCURRENCY, lock::FLAGS, run!(lock::run)),
+    top(
+        "lock",
+        "<lock> [program arguments...]",
+        "Acquires a lock, and optionally runs a command while holding it",
+        CONCURRENCY,
+        lock::FLAGS,
+        run!(lock::run),
+    ),
     noun("auth", "Enables and disables authentication", AUTHENTICATION, &[], AUTH),
-    noun("role", "Roles and their permissions", AUTHENTICATION, &[], ROLE),
-    noun("user", "Users and their roles", AUTHENTICATION, &[], USER),
+    noun("role", "Manages roles and their permissions", AUTHENTICATION, &[], ROLE),
+    noun("user", "Manages users and their roles", AUTHENTICATION, &[], USER),
     noun("check", "Checks the performance of a running cluster", UTILITY, &[], CHECK),
     top(
         "completion",
@@ -131,18 +152,25 @@ const COMMANDS: &[Command] = &[
     top(
         "make-mirror",
         "<destination>",
-        "Copies a prefix to another cluster and keeps following it",
+        "Copies a key prefix to another cluster and continuously replicates its changes",
         UTILITY,
         make_mirror::FLAGS,
         run!(make_mirror::run),
     ),
-    top("migrate", "", "Moves a running cluster to another one, revisions and all", UTILITY, migrate::FLAGS, run!(migrate::run)),
-    top("options", "", "Shows the flags that every command takes", UTILITY, &[], run!(version::options)),
+    top(
+        "migrate",
+        "",
+        "Migrates a running cluster to a new cluster, preserving revisions",
+        UTILITY,
+        migrate::FLAGS,
+        run!(migrate::run),
+    ),
+    top("options", "", "Shows the global flags", UTILITY, &[], run!(version::options)),
     top("version", "", "Shows the version", UTILITY, &[], run!(version::run)),
 ];
 
 const LEASE: &[Command] = &[
-    sub("grant", "<ttl>", "Makes a lease", &[], run!(lease::grant)),
+    sub("grant", "<ttl>", "Creates a lease with a TTL in seconds", &[], run!(lease::grant)),
     sub("keep-alive", "<lease id>", "Keeps a lease alive", lease::KEEP_ALIVE_FLAGS, run!(lease::keep_alive)),
     sub("list", "", "Lists all leases", &[], run!(lease::list)),
     sub("revoke", "<lease id>", "Revokes a lease and deletes its keys", &[], run!(lease::revoke)),
@@ -178,12 +206,12 @@ const SNAPSHOT: &[Command] = &[
     sub(
         "restore",
         "<file>",
-        "Makes a data directory from a snapshot, for a member of a new cluster",
+        "Restores a snapshot to a data directory for a member of a new cluster",
         utl::RESTORE,
         run!(offline::restore),
     ),
     sub("save", "<file>", "Saves a snapshot of a member to a file", snapshot::FLAGS, run!(snapshot::save)),
-    sub("status", "<file>", "Shows what a snapshot holds", &[], run!(offline::status)),
+    sub("status", "<file>", "Shows a snapshot's hash, revision, key count and size", &[], run!(offline::status)),
 ];
 
 const AUTH: &[Command] = &[
@@ -224,14 +252,8 @@ const USER: &[Command] = &[
 ];
 
 const CHECK: &[Command] = &[
-    sub(
-        "datascale",
-        "",
-        "Writes many keys and shows the memory the server needs for them",
-        check::DATASCALE_FLAGS,
-        run!(check::datascale),
-    ),
-    sub("perf", "", "Writes for a minute and rates throughput and latency", check::PERF_FLAGS, run!(check::perf)),
+    sub("datascale", "", "Writes many keys and reports the server's memory usage", check::DATASCALE_FLAGS, run!(check::datascale)),
+    sub("perf", "", "Runs a write load for 60 seconds and checks throughput and latency", check::PERF_FLAGS, run!(check::perf)),
 ];
 
 #[cfg(test)]
@@ -241,6 +263,34 @@ mod tests {
     use crate::flags::Parsed;
     use bytes::Bytes;
 
+    /// Returns the code in a Markdown page: lines of `sh` and `bash` fences, indented lines and
+    /// code spans.
+    fn code_in(page: &str) -> Vec<&str> {
+        let mut code = Vec::new();
+        let mut fence: Option<&str> = None;
+        for line in page.lines() {
+            if let Some(language) = line.trim_start().strip_prefix("```") {
+                fence = fence.is_none().then_some(language);
+            } else if let Some(language) = fence {
+                if ["sh", "bash"].contains(&language) {
+                    code.push(line);
+                }
+            } else if line.starts_with("    ") && !line.contains('`') {
+                code.push(line);
+            } else {
+                code.extend(line.split('`').skip(1).step_by(2));
+            }
+        }
+        code
+    }
+
+    /// Returns the arguments of `quoratectl` in `code`, up to a comment or a shell operator.
+    fn arguments(code: &str) -> Option<&str> {
+        let (_, rest) = code.split_once("quoratectl ")?;
+        let end = [" #", " | ", " > ", " && "].into_iter().filter_map(|operator| rest.find(operator)).min();
+        Some(&rest[..end.unwrap_or(rest.len())])
+    }
+
     /// Whoever copies a command line from the pages finds that its command and each of its flags exist.
     #[test]
     fn the_pages_speak_of_commands_that_exist() {
@@ -249,12 +299,7 @@ mod tests {
         let mut count = 0;
         for page in folder.chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|end| end == "md")) {
             let text = std::fs::read_to_string(&page).expect("a page").replace("\\\n", " ");
-            // Code is indented, or stands between backticks.
-            let code = text.lines().flat_map(|line| match line.strip_prefix("    ") {
-                Some(code) => vec![code],
-                None => line.split('`').skip(1).step_by(2).collect(),
-            });
-            for line in code.filter_map(|code| Some(code.split_once("quoratectl ")?.1.split(" #").next().unwrap_or_default())) {
+            for line in code_in(&text).into_iter().filter_map(arguments) {
                 // `a|b` stands for either.
                 let words = line.split_whitespace().map(|word| word.split('|').next().unwrap_or_default());
                 let words: Vec<Bytes> = words.filter(|word| *word != "...").map(|word| word.to_string().into()).collect();
