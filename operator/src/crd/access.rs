@@ -36,23 +36,24 @@ use super::reference::NameReference;
 #[x_kube(validation = Rule::new("has(self.name) ? has(oldSelf.name) && self.name == oldSelf.name : !has(oldSelf.name)")
     .message("name cannot be changed: create another object"))]
 pub struct QuorateRoleSpec {
-    /// The QuorateCluster, of this namespace.
+    /// The QuorateCluster in the same namespace.
     pub cluster_ref: NameReference,
-    /// The name in the cluster's data. Default: `metadata.name`.
+    /// Name of the role in the cluster. Default: `metadata.name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     #[x_kube(validation = Rule::new("self != 'root'").message("root is the operator's own user and role: use another name"))]
     pub name: Option<String>,
-    /// `Retain` leaves it in the cluster's data when this object is deleted, and sets no finalizer. Default: `Delete`.
+    /// Whether deleting this object deletes the role from the cluster. `Retain` keeps the role and
+    /// sets no finalizer. Default: Delete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// What the role permits. Permissions that somebody grants it otherwise are revoked.
+    /// Permissions of the role. The operator revokes all others. Default: none.
     #[serde(default)]
     #[schemars(length(max = 256))]
     pub permissions: Vec<KeyPermission>,
 }
 
-/// What may be done with one key or several.
+/// Access to a key, a key range or a prefix.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.key) != has(self.prefix)").message("set either key or prefix"))]
@@ -60,19 +61,19 @@ pub struct QuorateRoleSpec {
 #[x_kube(validation = Rule::new("!has(self.rangeEnd) || !has(self.key) || self.rangeEnd > self.key || self.rangeEnd == '\\u0000'")
     .message("rangeEnd must come after key"))]
 pub struct KeyPermission {
-    /// One key; with `rangeEnd` the first of several.
+    /// A single key, or with `rangeEnd` the first key of a range. Set either `key` or `prefix`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub key: Option<String>,
-    /// The first key after the range.
+    /// Exclusive end of the range that starts at `key`. Default: only `key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub range_end: Option<String>,
-    /// All keys that begin with this; all keys when it is empty.
+    /// A key prefix. An empty prefix matches all keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub prefix: Option<String>,
-    /// What may be done with them.
+    /// Permitted operations on the keys.
     pub access: KeyAccess,
 }
 
@@ -112,21 +113,23 @@ pub enum KeyAccess {
 #[x_kube(validation = Rule::new("has(self.name) ? has(oldSelf.name) && self.name == oldSelf.name : !has(oldSelf.name)")
     .message("name cannot be changed: create another object"))]
 pub struct QuorateUserSpec {
-    /// The QuorateCluster, of this namespace.
+    /// The QuorateCluster in the same namespace.
     pub cluster_ref: NameReference,
-    /// The name in the cluster's data. Default: `metadata.name`.
+    /// Name of the user in the cluster. Default: `metadata.name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     #[x_kube(validation = Rule::new("self != 'root'").message("root is the operator's own user and role: use another name"))]
     pub name: Option<String>,
-    /// `Retain` leaves it in the cluster's data when this object is deleted, and sets no finalizer. Default: `Delete`.
+    /// Whether deleting this object deletes the user from the cluster. `Retain` keeps the user and
+    /// sets no finalizer. Default: Delete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// Its roles: QuorateRoles, others that the store has, or `root`. Roles that somebody grants it otherwise are revoked.
+    /// Names of the user's roles: QuorateRoles, other roles in the cluster, or `root`. The operator
+    /// revokes all others. Default: none.
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
     pub roles: Vec<String>,
-    /// Secret with its `password`. Default: the operator makes one up.
+    /// Secret with the key `password`. Default: the operator generates a password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<NameReference>,
     /// Whether the user's Secret contains a client certificate, in `tls.mode` SelfSigned. False revokes it. Default: true.
@@ -142,24 +145,24 @@ pub enum DeletionPolicy {
     Retain,
 }
 
-/// How a role or a user stands.
+/// Observed state of the role or user.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessStatus {
     /// The generation of the spec that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The `status.clusterID` of the cluster whose store has it.
+    /// The `status.clusterID` of the cluster in which the role or user exists.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Of a user: the Secret with what it needs to connect (`endpoints`, `username`, `password`, `ca.crt`, and in `tls.mode` SelfSigned its own
-    /// certificate, `tls.crt` and `tls.key`).
+    /// For a user: name of the connection Secret. It contains `endpoints`, `username`, `password`
+    /// and `ca.crt`. In `tls.mode` SelfSigned it also contains `tls.crt` and `tls.key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_name: Option<String>,
-    /// Of a user: the certificates that were issued and are valid. Maps each serial number to the end of its validity, in seconds since 1970.
+    /// For a user: the valid certificates. Maps each serial number to its expiry, in Unix seconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub certificates: BTreeMap<String, i64>,
-    /// `Ready`: the store has it as the spec says.
+    /// Conditions Ready and Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

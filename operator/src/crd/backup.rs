@@ -25,6 +25,8 @@ use super::rules::{any_object, any_objects};
     shortname = "qbstore",
     category = "quorate",
     namespaced,
+/// Location and settings of the backup store. Set exactly one of `s3`, `gcs`, `azure`, `volume` and
+/// `volumeSnapshot`.
     status = "StoreStatus",
     derive = "PartialEq",
     doc = "A place for backups of Quorate clusters.",
@@ -42,7 +44,7 @@ use super::rules::{any_object, any_objects};
 #[x_kube(validation = Rule::new("!has(self.volumeSnapshot) || !has(self.encryption)")
     .message("volume snapshots are encrypted by the storage provider, if at all: remove encryption"))]
 pub struct QuorateBackupStoreSpec {
-    /// A bucket of a service that speaks the S3 protocol.
+    /// A bucket of Amazon S3 or an S3-compatible service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Store>,
     /// A bucket of Google Cloud Storage.
@@ -51,14 +53,15 @@ pub struct QuorateBackupStoreSpec {
     /// A container of Azure Blob Storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub azure: Option<AzureStore>,
-    /// A volume of this namespace.
+    /// A PersistentVolumeClaim in the same namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeStore>,
-    /// Snapshots of a member's volume, taken by the storage provider (CSI) in seconds, whatever the size. They stay where the volumes are: keep
-    /// other backups elsewhere. There are no incremental backups beside them.
+    /// CSI snapshots of a member's volume. They stay in the same storage system as the volumes, so
+    /// keep other backups elsewhere. This type does not support incremental backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_snapshot: Option<VolumeSnapshotStore>,
     /// Encrypt new backups. Backups contain all data of the cluster, including Kubernetes Secrets.
+    /// Default: no encryption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
     /// Settings of the pods that take, verify and restore backups with this store.
@@ -73,7 +76,7 @@ pub struct StoreStatus {
     /// The generation of the spec that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Ready: True if the Secrets and the volume claim that the store names exist.
+    /// Condition Ready, which is True if the referenced Secrets and PersistentVolumeClaim exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -82,25 +85,27 @@ pub struct StoreStatus {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct StorePods {
-    /// CPU and memory. Default: requests of 50m and 128Mi, no limits. A pod that restores to a member's volume requests at least what the
-    /// member does.
+    /// CPU and memory of the pods. A pod that restores to a member's volume requests at least as
+    /// much as the member.
     #[serde(default)]
     pub resources: Resources,
-    /// Labels; the operator's own win.
+    /// Labels of the pods. The operator's own take precedence. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// Annotations.
+    /// Annotations of the pods. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Environment, such as HTTPS_PROXY.
+    /// Environment variables, such as HTTPS_PROXY. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "any_objects")]
     pub env: Vec<Map<String, Value>>,
-    /// Scratch volume for verification, which needs twice the backup's size. Default: on the node's own disk.
+    /// Scratch volume for verification, which needs twice the backup's size. Default: the node's
+    /// disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scratch: Option<ScratchVolume>,
-    /// A patch of the pod's spec, merged like the cluster's `pod.overrides`, such as `{nodeSelector: {disk: large}}`. A pod that restores to a member's volume still runs
-    /// where the member may.
+    /// A patch of the pod spec, such as `{nodeSelector: {disk: large}}`, merged like the cluster's
+    /// `pod.overrides`. A pod that restores to a member's volume keeps that member's placement.
+    /// Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
     pub overrides: Option<Map<String, Value>>,
@@ -110,7 +115,7 @@ pub struct StorePods {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ScratchVolume {
-    /// Its storage class. Default: the cluster's.
+    /// Storage class of the scratch volume. Default: the cluster's storage class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
 }
@@ -128,12 +133,12 @@ pub struct Encryption {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct GcsStore {
-    /// Its name.
+    /// Name of the bucket.
     pub bucket: String,
-    /// Prefix of all objects, without slashes at either end.
+    /// Prefix of all object names, without a leading or trailing slash. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// URL of a service other than Google's. An http URL is accepted.
+    /// HTTP or HTTPS URL of a compatible service. Default: Google Cloud Storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// A Secret with the key GOOGLE_SERVICE_ACCOUNT_KEY, a service account's JSON; and optionally ca.crt, the CA of the endpoint as PEM.
@@ -146,14 +151,14 @@ pub struct GcsStore {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct AzureStore {
-    /// The storage account.
+    /// Name of the storage account.
     pub account: String,
-    /// The container.
+    /// Name of the container.
     pub container: String,
-    /// Prefix of all objects, without slashes at either end.
+    /// Prefix of all object names, without a leading or trailing slash. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// URL of a service other than Azure's. An http URL is accepted.
+    /// HTTP or HTTPS URL of a compatible service. Default: Azure Blob Storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// A Secret with the key AZURE_STORAGE_ACCOUNT_KEY or AZURE_STORAGE_SAS_TOKEN; and optionally ca.crt, the CA of the endpoint as PEM.
@@ -166,19 +171,20 @@ pub struct AzureStore {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct S3Store {
-    /// Its name.
+    /// Name of the bucket.
     pub bucket: String,
-    /// Prefix of all objects, without slashes at either end.
+    /// Prefix of all object names, without a leading or trailing slash. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
     /// Region. Default: us-east-1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// URL of a service other than Amazon's. An http URL is accepted.
+    /// HTTP or HTTPS URL of an S3-compatible service. Default: Amazon S3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    /// Addressing style: `Path` (`https://HOST/BUCKET`, the default) or `VirtualHost` (`https://BUCKET.HOST`), which services such as
-    /// Alibaba's and Huawei's require. The endpoint may include the bucket or not.
+    /// Addressing style: `Path` (`https://HOST/BUCKET`) or `VirtualHost` (`https://BUCKET.HOST`).
+    /// Services such as Alibaba's and Huawei's require `VirtualHost`. The endpoint may include the
+    /// bucket. Default: Path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addressing: Option<Addressing>,
     /// Checksum sent with uploads: `SHA256` or `None`. Buckets with default Object Lock require one; some services reject it. Default:
@@ -214,9 +220,10 @@ pub enum Checksum {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeStore {
-    /// The PersistentVolumeClaim. Backups and restores mount it from several nodes if it allows that.
+    /// Name of the PersistentVolumeClaim. Backup and restore pods mount it from several nodes if
+    /// its access mode allows that.
     pub claim_name: String,
-    /// Prefix of all objects, without slashes at either end.
+    /// Prefix of all object names, without a leading or trailing slash. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
 }
@@ -257,13 +264,14 @@ pub struct VolumeSnapshotStore {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self == oldSelf").message("a backup cannot be changed: create another one"))]
 pub struct QuorateBackupSpec {
-    /// The QuorateCluster, of this namespace.
+    /// The QuorateCluster in the same namespace.
     pub cluster_ref: NameReference,
-    /// The QuorateBackupStore, of this namespace.
+    /// The QuorateBackupStore in the same namespace.
     pub store_ref: NameReference,
-    /// Verify the backup: restore it to a temporary server, and compare revision, number of keys and HashKV with those recorded. With
-    /// incremental backups, also restore their newest state, and compare the state reached from the previous full backup. Set the
-    /// annotation quorate.io/verify to a new value to verify again.
+    /// Verify the backup: restore it to a temporary server, and compare revision, number of keys
+    /// and HashKV with those recorded. With incremental backups, also restore their newest state,
+    /// and compare the state reached from the previous full backup. Set the annotation
+    /// quorate.io/verify to a new value to verify again. Default: false.
     #[serde(default)]
     pub verify: bool,
 }
@@ -278,37 +286,37 @@ pub struct BackupStatus {
     /// Pending, Running, Succeeded or Failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
-    /// The revision whose state it is; of a volume snapshot that was not verified, the one that it has at least.
+    /// Revision of the backup. For an unverified volume snapshot, this is a lower bound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// The time of that revision, by the cluster's clock.
+    /// Time of the backup's revision, by the cluster's clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken_at: Option<Time>,
-    /// HashKV at that revision.
+    /// HashKV at the backup's revision.
     #[serde(default, rename = "hashKV", skip_serializing_if = "Option::is_none")]
     pub hash_kv: Option<i64>,
-    /// The compaction revision that the hash was taken at.
+    /// Compaction revision at which `hashKV` was computed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compact_revision: Option<i64>,
-    /// Keys alive at that revision.
+    /// Number of live keys at the backup's revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<i64>,
-    /// The store's cluster id, hexadecimal.
+    /// ID of the source cluster, in hexadecimal.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// The version of the member that it was taken from.
+    /// Version of the member that supplied the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_version: Option<String>,
-    /// Bytes.
+    /// Size of the backup, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<i64>,
     /// SHA-256 of the content, hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
-    /// The object's name in the store, or that of the VolumeSnapshot.
+    /// Name of the object in the store, or of the VolumeSnapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<String>,
-    /// Number of retries after its node stopped reporting.
+    /// Number of retries because the backup pod's node stopped reporting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempt: Option<i32>,
     /// The id of the encryption key.
@@ -320,13 +328,13 @@ pub struct BackupStatus {
     /// Why older backups could not be deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_deleted: Option<String>,
-    /// The value of the annotation quorate.io/verify that the last verification was asked for by.
+    /// Value of the annotation quorate.io/verify that requested the last verification.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification_request: Option<String>,
     /// Deprecated: use verificationRequest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<String>,
-    /// When it was verified.
+    /// Time of the last successful verification.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
     /// Start time.
@@ -335,8 +343,8 @@ pub struct BackupStatus {
     /// End time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
-    /// Complete: True once the backup is complete. Verified, if requested: True once a restore matched the recorded values, False if it did
-    /// not, Unknown while the verification could not run and is retried.
+    /// Conditions Complete, Ready, Failed and Stalled, and Verified if a verification was
+    /// requested. Verified is Unknown while the verification cannot run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -366,41 +374,46 @@ pub struct BackupStatus {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct QuorateBackupScheduleSpec {
-    /// The QuorateCluster, of this namespace.
+    /// The QuorateCluster in the same namespace.
     pub cluster_ref: NameReference,
-    /// The QuorateBackupStore, of this namespace.
+    /// The QuorateBackupStore in the same namespace.
     pub store_ref: NameReference,
-    /// Five fields as in crontab: minute, hour, day of month, month, day of week. Backups of one schedule never overlap.
+    /// Cron schedule with five fields (minute, hour, day of month, month, day of week), or a macro
+    /// such as @daily. Backups of one schedule never overlap.
     #[schemars(length(max = 128))]
     pub schedule: String,
-    /// The time zone of this schedule, of the verification schedule and of the days that keepDaily means, such as Europe/Berlin. Default: UTC.
+    /// Time zone of the schedules and retention rules, such as Europe/Berlin. Default: UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub time_zone: Option<String>,
-    /// True: no new backups are started.
+    /// If true, the schedule starts no new backups. Default: false.
     #[serde(default)]
     pub suspend: bool,
-    /// How many successful backups of this schedule to keep, in the store and as resources. Older ones are deleted after a newer one
-    /// succeeded, together with their incremental backups. The newest verified one is always kept, and one whose verification failed does
-    /// not count. Five failed ones are kept as resources. Default: all.
+    /// Number of most recent successful backups to keep. After a successful backup, the operator
+    /// deletes older QuorateBackups with their data and incremental backups. It always keeps the
+    /// newest verified backup and the last five failed QuorateBackups. Backups that failed
+    /// verification do not count. Default: all backups are kept if no keep rule is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10000))]
     pub keep_last: Option<i32>,
-    /// How long to keep successful backups of this schedule, such as 12h or 30d. A backup stays if any of the keep rules keeps it; the newest
-    /// one always does.
+    /// How long to keep successful backups, such as 12h or 30d. A backup is kept if any keep rule
+    /// matches it, and the newest backup is always kept. Default: no rule by age.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,5}[mhd]$')").message("keepFor is a number and m, h or d, such as 30d"))]
     pub keep_for: Option<String>,
-    /// Of how many days to keep the newest successful backup. Days without one do not count.
+    /// Number of days for which to keep the day's newest successful backup. Days without a backup
+    /// do not count. Default: no daily rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10000))]
     pub keep_daily: Option<i32>,
-    /// The same for weeks, which begin on Mondays.
+    /// Number of weeks for which to keep the week's newest successful backup. Weeks start on
+    /// Monday. Default: no weekly rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10000))]
     pub keep_weekly: Option<i32>,
-    /// The same for months.
+    /// Number of months for which to keep the month's newest successful backup. Default: no monthly
+    /// rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10000))]
     pub keep_monthly: Option<i32>,
@@ -410,7 +423,7 @@ pub struct QuorateBackupScheduleSpec {
     /// Incremental backups between the full ones, so that any revision and time can be restored. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incremental: Option<IncrementalSpec>,
-    /// Deprecated: use incremental, which wins.
+    /// Deprecated: use incremental, which takes precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deltas: Option<IncrementalSpec>,
 }
@@ -423,7 +436,7 @@ pub struct Verify {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10000))]
     pub every: Option<i32>,
-    /// Verify the newest backup at these times: five fields as in crontab.
+    /// Cron schedule on which to verify the newest backup. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub schedule: Option<String>,
@@ -440,12 +453,14 @@ impl Verify {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct IncrementalSpec {
-    /// How often changes are written, which is the most that can be lost. Seconds or minutes.
+    /// Interval at which the backup agent uploads changes, in seconds or minutes, such as 5s or 1m.
+    /// Changes since the last upload can be lost. Default: 5s.
     #[serde(default = "five_seconds")]
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,2}(s|m)$')").message("an interval is a number and s or m, such as 5s"))]
     #[schemars(length(max = 5))]
     pub interval: String,
-    /// How far back any point in time can be restored, such as 7d. Before that, only full backups can. Default: back to the oldest full backup.
+    /// How long point-in-time restores remain possible, such as 7d. Older states can be restored
+    /// only from full backups. Default: back to the oldest full backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,5}[mhd]$')").message("keepFor is a number and m, h or d, such as 7d"))]
@@ -483,10 +498,10 @@ pub struct ScheduleStatus {
     /// The next scheduled time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
-    /// The newest backup that succeeded.
+    /// Name of the newest successful QuorateBackup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_success: Option<String>,
-    /// When it completed.
+    /// Completion time of the newest successful backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_success_at: Option<Time>,
     /// The last time a scheduled verification was started.
@@ -504,9 +519,8 @@ pub struct ScheduleStatus {
     /// Deprecated: use incremental.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deltas: Option<IncrementalStatus>,
-    /// Valid: False if the schedule is invalid. ContinuousBackup, with incremental backups: False if changes are not copied to the store;
-    /// also set under its old name Flowing. Verified, with verification: result for the newest backup to verify. Pruned, with keepLast or
-    /// incremental backups: False if old backups cannot be deleted.
+    /// Conditions Ready, Stalled and Valid. Depending on the spec, also ContinuousBackup
+    /// (deprecated name: Flowing), Verified and Pruned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -515,13 +529,13 @@ pub struct ScheduleStatus {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct IncrementalStatus {
-    /// Without a gap from this revision on.
+    /// First revision of the range that the backups cover without a gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_revision: Option<i64>,
-    /// Up to this one.
+    /// Newest revision in the backup store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// All writes acknowledged before this time are in the store.
+    /// All writes acknowledged before this time are in the backup store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub covered_until: Option<Time>,
 }

@@ -30,6 +30,7 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
     shortname = "qc",
     category = "quorate",
     namespaced,
+/// Desired state of the cluster.
     status = "ClusterStatus",
     derive = "PartialEq",
     derive = "Default",
@@ -60,8 +61,8 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
 )]
 #[serde(rename_all = "camelCase")]
 pub struct QuorateClusterSpec {
-    /// Number of voting members: 1, 3, 5 or 7. 0 hibernates the cluster: no pods run, volumes are kept, and any other number starts it
-    /// again.
+    /// Number of voting members: 1, 3, 5 or 7. 0 hibernates the cluster: the pods stop and the
+    /// volumes are kept. Default: 3.
     #[serde(default = "three")]
     #[x_kube(validation = Rule::new("self in [0, 1, 3, 5, 7]")
         .message("use 1, 3, 5 or 7 members (an even number survives no more failures than one member less), or 0 to hibernate"))]
@@ -70,45 +71,50 @@ pub struct QuorateClusterSpec {
     /// operator's version when the cluster was created. A newer operator does not change it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Where the server's image comes from.
+    /// The server's container image.
     #[serde(default)]
     pub image: ImageSpec,
     /// The members' volumes.
     #[serde(default)]
     pub storage: StorageSpec,
-    /// CPU and memory of each member. Pods are resized in place if possible; changing the memory limit or removing an entry restarts them.
+    /// CPU and memory of each member. The operator resizes pods in place if possible. Changing the
+    /// memory limit or removing an entry restarts them.
     #[serde(default)]
     pub resources: Resources,
-    /// Where members may run.
+    /// Placement of the members. By default they prefer different nodes and zones.
     #[serde(default)]
     pub scheduling: SchedulingSpec,
     /// Labels, annotations and other settings of the pods.
     #[serde(default)]
     pub pod: PodSpec,
-    /// A pod template that is merged into the members and into the pods for backups, restores and imports. Containers, variables and
-    /// volumes are matched by name. The container `quorate` is the server, `agent` is the container of the other pods, and any further
-    /// container is a sidecar of the members.
+    /// A pod template that is merged into the members and into the pods for backups, restores and
+    /// imports. Containers, variables and volumes are matched by name. The container `quorate` is
+    /// the server, `agent` is the container of the other pods, and any further container is a
+    /// sidecar of the members. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "kubernetes_types::pod_template")]
     pub pod_template: Option<Map<String, Value>>,
     /// Settings of the server. A change restarts the members one by one, the leader last.
     #[serde(default)]
     pub config: ConfigSpec,
-    /// Size limits for key prefixes. Adding the first or removing the last one restarts the members one by one. Other changes take
-    /// effect within about a minute, without a restart. Requires server version 0.2.0.
+    /// Size limits for key prefixes. Adding the first or removing the last one restarts the members
+    /// one by one. Other changes take effect within about a minute, without a restart. Requires
+    /// server version 0.2.0. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1000), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["prefix"]))]
     pub prefix_quotas: Vec<PrefixQuota>,
-    /// The zone that should have the leader, as in the node label `topology.kubernetes.io/zone`. Members in other zones vote, and lead
-    /// only while no member in this zone is healthy. Adding or removing the field restarts the members one by one. Requires server
-    /// version 0.2.0.
+    /// The zone that should have the leader, as in the node label `topology.kubernetes.io/zone`.
+    /// Members in other zones vote, and lead only while no member in this zone is healthy. Adding
+    /// or removing the field restarts the members one by one. Requires server version 0.2.0.
+    /// Default: no preference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63), regex(pattern = "^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$"))]
     pub preferred_leader_zone: Option<String>,
-    /// Certificates.
+    /// TLS certificates of the members, clients and operator.
     #[serde(default)]
     pub tls: TlsSpec,
-    /// Authentication of clients.
+    /// Authentication of clients. If omitted, the operator does not change the cluster's
+    /// authentication setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthSpec>,
     /// The Service that clients use, NAME-client, port 2379.
@@ -120,17 +126,18 @@ pub struct QuorateClusterSpec {
     /// How pod changes are rolled out.
     #[serde(default)]
     pub update: UpdateSpec,
-    /// What happens when a member has lost its data.
+    /// Replacement of members that have lost their data.
     #[serde(default)]
     pub repair: RepairSpec,
     /// Scheduled compaction and defragmentation, and what to do when the quota is exceeded.
     #[serde(default)]
     pub maintenance: MaintenanceSpec,
-    /// Where the initial data comes from. Only the fields of `importFrom` can change later.
+    /// Source of the initial data. Only the fields of `importFrom` can change later. Default: the
+    /// cluster starts empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
-    /// True: the operator changes nothing in this cluster and only updates its status. Certificates are not renewed either; the condition
-    /// CertificatesReady tells when one is overdue.
+    /// If true, the operator only updates the status. It does not repair members or renew
+    /// certificates; the condition CertificatesReady reports an overdue renewal. Default: false.
     #[serde(default)]
     pub paused: bool,
 }
@@ -146,14 +153,17 @@ fn three() -> i32 {
 #[x_kube(validation = Rule::new("[has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)")
     .message("name a backup to restore or a store to import from, or set fromVolumes to true: one of these"))]
 pub struct BootstrapSpec {
-    /// Start from a backup. The revision is raised far above the backup's, so that clients that have seen later revisions notice.
+    /// Start from a backup. The restore raises the revision far above the backup's, so that clients
+    /// detect the change and list again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreSource>,
-    /// Adopt the volumes of a deleted cluster of this name (`storage.whenDeleted: Retain`): the same cluster id, members and revisions.
-    /// `tls.mode` must be the same as before.
+    /// Adopt the volumes of a deleted cluster with the same name (`storage.whenDeleted: Retain`).
+    /// The cluster keeps its ID, members and revisions. `tls.mode` must be the same as before.
+    /// Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_volumes: bool,
-    /// Take over a running etcd: with its revisions, leases and users, and a pause of about a second.
+    /// Import a running etcd or Quorate cluster with its revisions, leases and users. Writes pause
+    /// for about a second at the cutover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import_from: Option<ImportSource>,
 }
@@ -172,23 +182,26 @@ impl BootstrapSpec {
     .message("set either backupRef, or storeRef and location"))]
 #[x_kube(validation = Rule::new("!has(self.revision) || !has(self.time)").message("set either revision or time"))]
 pub struct RestoreSource {
-    /// A QuorateBackup of this namespace.
+    /// A QuorateBackup in the same namespace. Set either this field, or `storeRef` and `location`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ref: Option<NameReference>,
-    /// A QuorateBackupStore of this namespace.
+    /// A QuorateBackupStore in the same namespace. Requires `location`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_ref: Option<NameReference>,
-    /// The object's name in the store, as in a QuorateBackup's status; or its directory, ending in a slash, for the newest full backup in
-    /// it.
+    /// Name of the backup object in the store, as in a QuorateBackup's `status.location`. A
+    /// directory that ends in a slash selects its newest full backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub location: Option<String>,
-    /// Restore the state at this revision instead of the backup's: from the newest full backup at or below it in the same directory, and
-    /// the incremental backups after it.
+    /// Restore the state at this revision. The restore uses the newest full backup at or below it
+    /// in the same directory, and the incremental backups after that. Default: the state that
+    /// `backupRef` or `location` selects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub revision: Option<i64>,
-    /// Restore the newest recorded state at or before this time, by the cluster's clock, in the same way.
+    /// Restore the newest recorded state at or before this time (RFC 3339, by the cluster's clock).
+    /// Cannot be combined with `revision`. Default: the state that `backupRef` or `location`
+    /// selects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
 }
@@ -206,20 +219,21 @@ impl RestoreSource {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageSpec {
-    /// Registry and path, without a tag.
+    /// Registry and path, without a tag. Default: the repository of the operator's `--image` when
+    /// the cluster was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repository: Option<String>,
     /// Tag. Default: `spec.version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tag: Option<String>,
-    /// Digest, such as `sha256:...`; wins over the tag.
+    /// Image digest, such as `sha256:...`. Takes precedence over the tag. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self.matches('^sha256:[0-9a-f]{64}$')").message("a digest is sha256: and 64 hexadecimal digits"))]
     pub digest: Option<String>,
-    /// When the image is pulled. Default: as Kubernetes decides by the tag.
+    /// Image pull policy. Default: the Kubernetes default for the tag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pull_policy: Option<PullPolicy>,
-    /// Secrets with registry credentials.
+    /// Secrets with registry credentials. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pull_secrets: Vec<NameReference>,
 }
@@ -237,41 +251,46 @@ pub enum PullPolicy {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageSpec {
-    /// Size of each volume. It can be increased later if the storage class allows expansion; a refused increase can be reverted.
+    /// Size of each volume, as a quantity. You can increase it if the storage class allows
+    /// expansion, and revert an increase that failed. Default: 8Gi.
     #[serde(default = "default_size")]
     #[x_kube(validation = Rule::new("isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))")
         .message("size is a quantity above zero, such as 8Gi"))]
     #[schemars(length(max = 32))]
     pub size: String,
-    /// Storage class. Default: the cluster's default class. When it changes, a spare member joins with a volume of the new class, and
-    /// then the members are replaced one by one. A cluster of one must be scaled to three first.
+    /// Storage class. When it changes, a spare member joins with a volume of the new class, and the
+    /// operator then replaces the members one by one. Scale a single-member cluster to three first.
+    /// Default: the default StorageClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
-    /// What happens to the volumes when the QuorateCluster is deleted.
+    /// Whether to retain or delete the volumes when the QuorateCluster is deleted. Default: Retain.
     #[serde(default)]
     pub when_deleted: VolumePolicy,
-    /// What happens to a member's volume when the cluster is scaled in. A kept volume must be deleted by hand before scaling out again: the
-    /// data of a removed member cannot join.
+    /// Whether to retain or delete the volume of a member that a scale-in removes. You must delete
+    /// a retained volume before you scale out again, because a removed member cannot rejoin.
+    /// Default: Delete.
     #[serde(default = "delete_volumes")]
     pub when_scaled: VolumePolicy,
     /// False changes the storage class without a spare member. The cluster then lacks one voter during each replacement, and until the
     /// change is reverted if the class does not work. Default: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spare_member: Option<bool>,
-    /// Labels of the claims. The operator's own take precedence. Existing claims keep labels that are removed here.
+    /// Labels of the PersistentVolumeClaims. The operator's own take precedence. Existing claims
+    /// keep labels that you remove here. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// Annotations of the claims. Existing claims keep annotations that are removed here.
+    /// Annotations of the PersistentVolumeClaims. Existing claims keep annotations that you remove
+    /// here. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
     /// Access modes of new claims. Default: ReadWriteOnce.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub access_modes: Vec<AccessMode>,
-    /// Selects the PersistentVolumes that new claims may bind to.
+    /// Selects the PersistentVolumes that new claims may bind to. Default: any volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "kubernetes_types::of::<LabelSelector>")]
     pub selector: Option<LabelSelector>,
-    /// The VolumeAttributesClass of new claims.
+    /// The VolumeAttributesClass of new claims. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_attributes_class_name: Option<String>,
 }
@@ -325,11 +344,12 @@ pub enum VolumePolicy {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = request_within_limit("cpu"), validation = request_within_limit("memory"))]
 pub struct Resources {
-    /// Requests. Default: 100m of cpu and 256Mi of memory.
+    /// Resource requests, as quantities. Default: 100m CPU and 256Mi memory for a member; 50m CPU
+    /// and 128Mi memory for a backup pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "amounts")]
     pub requests: BTreeMap<String, Amount>,
-    /// Limits. Default: none.
+    /// Resource limits, as quantities. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "amounts")]
     pub limits: BTreeMap<String, Amount>,
@@ -350,28 +370,30 @@ impl Resources {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct SchedulingSpec {
-    /// Whether two members may share a node.
+    /// Pod anti-affinity between the members. `Required` never puts two members on one node,
+    /// `Preferred` avoids it, and `None` sets no rule. Default: Preferred.
     #[serde(default)]
     pub anti_affinity: AntiAffinity,
     /// Topology key of `antiAffinity`. Default: kubernetes.io/hostname.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology_key: Option<String>,
-    /// Labels that nodes must have.
+    /// Labels that nodes must have. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    /// Tolerations.
+    /// Tolerations of the pods. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "kubernetes_types::of::<Vec<Toleration>>")]
     pub tolerations: Vec<Map<String, Value>>,
-    /// Affinity; replaces the one made from `antiAffinity`.
+    /// Affinity of the pods. Default: the affinity that `antiAffinity` generates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "kubernetes_types::of::<Affinity>")]
     pub affinity: Option<Map<String, Value>>,
-    /// Spread constraints; replace the default one over zones.
+    /// Topology spread constraints of the pods. Default: one constraint that spreads the members
+    /// over zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "kubernetes_types::of::<Vec<TopologySpreadConstraint>>")]
     pub spread: Option<Vec<Map<String, Value>>>,
-    /// Priority class.
+    /// PriorityClass of the pods. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
 }
@@ -390,21 +412,22 @@ pub enum AntiAffinity {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct PodSpec {
-    /// Labels; the operator's own win.
+    /// Labels of the members' pods. The operator's own take precedence. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// Annotations; the operator's own win.
+    /// Annotations of the members' pods. The operator's own take precedence. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
     /// Service account. Default: one created for the cluster, without permissions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
-    /// How long a member may take to hand over leadership and stop, seconds. Default: 30.
+    /// Seconds that a member has to transfer leadership and stop. Default: 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 3600))]
     pub termination_grace_period_seconds: Option<i64>,
-    /// An untyped patch of the members' pod spec, merged after `podTemplate` and in the same way. A null removes a field, which needs
-    /// `kubectl apply --server-side`, and `$patch: delete` removes an item of a list.
+    /// An untyped patch of the members' pod spec, merged after `podTemplate` and in the same way. A
+    /// null removes a field, which needs `kubectl apply --server-side`, and `$patch: delete`
+    /// removes an item of a list. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
     pub overrides: Option<Map<String, Value>>,
@@ -421,25 +444,27 @@ pub struct ConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::amount::bytes")]
     #[schemars(schema_with = "byte_count")]
     pub quota_backend_bytes: Option<i64>,
-    /// Compaction by the server itself. Not needed under a kube-apiserver, which compacts by itself.
+    /// Automatic compaction by the server. Not needed for kube-apiserver, which runs its own
+    /// compactions. Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_compaction: Option<AutoCompaction>,
-    /// Largest request, in bytes or as a quantity. Default: the server's.
+    /// Maximum request size, in bytes or as a quantity. Default: 1572864 (1.5Mi).
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::amount::bytes")]
     #[schemars(schema_with = "byte_count")]
     pub max_request_bytes: Option<i64>,
-    /// Time between heartbeats, milliseconds. Default: the server's.
+    /// Interval between Raft heartbeats, in milliseconds. Default: 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 60000))]
     pub heartbeat_interval: Option<i32>,
-    /// Time without a leader after which members start an election, in milliseconds; at least five heartbeats. Default: the server's.
+    /// Time without a leader after which members start an election, in milliseconds. Must be at
+    /// least five times `heartbeatInterval`. Default: 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 50, max = 60000))]
     pub election_timeout: Option<i32>,
-    /// Log level of the server.
+    /// Log level of the server. Default: info.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_level: Option<LogLevel>,
-    /// Further flags of the server, each as one argument (`--flag=value`).
+    /// Additional server flags, each as one argument (`--flag=value`). Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 512)))]
     #[x_kube(validation = Rule::new(OWN_FLAGS)
@@ -451,7 +476,7 @@ pub struct ConfigSpec {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct AutoCompaction {
-    /// By time or by number of revisions.
+    /// `periodic` retains history by age, and `revision` by number of revisions.
     pub mode: CompactionMode,
     /// History to keep: a duration such as `1h`, or a number of revisions.
     #[schemars(length(max = 32))]
@@ -483,10 +508,12 @@ pub enum LogLevel {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct AuthSpec {
-    /// True: clients may do what the roles of their user permit, and nothing without one. The user is the one of their password, or else the
-    /// common name of their certificate; that in the Secret NAME-client-tls is `client`. Default: as `quoratectl auth` has left it.
+    /// If true, clients must authenticate and have only the permissions of their roles. A client
+    /// authenticates with a password, or else with its certificate's common name. The common name
+    /// in the Secret NAME-client-tls is `client`.
     pub enabled: bool,
-    /// Enable authentication on a cluster in use even though it has no user `client`. This locks out the clients that use NAME-client-tls.
+    /// Enable authentication on a cluster in use even though it has no user `client`. This locks
+    /// out the clients that use NAME-client-tls. Default: false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_missing_client_user: Option<bool>,
 }
@@ -497,19 +524,19 @@ pub struct AuthSpec {
 #[x_kube(validation = Rule::new("!has(self.ipFamilies) || size(self.ipFamilies) < 2 || !has(self.ipFamilyPolicy) || self.ipFamilyPolicy != 'SingleStack'")
     .message("two ipFamilies need the ipFamilyPolicy PreferDualStack or RequireDualStack"))]
 pub struct ServiceSpec {
-    /// Type of the Service.
+    /// Type of the Service. Default: ClusterIP.
     #[serde(default, rename = "type")]
     pub kind: ServiceKind,
-    /// Labels. The operator's own take precedence.
+    /// Labels of the Service. The operator's own take precedence. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// The implementation of a load balancer.
+    /// Load balancer implementation, for the type LoadBalancer. Default: the platform's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_balancer_class: Option<String>,
-    /// The CIDR ranges that a load balancer admits.
+    /// Client CIDR ranges that the load balancer accepts. Default: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub load_balancer_source_ranges: Vec<String>,
-    /// Cluster or Local, for the types NodePort and LoadBalancer.
+    /// Cluster or Local, for the types NodePort and LoadBalancer. Default: Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^(Cluster|Local)$"))]
     pub external_traffic_policy: Option<String>,
@@ -517,18 +544,19 @@ pub struct ServiceSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub node_port: Option<i32>,
-    /// Annotations, for example of a load balancer.
+    /// Annotations of the Service, for example to configure a load balancer. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Whether it has addresses of one family or of both, as in any Service; also that of the members among themselves. Default: as Kubernetes
-    /// decides, which is one.
+    /// IP family policy of the client and peer Services. Default: the Kubernetes default, which is
+    /// single-stack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_family_policy: Option<IpFamilyPolicy>,
-    /// Its families, the first of which cannot change. Default: as Kubernetes decides.
+    /// IP families of the Service. The first entry cannot change. Default: chosen by Kubernetes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2))]
     pub ip_families: Vec<IpFamily>,
-    /// Which members clients are led to first, as in any Service. Default: all alike.
+    /// Routing preference of the Service. `PreferClose` and `PreferSameZone` prefer members in the
+    /// client's zone, and `PreferSameNode` members on its node. Default: no preference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic_distribution: Option<TrafficDistribution>,
 }
@@ -587,7 +615,8 @@ pub enum ServiceKind {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicySpec {
-    /// True: only members can reach the peer port; everyone can reach the client and metrics ports. Off by default.
+    /// If true, only members can reach the peer port. The client and metrics ports stay open to
+    /// all. Default: false.
     #[serde(default)]
     pub enabled: bool,
 }

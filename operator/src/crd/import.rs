@@ -8,24 +8,26 @@ use serde::{Deserialize, Serialize};
 use super::reference::NameReference;
 use crate::names::ImportPhase;
 
-/// A running etcd, or another cluster of Quorate, whose data this cluster takes over. It is copied and followed while its clients go on,
-/// and closed for writes at the cutover.
+/// A running etcd or Quorate cluster to import. It keeps serving clients during the copy, and
+/// rejects writes after the cutover.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ImportSource {
-    /// Its client URLs, all members', such as `https://10.0.0.1:2379`.
+    /// Client URLs of all members of the source, such as `https://10.0.0.1:2379`.
     #[schemars(length(min = 1, max = 32), inner(length(max = 512)))]
     #[x_kube(validation = Rule::new("self.all(url, url.matches('^https?://[^/,[:space:]]+$'))")
         .message("an endpoint is http:// or https://, a host and a port, such as https://10.0.0.1:2379"))]
     pub endpoints: Vec<String>,
-    /// Secret with `ca.crt`, the authority that signed its certificate, and `tls.crt` and `tls.key`, a certificate that it lets in. Default:
-    /// none is shown, and the system's authorities are trusted.
+    /// Secret with the source's CA (`ca.crt`), and a client certificate (`tls.crt`) and key
+    /// (`tls.key`) that the source accepts. Default: no client certificate, and the system's CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_secret_ref: Option<NameReference>,
-    /// Secret with `username` and `password` of a user with the role root, where it asks for one.
+    /// Secret with the `username` and `password` of a source user with the root role, if the source
+    /// requires authentication. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<NameReference>,
-    /// When it is handed over.
+    /// When to cut over. `Manual` keeps replicating until you create a QuorateTask of type Cutover.
+    /// `Automatic` cuts over as soon as the copy has caught up. Default: Manual.
     #[serde(default)]
     pub cutover: CutoverPolicy,
 }
@@ -40,7 +42,7 @@ pub enum CutoverPolicy {
     Automatic,
 }
 
-/// How far the import of another store's data is.
+/// Progress of an import.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ImportStatus {
@@ -49,26 +51,27 @@ pub struct ImportStatus {
     /// The newest revision that has been copied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// How many revisions the other store was ahead.
+    /// Number of revisions by which the copy lagged the source at `reportedAt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<i64>,
-    /// When that was so.
+    /// Time of the last progress report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_at: Option<Time>,
-    /// Why it does not go on, and what to do. It is tried again all the while.
+    /// The error that blocks the import, and its remedy. The operator keeps retrying.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// When this cluster took over.
+    /// Time of the cutover or failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handed_over_at: Option<Time>,
-    /// For how long neither store took writes, milliseconds.
+    /// Time during which neither cluster accepted writes, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_milliseconds: Option<i64>,
-    /// After a failover: whether the other store may still take writes. It is closed as soon as it answers; for that it is looked for during a
-    /// week.
+    /// After a failover: true while the source may still accept writes. The operator tries for one
+    /// week to reach the source and block its writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_open: Option<bool>,
-    /// After a failover, once the other store has answered: how many revisions it had taken that are not here.
+    /// After a failover, once the source is reachable again: the number of its revisions that this
+    /// cluster lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_revisions: Option<i64>,
 }

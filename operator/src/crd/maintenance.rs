@@ -13,16 +13,17 @@ pub struct MaintenanceSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub time_zone: Option<String>,
-    /// Compaction. Not needed under a kube-apiserver, which compacts by itself.
+    /// Scheduled compaction. Not needed for kube-apiserver, which runs its own compactions.
+    /// Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compaction: Option<CompactionWindow>,
-    /// Defragmentation of the members, one by one, the leader last.
+    /// Scheduled defragmentation of the members, one by one, the leader last. Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaim: Option<ReclaimWindow>,
     /// What to do when the quota is exceeded (alarm NOSPACE). Default: `{action: Heal, keepRevisions: 1000}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_exceeded: Option<QuotaExceededPolicy>,
-    /// Deprecated: use quotaExceeded, which wins.
+    /// Deprecated: use quotaExceeded, which takes precedence.
     #[serde(default)]
     pub full_store: QuotaExceededPolicy,
 }
@@ -33,14 +34,16 @@ pub struct MaintenanceSpec {
 #[x_kube(validation = Rule::new("has(self.keepRevisions) != has(self.keepFor)")
     .message("set exactly one of keepRevisions and keepFor"))]
 pub struct CompactionWindow {
-    /// Five fields as in crontab: minute, hour, day of month, month, day of week.
+    /// Cron schedule with five fields (minute, hour, day of month, month, day of week), or a macro
+    /// such as @daily.
     #[schemars(length(max = 128))]
     pub schedule: String,
-    /// Number of newest revisions to keep.
+    /// Number of newest revisions to keep. Set either this field or `keepFor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub keep_revisions: Option<i64>,
-    /// How long to keep revisions, such as 30m, 12h or 7d; as exact as the schedule is frequent.
+    /// How long to keep revisions, such as 30m, 12h or 7d. The precision is one interval of the
+    /// schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,5}[mhd]$')").message("keepFor is a number and m, h or d, such as 12h"))]
@@ -51,14 +54,17 @@ pub struct CompactionWindow {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ReclaimWindow {
-    /// Five fields as in crontab: minute, hour, day of month, month, day of week.
+    /// Cron schedule with five fields (minute, hour, day of month, month, day of week), or a macro
+    /// such as @daily.
     #[schemars(length(max = 128))]
     pub schedule: String,
-    /// Skip members with less free space than this percentage of their size on disk.
+    /// Skip members whose reclaimable space is below this percentage of their size on disk.
+    /// Default: 45.
     #[serde(default = "forty_five")]
     #[schemars(range(min = 0, max = 100))]
     pub min_free_percent: i32,
-    /// Skip members with less free space than this, in bytes.
+    /// Skip members whose reclaimable space is below this number of bytes. Default: 104857600
+    /// (100Mi).
     #[serde(default = "hundred_mebibytes")]
     #[schemars(range(min = 0))]
     pub min_free_bytes: i64,
@@ -76,10 +82,11 @@ fn hundred_mebibytes() -> i64 {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct QuotaExceededPolicy {
-    /// `Heal`: compact, defragment and disarm the alarm if that frees enough space. `Report`: only report it in the status.
+    /// `Heal`: compact, defragment and disarm the alarm if that frees enough space. `Report`: only
+    /// report it in the status. Default: Heal.
     #[serde(default)]
     pub action: QuotaExceededAction,
-    /// Number of newest revisions to keep.
+    /// Number of newest revisions that the compaction keeps. Default: 1000.
     #[serde(default = "thousand")]
     #[schemars(range(min = 0))]
     pub keep_revisions: i64,

@@ -3,9 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Another object of the same namespace.
+/// A reference to an object in the same namespace.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameReference {
-    /// Its name.
+    /// Name of the referenced object.
     pub name: String,
 }

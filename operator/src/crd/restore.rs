@@ -21,6 +21,7 @@ use super::task::{OldVolumes, RetainedVolume};
     shortname = "qrestore",
     category = "quorate",
     namespaced,
+/// Replaces a cluster's data with a backup.
     status = "RestoreStatus",
     derive = "PartialEq",
     doc = "Puts a backup in place of what a Quorate cluster holds. Its name, Services, certificates and spec stay. Deleting this before the restored data serves goes back to the old data.",
@@ -34,20 +35,23 @@ use super::task::{OldVolumes, RetainedVolume};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self == oldSelf").message("a restore cannot be changed: create another one"))]
 pub struct QuorateRestoreSpec {
-    /// The QuorateCluster, of this namespace; living or dead.
+    /// The QuorateCluster in the same namespace. It does not need a quorum.
     pub cluster_ref: NameReference,
-    /// The cluster's `status.clusterID`. With another id nothing is changed, so that a copied manifest cannot affect another cluster.
+    /// Must equal the cluster's `status.clusterID`, so that a copied manifest cannot affect another
+    /// cluster.
     #[schemars(length(min = 1, max = 16))]
     pub confirm: String,
-    /// The backup. Revisions continue far above those of the backup and of the present, so that clients notice.
+    /// The backup to restore. The restore raises the revision far above both the backup's and the
+    /// cluster's, so that clients detect the change and list again.
     pub source: RestoreSource,
-    /// A backup of the current data, taken first.
+    /// A backup of the current data, taken before the restore.
     #[serde(default)]
     pub safety_backup: SafetyBackup,
-    /// What happens to the members' old volumes once the restored cluster is ready.
+    /// Whether to keep or delete the members' old PersistentVolumes once the restored cluster is
+    /// ready. Default: Keep.
     #[serde(default)]
     pub old_volumes: OldVolumes,
-    /// Deletes this object so many seconds after it has finished. Default: never.
+    /// Seconds after completion at which the operator deletes this object. Default: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub ttl_seconds_after_finished: Option<i64>,
@@ -57,10 +61,11 @@ pub struct QuorateRestoreSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct SafetyBackup {
-    /// Whether to take it. A cluster without a quorum for a minute is restored without it; its old volumes are kept.
+    /// Whether to take the safety backup. If the cluster has had no quorum for a minute, the
+    /// operator skips it and keeps the old volumes. Default: true.
     #[serde(default = "yes")]
     pub enabled: bool,
-    /// The QuorateBackupStore for it. Default: the one of the restored backup.
+    /// The QuorateBackupStore for the safety backup. Default: the store of the restored backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_ref: Option<NameReference>,
 }
@@ -88,11 +93,12 @@ pub struct RestoreStatus {
     /// The current step, or the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// The safety backup.
+    /// Name of the QuorateBackup that is the safety backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub safety_backup: Option<String>,
-    /// When the safety backup completed. After ten minutes it is taken again; if it cannot be, old volumes are kept whatever
-    /// spec.oldVolumes says.
+    /// Completion time of the safety backup. If the restore has not started ten minutes later, the
+    /// operator takes a new one. If that is impossible, it keeps the old volumes regardless of
+    /// `spec.oldVolumes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub safety_backup_at: Option<Time>,
     /// Volumes that were replaced and kept.
@@ -104,7 +110,8 @@ pub struct RestoreStatus {
     /// End time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
-    /// Complete and Ready: True once it has succeeded. Failed: True once it has failed. Stalled: True if it needs manual action.
+    /// Conditions Complete, Ready, Failed and Stalled, and SourceUsable once the backup has been
+    /// checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

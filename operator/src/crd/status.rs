@@ -15,13 +15,15 @@ pub struct ClusterStatus {
     /// The generation of the spec that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Short state for people. Programs should use `conditions`.
+    /// Human-readable summary of the state. Use `conditions` in automation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
-    /// The cluster id, hexadecimal. Once set, empty volumes never form a new cluster under this resource.
+    /// Cluster ID, in hexadecimal. Once it is set, empty volumes never form a new cluster under
+    /// this resource.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// The version of all members, from their image's tag or digest; the lowest while they differ, the last known while none runs.
+    /// Lowest version among the running members, from the image's tag or digest. If no member runs,
+    /// the last known version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// Selects the members' pods, for the scale subresource.
@@ -30,33 +32,33 @@ pub struct ClusterStatus {
     /// Desired number of pods at this moment.
     #[serde(default)]
     pub replicas: i32,
-    /// Pods that are ready.
+    /// Number of ready pods.
     #[serde(default)]
     pub ready_replicas: i32,
-    /// Healthy voters of all voters, such as 3/3.
+    /// Healthy voters and total voters, such as 3/3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<String>,
     /// The leader's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// The largest size of a member's data as the quota counts it, such as 24 MiB.
+    /// Largest database size among the members, as counted against the quota, such as 24 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub db_size: Option<String>,
     /// The members, as in the cluster's own member list, and their state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
-    /// Which member used which volume.
+    /// The volume that each member has written to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeStatus>,
-    /// How many voters answer, and how many must.
+    /// Number of healthy voters, and the number required for a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<QuorumStatus>,
     /// The size of the largest volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub volume_size: Option<String>,
-    /// The quota that applies without `spec.config.quotaBackendBytes`: half of `spec.storage.size` when the cluster was created. Not set
-    /// for a cluster that operator 0.1.0 created.
+    /// Quota in bytes that applies without `spec.config.quotaBackendBytes`: half of
+    /// `spec.storage.size` at creation. Not set for a cluster that operator 0.1.0 created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_quota_bytes: Option<i64>,
     /// The members that run in `spec.preferredLeaderZone`.
@@ -77,26 +79,27 @@ pub struct ClusterStatus {
     /// Deprecated: use lastTask.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_errand: Option<LastTask>,
-    /// The UID of the deleted cluster whose volumes this one adopted (`bootstrap.fromVolumes`). The bootstrap config always contains it,
-    /// since the members' data carries it.
+    /// UID of the deleted QuorateCluster whose volumes this cluster adopted
+    /// (`bootstrap.fromVolumes`). The members' data records this UID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// The last recovery of a lost quorum. The bootstrap config always contains it: members reject data from before it.
+    /// The last quorum recovery. Members reject data from before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
-    /// How far the import of another store's data is (`bootstrap.importFrom`).
+    /// Progress of the import (`bootstrap.importFrom`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import: Option<ImportStatus>,
-    /// Scheduled maintenance: when it was done last and is due next.
+    /// Last and next runs of scheduled maintenance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<MaintenanceStatus>,
-    /// A revision that the cluster has reached; it may be up to a million higher.
+    /// A revision that the cluster has reached. The current revision may be up to one million
+    /// higher.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
     /// Alarms of the store: NOSPACE, CORRUPT.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<String>,
-    /// Where clients find the cluster.
+    /// Client URLs of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<String>,
     /// Secrets for clients.
@@ -118,7 +121,8 @@ pub struct ClusterStatus {
     /// The `clusterID` of the data from which deleted users and roles were last removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revocations_applied_to: Option<String>,
-    /// Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady, Paused, Stalled, UpToDate; Imported where there is an import.
+    /// Conditions Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady,
+    /// Paused, Stalled and UpToDate. Where they apply, also Maintained and Imported.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -127,21 +131,21 @@ pub struct ClusterStatus {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// The pod's name; the peer URL of a member without a pod.
+    /// Name of the pod, or the peer URL if the member has no pod.
     pub name: String,
-    /// The member's id, hexadecimal.
+    /// Member ID, in hexadecimal.
     pub id: String,
-    /// The pod's number.
+    /// Ordinal of the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slot: Option<i32>,
     /// Leader, Voter or Learner.
     pub role: String,
-    /// Joining, Ready, Unhealthy, Restarting, Replacing or Leaving.
+    /// Joining, Ready, Unhealthy, Restarting, Replacing, Leaving or Stopped.
     pub phase: String,
-    /// The version it runs, as its image says.
+    /// Version of the member, from its image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The last log entry it had applied when last seen. After a lost quorum the member with the highest one is the most recent.
+    /// Approximate Raft applied index when the member was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_index: Option<i64>,
 }
@@ -150,11 +154,11 @@ pub struct MemberStatus {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeStatus {
-    /// The pod's number.
+    /// Ordinal of the pod.
     pub slot: i32,
     /// UID of the PersistentVolumeClaim.
     pub uid: String,
-    /// Id of the member, hexadecimal.
+    /// Member ID, in hexadecimal.
     pub member: String,
 }
 
@@ -162,9 +166,9 @@ pub struct VolumeStatus {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct QuorumStatus {
-    /// Voters that answer and know a leader.
+    /// Number of voters that respond and have a leader.
     pub healthy: i32,
-    /// The majority of all voters.
+    /// Number of voters that form a majority.
     pub needed: i32,
 }
 
@@ -176,24 +180,24 @@ pub struct OperationStatus {
     /// Cutover.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The pod's number.
+    /// Ordinal of the pod that the operation concerns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slot: Option<i32>,
-    /// The current step, for people.
+    /// Human-readable description of the current step.
     pub step: String,
-    /// The current step, for programs, such as AddLearner or WaitForReady.
+    /// Machine-readable name of the current step, such as AddLearner or WaitForReady.
     #[serde(default, rename = "stepID", skip_serializing_if = "Option::is_none")]
     pub step_id: Option<String>,
-    /// The pod's number of the step, if it differs from the operation's.
+    /// Ordinal of the pod that the step concerns, if it differs from `slot`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_slot: Option<i32>,
     /// Start time.
     pub started_at: Time,
     /// Start time of the current step.
     pub step_at: Time,
-    /// How often this step was tried.
+    /// Number of attempts at the current step.
     pub attempt: i32,
-    /// For compactions: up to which revision.
+    /// Target revision of a compaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
 }
@@ -205,15 +209,15 @@ pub struct TaskProgress {
     /// RecoverQuorum or Restore.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The name of the resource.
+    /// Name of the QuorateTask or QuorateRestore.
     pub name: String,
-    /// Its UID.
+    /// UID of the QuorateTask or QuorateRestore.
     pub uid: String,
-    /// The number of the pod whose data is used.
+    /// Ordinal of the pod whose data is used.
     pub slot: i32,
     /// Stopping, Filling, Starting, Retiring or GoingBack.
     pub stage: String,
-    /// Old volumes are kept.
+    /// True if the operator retains the old volumes.
     pub keep: bool,
     /// The volumes that hold the old data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -221,7 +225,7 @@ pub struct TaskProgress {
     /// A revision that the cluster had reached.
     #[serde(default)]
     pub revision: i64,
-    /// What may be lost, for people.
+    /// Human-readable description of the writes that may be lost.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub note: String,
     /// Start time.
@@ -247,15 +251,15 @@ impl TaskProgress {
     }
 }
 
-/// A volume that holds what was there before.
+/// A volume that holds data from before a restore or recovery.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct OldVolume {
-    /// The pod's number.
+    /// Ordinal of the pod.
     pub slot: i32,
     /// UID of the PersistentVolumeClaim.
     pub claim: String,
-    /// The PersistentVolume; empty for a claim that never got one.
+    /// Name of the PersistentVolume. Empty if the claim was never bound.
     #[serde(default)]
     pub volume: String,
 }
@@ -276,9 +280,9 @@ pub struct RecoveryStatus {
 pub struct LastTask {
     /// UID of the resource.
     pub uid: String,
-    /// True if it succeeded.
+    /// True if the task or restore succeeded.
     pub done: bool,
-    /// The outcome, for people.
+    /// Human-readable result.
     pub message: String,
     /// Volumes that were replaced and kept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -289,28 +293,28 @@ pub struct LastTask {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct MaintenanceStatus {
-    /// The last scheduled compaction.
+    /// Time of the last scheduled compaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_compaction_at: Option<Time>,
-    /// The revision it compacted to.
+    /// Target revision of the last scheduled compaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compacted_revision: Option<i64>,
-    /// The next one.
+    /// Time of the next scheduled compaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_compaction_at: Option<Time>,
     /// Revisions and their times, for compaction by age. Oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub marks: Vec<RevisionMark>,
-    /// The last scheduled defragmentation.
+    /// Time of the last scheduled defragmentation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_reclaim_at: Option<Time>,
-    /// The next one.
+    /// Time of the next scheduled defragmentation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_reclaim_at: Option<Time>,
     /// Why due maintenance is waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// The last time that space was freed after the quota was exceeded, or could not be.
+    /// Time of the last attempt to free space after the quota was exceeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healed_at: Option<Time>,
 }
@@ -318,7 +322,7 @@ pub struct MaintenanceStatus {
 /// A revision and its time.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 pub struct RevisionMark {
-    /// When.
+    /// Time at which the operator observed the revision.
     pub at: Time,
     /// The revision.
     pub revision: i64,
@@ -328,7 +332,8 @@ pub struct RevisionMark {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct SecretsStatus {
-    /// A client certificate, its key and the CA: tls.crt, tls.key, ca.crt.
+    /// Name of the Secret with a client certificate (tls.crt), its key (tls.key) and the CA
+    /// (ca.crt).
     pub client: String,
 }
 
@@ -343,6 +348,6 @@ pub struct TlsStatus {
     /// Steady, Announcing (the next CA is being distributed: restart clients that read it only at start, such as kube-apiserver) or
     /// Retiring (the next CA signs; the old one is still trusted).
     pub rotation: String,
-    /// Start of that step.
+    /// Start time of the current `rotation` stage.
     pub rotation_since: Time,
 }

@@ -43,25 +43,30 @@ use super::cluster::NameReference;
         .message("moveLeader is required for type MoveLeader, and allowed for no other")
 )]
 pub struct QuorateTaskSpec {
-    /// The QuorateCluster, of this namespace.
+    /// The QuorateCluster in the same namespace.
     pub cluster_ref: NameReference,
-    /// What to do.
+    /// The operation. `Compact` discards old revisions. `Defragment` defragments the members one by
+    /// one. `MoveLeader` transfers leadership. `Cutover` completes an import and blocks writes at
+    /// the source. `Failover` completes an import without the source, and loses its writes after
+    /// `status.import.revision`. `RecoverQuorum` rebuilds the cluster from one member, and loses
+    /// the writes that this member lacks.
     #[serde(rename = "type")]
     pub kind: TaskType,
-    /// The cluster's `status.clusterID`. With another id nothing is changed, so that a copied manifest cannot affect another cluster.
+    /// Must equal the cluster's `status.clusterID`, so that a copied manifest cannot affect another
+    /// cluster. Required for the types RecoverQuorum and Failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 16))]
     pub confirm: Option<String>,
-    /// For type RecoverQuorum.
+    /// Options for the type RecoverQuorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recover_quorum: Option<RecoverQuorum>,
-    /// For type Compact.
+    /// Options for the type Compact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compact: Option<CompactTask>,
-    /// For type MoveLeader.
+    /// Options for the type MoveLeader, which requires them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub move_leader: Option<MoveLeaderTask>,
-    /// Deletes this object so many seconds after it has finished. Default: never.
+    /// Seconds after completion at which the operator deletes this object. Default: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub ttl_seconds_after_finished: Option<i64>,
@@ -90,11 +95,12 @@ pub enum TaskType {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RecoverQuorum {
-    /// The number of the pod to recover from. Default: of those that answer, the one with the longest log.
+    /// Ordinal of the pod to recover from. Default: the reachable member with the longest log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 6))]
     pub slot: Option<i32>,
-    /// What happens to the other members' old volumes once the recovered cluster is ready.
+    /// Whether to keep or delete the other members' old PersistentVolumes once the recovered
+    /// cluster is ready. Default: Keep.
     #[serde(default)]
     pub old_volumes: OldVolumes,
 }
@@ -123,7 +129,7 @@ pub struct CompactTask {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct MoveLeaderTask {
-    /// The number of the pod that becomes the leader.
+    /// Ordinal of the pod that becomes the leader.
     #[schemars(range(min = 0, max = 6))]
     pub slot: i32,
 }
@@ -141,10 +147,10 @@ pub struct TaskStatus {
     /// The current step, or the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// Type RecoverQuorum: the pod whose data is used.
+    /// For the type RecoverQuorum: the pod whose data is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<String>,
-    /// Type RecoverQuorum: what may be lost.
+    /// For the type RecoverQuorum: a description of the writes that may be lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub may_be_lost: Option<String>,
     /// Volumes that were replaced and kept.
@@ -156,7 +162,7 @@ pub struct TaskStatus {
     /// End time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
-    /// Complete and Ready: True once it has succeeded. Failed: True once it has failed. Stalled: True if it needs manual action.
+    /// Conditions Complete, Ready, Failed and Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -165,7 +171,7 @@ pub struct TaskStatus {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RetainedVolume {
-    /// The number of the pod that it belonged to.
+    /// Ordinal of the pod that used the volume.
     pub slot: i32,
     /// The PersistentVolume. Delete it once its data is not needed.
     pub volume: String,

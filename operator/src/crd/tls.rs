@@ -21,30 +21,37 @@ use super::reference::NameReference;
         .message("a cluster cannot be switched to or from mode CertManager: create a new cluster from a backup of this one (spec.bootstrap.restore)")
 )]
 pub struct TlsSpec {
-    /// `SelfSigned`: the operator runs a CA for this cluster and renews all certificates. `Secret`: you provide them. `CertManager`:
-    /// cert-manager issues and renews them. `Disabled`: no TLS.
+    /// `SelfSigned`: the operator runs a CA for this cluster and renews all certificates. `Secret`:
+    /// you provide them. `CertManager`: cert-manager issues and renews them. `Disabled`: no TLS.
+    /// Default: SelfSigned.
     #[serde(default)]
     pub mode: TlsMode,
-    /// For mode Secret.
+    /// Your certificates, as Secrets with the keys tls.crt, tls.key and ca.crt. Required for mode
+    /// Secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_refs: Option<TlsSecrets>,
-    /// For mode CertManager: the issuer. It must provide its CA (ca.crt), as a CA issuer does.
+    /// The cert-manager issuer. Required for mode CertManager. It must provide ca.crt, as a CA
+    /// issuer does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerReference>,
-    /// For mode CertManager: additional CAs that members, clients and the operator trust, such as a bundle of trust-manager. If an issuer's
-    /// next CA is in it before it signs, its rotation needs no waiting.
+    /// For mode CertManager: a ConfigMap with additional CAs that members, clients and the operator
+    /// trust, such as a trust-manager bundle. Adding an issuer's next CA in advance shortens the
+    /// wait during its rotation. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_bundle_ref: Option<BundleReference>,
-    /// Additional names and addresses (SANs) of the server certificate. For modes SelfSigned and CertManager.
+    /// Additional names and addresses (SANs) of the server certificate. For modes SelfSigned and
+    /// CertManager. Default: none.
     #[serde(default, rename = "extraSANs", skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 253), regex(pattern = "^[ -~]*$")))]
     pub extra_sans: Vec<String>,
-    /// Validity of certificates in days; in mode SelfSigned at most a third of the CA's. They are renewed after two thirds of it. For modes
-    /// SelfSigned and CertManager.
+    /// Lifetime of certificates in days, for modes SelfSigned and CertManager. They are renewed
+    /// after two thirds of it. Mode SelfSigned limits it to one third of `authorityDays`.
+    /// Default: 90.
     #[serde(default = "leaf_days")]
     #[schemars(range(min = 1, max = 3650))]
     pub certificate_days: i32,
-    /// Validity of the CA in days; it is replaced, with an overlap, after two thirds of it. For mode SelfSigned.
+    /// Lifetime of the CA in days, for mode SelfSigned. The operator rotates the CA after two
+    /// thirds of it. Default: 3650.
     #[serde(default = "authority_days")]
     #[schemars(range(min = 2, max = 36500))]
     pub authority_days: i32,
@@ -88,9 +95,9 @@ pub enum TlsMode {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BundleReference {
-    /// Its name.
+    /// Name of the ConfigMap.
     pub name: String,
-    /// The entry, as PEM.
+    /// Key of the entry with the PEM certificates. Default: ca.crt.
     #[serde(default = "ca_crt")]
     pub key: String,
 }
@@ -103,12 +110,13 @@ fn ca_crt() -> String {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct IssuerReference {
-    /// Its name.
+    /// Name of the issuer.
     pub name: String,
-    /// Issuer, of this namespace, or ClusterIssuer, or what another group calls it.
+    /// Kind of the issuer: Issuer (in the same namespace), ClusterIssuer, or an external issuer's
+    /// kind. Default: Issuer.
     #[serde(default = "issuer")]
     pub kind: String,
-    /// Its API group.
+    /// API group of the issuer. Default: cert-manager.io.
     #[serde(default = "cert_manager")]
     pub group: String,
 }

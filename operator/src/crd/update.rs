@@ -8,15 +8,17 @@ use serde::{Deserialize, Serialize};
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct UpdateSpec {
-    /// `Automatic`: members are restarted one by one, the leader last. `Supervised`: healthy members are not restarted until you delete
-    /// their pods.
+    /// `Automatic`: members are restarted one by one, the leader last. `Supervised`: healthy
+    /// members are not restarted until you delete their pods. Default: Automatic.
     #[serde(default)]
     pub strategy: UpdateStrategy,
     /// A restarted member that is not ready after this many seconds halts the rollout.
+    /// Default: 600.
     #[serde(default = "ten_minutes")]
     #[schemars(range(min = 10))]
     pub deadline_seconds: i64,
-    /// When members may be restarted for a change. Default: at any time. Broken members are repaired at any time.
+    /// Maintenance window for rollouts. An unfinished rollout continues in the next window. Repairs
+    /// ignore the window. Default: rollouts run at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<UpdateWindow>,
     /// False skips the dry runs of pods, Jobs and claims before a member is stopped. Set it if an admission policy accepts them only from
@@ -39,10 +41,11 @@ fn ten_minutes() -> i64 {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct UpdateWindow {
-    /// When it opens: five fields as in crontab: minute, hour, day of month, month, day of week.
+    /// Start of the window. Cron schedule with five fields (minute, hour, day of month, month, day
+    /// of week), or a macro such as @daily.
     #[schemars(length(max = 128))]
     pub schedule: String,
-    /// How long it stays open, such as 90m or 4h.
+    /// Length of the window, such as 90m or 4h.
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,5}[mhd]$')").message("duration is a number and m, h or d, such as 4h"))]
     pub duration: String,
@@ -65,11 +68,12 @@ pub enum UpdateStrategy {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RepairSpec {
-    /// `Auto`: a member whose volume is lost or damaged is replaced, as long as the others have a quorum. `Manual`: the operator only
-    /// reports it in the status.
+    /// `Auto`: the operator replaces a member whose volume is lost or corrupt, if the other members
+    /// have a quorum. `Manual`: the operator only reports the fault in the status. Default: Auto.
     #[serde(default)]
     pub mode: RepairMode,
-    /// Seconds after which a member on a lost or unreachable node is replaced, on another node and with a new volume.
+    /// Seconds after which a member on a lost or unreachable node is replaced, on another node and
+    /// with a new volume. Default: 300.
     #[serde(default = "five_minutes")]
     #[schemars(range(min = 0))]
     pub after_seconds: i64,
