@@ -33,6 +33,8 @@ pub mod leader_election;
 pub mod member_client;
 pub mod metrics;
 pub mod names;
+#[cfg(test)]
+mod reference;
 pub mod restore;
 pub mod task;
 pub mod types;

@@ -57,7 +57,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     }
     let outcome = step(context, &backup, &mut status).await?;
     let (phase, reason, message) = match outcome {
-        Outcome::Waits(message) => (Phase::Pending, "Waiting", message),
+        Outcome::Waits(message) => (Phase::Pending, Reason::Waiting.as_str(), message),
         Outcome::Runs(failed) => (Phase::Running, "Running", trying("copying the data", failed.as_deref())),
         Outcome::Done => (Phase::Succeeded, "Succeeded", "the backup is complete".to_string()),
         Outcome::Failed(message) => (Phase::Failed, "Failed", message),
@@ -88,7 +88,7 @@ async fn write(api: &Api<QuorateBackup>, backup: &QuorateBackup, mut status: Bac
             &mut status.conditions,
             "Ready",
             false,
-            "Verifying",
+            Reason::Verifying.as_str(),
             "the backup is being verified",
             generation,
             now(),

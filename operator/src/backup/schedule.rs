@@ -21,6 +21,7 @@ use crate::conditions::{self, set_condition, set_condition_to};
 use crate::crd::backup::{QuorateBackupSpec, ScheduleStatus, Verify};
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
 use crate::cron::{Cron, last_due};
+use crate::names::{EventReason, Reason};
 use crate::now;
 
 /// The longest time between two looks.
@@ -48,10 +49,18 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     match Cron::parse(&schedule.spec.schedule, schedule.spec.time_zone.as_deref()) {
         Err(why) => {
             status.next_at = None;
-            set_condition(&mut status.conditions, "Valid", false, "Unreadable", &why, generation, second);
+            set_condition(&mut status.conditions, "Valid", false, Reason::Unreadable.as_str(), &why, generation, second);
         }
         Ok(cron) => {
-            set_condition(&mut status.conditions, "Valid", true, "Readable", "the schedule can be read", generation, second);
+            set_condition(
+                &mut status.conditions,
+                "Valid",
+                true,
+                Reason::Readable.as_str(),
+                "the schedule can be read",
+                generation,
+                second,
+            );
             let made = schedule.metadata.creation_timestamp.as_ref().map_or(now, |made| made.0);
             let from = status.last_scheduled_at.as_ref().map_or(made, |last| last.0);
             let due = (!schedule.spec.suspend).then(|| last_due(&cron, from, now)).flatten();
@@ -59,7 +68,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
                 match under_way(&all) {
                     Some(other) => {
                         let note = format!("skipped the backup due at {due}: QuorateBackup {} is still running", other.name_any());
-                        record(context, &schedule, true, "BackupSkipped", &note).await;
+                        record(context, &schedule, true, EventReason::BackupSkipped.as_str(), &note).await;
                     }
                     None => make(&backups, &schedule, due, &all).await?,
                 }
@@ -70,7 +79,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     }
     if let Err(why) = prove(&backups, &schedule, &all, &mut status, now).await? {
         let why = format!("verify.schedule: {why}");
-        set_condition(&mut status.conditions, "Valid", false, "Unreadable", &why, generation, crate::now());
+        set_condition(&mut status.conditions, "Valid", false, Reason::Unreadable.as_str(), &why, generation, crate::now());
     }
     let newest = all.iter().filter(|backup| succeeded(backup)).max_by_key(|backup| backup.creation_timestamp());
     if let Some(newest) = newest {
@@ -82,7 +91,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         Api::<QuorateCluster>::namespaced(context.client.clone(), namespace).get_opt(&schedule.spec.cluster_ref.name).await?;
     let is_foreign = |backup: &&QuorateBackup| succeeded(backup) && cluster.as_ref().is_none_or(|cluster| !is_of(backup, cluster));
     if let Some(why) = tell_pruned(&schedule, newest, all.iter().filter(is_foreign).count(), &mut status) {
-        record(context, &schedule, true, "DeletionRefused", &why).await;
+        record(context, &schedule, true, Reason::DeletionRefused.as_str(), &why).await;
     }
     let stores: Api<QuorateBackupStore> = Api::namespaced(context.client.clone(), namespace);
     let missing = match (&cluster, stores.get_opt(&schedule.spec.store_ref.name).await?) {
@@ -125,8 +134,8 @@ fn summarize(status: &mut ScheduleStatus, missing: Option<&str>, generation: Opt
     let invalid = status.conditions.iter().find(|condition| condition.type_ == "Valid" && condition.status == "False").cloned();
     let (reason, message) = match (&invalid, missing) {
         (Some(invalid), _) => (invalid.reason.as_str(), invalid.message.as_str()),
-        (None, Some(missing)) => ("ReferenceMissing", missing),
-        (None, None) => ("ReferencesResolved", "the schedule is valid, and its cluster and store exist"),
+        (None, Some(missing)) => (Reason::ReferenceMissing.as_str(), missing),
+        (None, None) => (Reason::ReferencesResolved.as_str(), "the schedule is valid, and its cluster and store exist"),
     };
     set_condition(&mut status.conditions, "Ready", invalid.is_none() && missing.is_none(), reason, message, generation, now());
     set_condition(&mut status.conditions, "Stalled", invalid.is_some(), reason, message, generation, now());
@@ -203,9 +212,9 @@ fn tell_proofs(schedule: &QuorateBackupSchedule, all: &[QuorateBackup], status: 
         Some(newest) if schedule.spec.verify.is_some() => {
             let value = said(newest).unwrap_or_default();
             let reason = match value.as_str() {
-                "True" => "Verified",
-                "False" => "VerificationFailed",
-                _ => "NotProved",
+                "True" => Reason::Verified.as_str(),
+                "False" => Reason::VerificationFailed.as_str(),
+                _ => Reason::NotProved.as_str(),
             };
             let (message, generation) = (format!("of QuorateBackup {}", newest.name_any()), schedule.metadata.generation);
             set_condition_to(&mut status.conditions, "Verified", &value, reason, &message, generation, crate::now());
@@ -229,11 +238,14 @@ fn tell_pruned(
     };
     let left = newest.status.as_ref().and_then(|status| status.not_deleted.clone());
     let (reason, message) = match &left {
-        Some(why) => ("DeletionRefused", format!("old backups cannot be deleted, so the store keeps growing: {why}")),
-        None if foreign > 0 => {
-            ("Deleted", format!("old backups are deleted as configured; backups of earlier clusters are kept ({foreign})"))
+        Some(why) => {
+            (Reason::DeletionRefused.as_str(), format!("old backups cannot be deleted, so the store keeps growing: {why}"))
         }
-        None => ("Deleted", "old backups are deleted as configured".to_string()),
+        None if foreign > 0 => (
+            Reason::Deleted.as_str(),
+            format!("old backups are deleted as configured; backups of earlier clusters are kept ({foreign})"),
+        ),
+        None => (Reason::Deleted.as_str(), "old backups are deleted as configured".to_string()),
     };
     let generation = schedule.metadata.generation;
     let news = set_condition(&mut status.conditions, "Pruned", left.is_none(), reason, &message, generation, crate::now());

@@ -8,6 +8,7 @@ use crate::cluster::agent_job::references;
 use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::{self, set_condition};
 use crate::crd::QuorateBackupStore;
+use crate::names::Reason;
 
 /// The referenced objects are not watched.
 const READY_INTERVAL: Duration = Duration::from_secs(300);
@@ -21,8 +22,8 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let mut status = store.status.clone().unwrap_or_default();
     status.observed_generation = store.metadata.generation;
     let (reason, message) = match &missing {
-        Some(missing) => ("ReferenceMissing", missing.as_str()),
-        None => ("ReferencesResolved", "the referenced objects exist; only a backup tests access to the storage"),
+        Some(missing) => (Reason::ReferenceMissing.as_str(), missing.as_str()),
+        None => (Reason::ReferencesResolved.as_str(), "the referenced objects exist; only a backup tests access to the storage"),
     };
     set_condition(&mut status.conditions, "Ready", missing.is_none(), reason, message, store.metadata.generation, crate::now());
     conditions::write(&api, &store, status).await?;

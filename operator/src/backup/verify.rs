@@ -24,7 +24,7 @@ use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::set_condition_to;
 use crate::crd::backup::BackupStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
-use crate::names::Phase;
+use crate::names::{Phase, Reason};
 use crate::now;
 
 /// The annotations of a QuorateBackup of which each other value asks for another verification. The second is deprecated.
@@ -163,18 +163,26 @@ fn tell(proof: &VerificationState, status: &BackupStatus) -> (&'static str, &'st
                 } else {
                     "no living member had the same history to compare with"
                 };
-                return ("True", "Verified", format!("a server read all of it: revision {revision}, {keys} keys; {same}"));
+                return (
+                    "True",
+                    Reason::Verified.as_str(),
+                    format!("a server read all of it: revision {revision}, {keys} keys; {same}"),
+                );
             }
             let further = chain.into_iter().chain(before).collect::<String>();
-            ("True", "Verified", format!("restored and compared: revision {revision}, {keys} keys, same HashKV{further}"))
+            (
+                "True",
+                Reason::Verified.as_str(),
+                format!("restored and compared: revision {revision}, {keys} keys, same HashKV{further}"),
+            )
         }
-        VerificationState::Refuted(why) => ("False", "VerificationFailed", why.clone()),
+        VerificationState::Refuted(why) => ("False", Reason::VerificationFailed.as_str(), why.clone()),
         VerificationState::Open(why) => {
             let known = match &status.verified_at {
                 Some(at) => format!("; last verified at {}", at.0),
                 None => String::new(),
             };
-            ("Unknown", "NotProved", format!("the verification could not run and is retried: {why}{known}"))
+            ("Unknown", Reason::NotProved.as_str(), format!("the verification could not run and is retried: {why}{known}"))
         }
     }
 }

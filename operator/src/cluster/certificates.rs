@@ -24,6 +24,7 @@ use x509_parser::pem::parse_x509_pem;
 use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::view::Seconds;
 use crate::crd::cluster::TlsMode;
+use crate::names::Reason;
 
 pub mod bundle;
 pub mod issued;
@@ -73,9 +74,9 @@ impl Rotation {
     /// The name that the status shows.
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::Steady => "Steady",
-            Self::Announcing => "Announcing",
-            Self::Retiring => "Retiring",
+            Self::Steady => Reason::Steady.as_str(),
+            Self::Announcing => Reason::Announcing.as_str(),
+            Self::Retiring => Reason::Retiring.as_str(),
         }
     }
 }

@@ -19,7 +19,7 @@ use super::{BUSY, QUIET};
 use crate::crd::cluster::TlsMode;
 use crate::crd::status::{ClusterStatus, MemberStatus, OperationStatus, SecretsStatus, VolumeStatus};
 use crate::member_client::ClusterProbe;
-use crate::names::{ImportPhase, MemberPhase, MemberRole, Reason};
+use crate::names::{EventReason, ImportPhase, MemberPhase, MemberRole, Reason};
 
 mod certificates;
 mod import;
@@ -494,17 +494,21 @@ pub fn news(old: &ClusterStatus, new: &ClusterStatus) -> Vec<(bool, String, Stri
     if old.cluster_id.is_none()
         && let Some(id) = &new.cluster_id
     {
-        news.push((false, "Formed".into(), format!("cluster formed with id {id}")));
+        news.push((false, EventReason::Formed.as_str().into(), format!("cluster formed with id {id}")));
     }
     if let Some(ended) = new.last_task().filter(|ended| old.last_task() != Some(ended)) {
         // The second is deprecated.
-        let reasons = if ended.done { ["TaskSucceeded", "AskedDone"] } else { ["TaskFailed", "AskedFailed"] };
+        let reasons = if ended.done {
+            [EventReason::TaskSucceeded.as_str(), EventReason::AskedDone.as_str()]
+        } else {
+            [EventReason::TaskFailed.as_str(), EventReason::AskedFailed.as_str()]
+        };
         news.extend(reasons.map(|reason| (!ended.done, reason.to_string(), ended.message.clone())));
     }
     news.extend(import::news(old, new));
     let full = |status: &ClusterStatus| status.alarms.iter().any(|alarm| alarm == "NOSPACE");
     if full(old) && !full(new) {
-        news.push((false, "SpaceHealed".into(), "quota no longer exceeded; writes are accepted again".into()));
+        news.push((false, EventReason::SpaceHealed.as_str().into(), "quota no longer exceeded; writes are accepted again".into()));
     }
     // Members are expected to be missing while a cluster forms or a task replaces its data.
     let is_expected = |status: &ClusterStatus| status.cluster_id.is_none() || status.active_task().is_some();

@@ -241,33 +241,33 @@ pub struct Operation {
 names! {
     /// What operations are for.
     Kind {
-        /// The first members find each other.
+        /// The initial members form the cluster.
         Form,
-        /// One member more.
+        /// The operator adds a member.
         ScaleOut,
-        /// One member less.
+        /// The operator removes a member.
         ScaleIn,
-        /// A member without its data joins anew.
+        /// The operator replaces a member and its volume.
         Replace,
-        /// A member is restarted for a change.
+        /// The operator restarts or resizes a member to apply a change.
         Rollout,
-        /// All pods stop.
+        /// The operator stops all members.
         Hibernate,
-        /// They start again.
+        /// The operator starts the members after hibernation.
         Wake,
-        /// The first member gets its data from a backup.
+        /// The operator restores a backup to the first member.
         Restore,
-        /// One member becomes the whole cluster.
+        /// The operator rebuilds the cluster from one member.
         RecoverQuorum,
-        /// A full store gets room.
+        /// The operator frees space because the quota is exceeded.
         HealSpace,
-        /// Superseded revisions are forgotten.
+        /// The cluster discards old revisions.
         Compact,
-        /// Members give free space back.
+        /// The members release unused disk space.
         Defragment,
-        /// Another member leads.
+        /// The operator transfers leadership.
         MoveLeader,
-        /// The store that is imported is taken over.
+        /// The cluster takes over from the source of its import.
         Cutover,
     }
 }

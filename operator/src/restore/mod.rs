@@ -19,7 +19,7 @@ use crate::crd::restore::RestoreStatus;
 use crate::crd::status::ClusterStatus;
 use crate::crd::{QuorateCluster, QuorateRestore};
 use crate::expiry;
-use crate::names::Phase;
+use crate::names::{Phase, Reason};
 use crate::task::kept;
 use preflight::{PreflightResult, look};
 
@@ -138,9 +138,9 @@ async fn prepare(
             if !found.passed_over.is_empty() {
                 said += &format!("; skipped unusable ones: {}", found.passed_over.join(", "));
             }
-            (true, "Readable", said)
+            (true, Reason::Readable.as_str(), said)
         }
-        PreflightResult::Bad(why) => (false, "Unusable", why),
+        PreflightResult::Bad(why) => (false, Reason::Unusable.as_str(), why),
     };
     set_condition(&mut status.conditions, "SourceUsable", good, reason, &told, restore.metadata.generation, crate::now());
     if !good {
