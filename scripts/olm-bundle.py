@@ -25,10 +25,11 @@ MADE_BY_MANAGER = {"CustomResourceDefinition", "ServiceAccount", "ClusterRoleBin
 
 Object = dict[str, Any]
 
-DESCRIPTION = """Quorate is a replicated key-value store that speaks etcd's v3 API: a store for Kubernetes' API servers, or for anything written for etcd.
+DESCRIPTION = """Quorate is a replicated key-value store that implements etcd's v3 API. It works with kube-apiserver and other etcd clients.
 
-The operator makes clusters of it, scales and upgrades them without a lost write, replaces members whose disk or node is gone, renews certificates,
-and backs up to S3, Google Cloud Storage and Azure, up to the minute.
+The operator creates, scales and upgrades clusters, replaces members that have lost their disk or node, and renews certificates.
+It backs up to S3, Google Cloud Storage or Azure Blob Storage. Optional incremental backups, taken every 5 seconds by default,
+allow point-in-time restores.
 """
 
 # One of each kind, as consoles offer them.

@@ -22,12 +22,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// A backup that is taken now.
 #[derive(Debug, clap::Args)]
 pub struct Backup {
-    /// The cluster
+    /// Name of the QuorateCluster
     name: String,
-    /// The QuorateBackupStore that it goes to
+    /// The QuorateBackupStore to write the backup to
     #[arg(long, value_name = "NAME")]
     store: String,
-    /// Also restore it into a server that is thrown away, and compare
+    /// Verify the backup by restoring it into a temporary server
     #[arg(long)]
     verify: bool,
 }
@@ -35,24 +35,24 @@ pub struct Backup {
 /// A backup in place of what a cluster holds.
 #[derive(Debug, clap::Args)]
 pub struct Restore {
-    /// The cluster
+    /// Name of the QuorateCluster
     name: String,
-    /// The QuorateBackup that it begins with
+    /// The QuorateBackup to restore
     #[arg(long, value_name = "NAME", required_unless_present = "store", conflicts_with_all = ["store", "location"])]
     backup: Option<String>,
-    /// The QuorateBackupStore in which the location is
+    /// The QuorateBackupStore that contains --location
     #[arg(long, value_name = "NAME", requires = "location")]
     store: Option<String>,
-    /// An object in the store, or a folder with a slash at its end for its newest state
+    /// A backup object in the store, or a directory that ends in a slash to restore its newest state
     #[arg(long, value_name = "NAME", requires = "store")]
     location: Option<String>,
-    /// The newest state at or before this time, such as 2026-12-01T12:00:00Z
+    /// Restore the newest state at or before this time, such as 2026-12-01T12:00:00Z
     #[arg(long, value_name = "RFC3339", conflicts_with = "revision")]
     time: Option<String>,
-    /// The state at this revision
+    /// Restore the state at this revision
     #[arg(long, value_name = "N")]
     revision: Option<i64>,
-    /// Do not ask whether the present data may go
+    /// Replace the cluster's data without a confirmation prompt
     #[arg(short, long)]
     yes: bool,
 }
@@ -189,9 +189,9 @@ impl Restore {
 /// A cluster that follows another store takes that one's place.
 #[derive(Debug, clap::Args)]
 pub struct Failover {
-    /// The cluster
+    /// Name of the QuorateCluster
     name: String,
-    /// Do not ask whether what was not copied may be lost
+    /// Accept the loss of writes that were not copied, without a confirmation prompt
     #[arg(short, long)]
     yes: bool,
 }
@@ -207,12 +207,12 @@ impl Failover {
         let status = place.cluster(&self.name).await?.status.unwrap_or_default();
         let follows = status.import.as_ref().filter(|import| import.phase != ImportPhase::HandedOver.as_str());
         let (Some(import), Some(id)) = (follows, status.cluster_id) else {
-            return Err(format!("{} follows no other store: there is nothing to take over", self.name).into());
+            return Err(format!("{} has no import in progress: there is nothing to take over", self.name).into());
         };
         let revision = import.revision.map(|revision| format!(" {revision}")).unwrap_or_default();
         place.confirm(
             &self.name,
-            &format!("If the other store does not answer, its writes after revision{revision} are lost"),
+            &format!("If the source is unreachable, its writes after revision{revision} are lost"),
             self.yes,
         )?;
         let spec = json!({"clusterRef": {"name": self.name}, "type": "Failover", "confirm": id});

@@ -11,12 +11,12 @@ use super::{Failure, Place, say};
 /// Which, and how much of them.
 #[derive(Debug, clap::Args)]
 pub struct Logs {
-    /// The cluster
+    /// Name of the QuorateCluster
     name: String,
-    /// Go on with what comes
+    /// Stream new log lines
     #[arg(short, long)]
     follow: bool,
-    /// Of each member only so many lines; default: all, and 10 with --follow
+    /// Number of recent lines to print per member; default: all, and 10 with --follow
     #[arg(long, value_name = "N")]
     tail: Option<i64>,
 }

@@ -19,7 +19,7 @@ use kube::Client;
 #[derive(Debug, Parser)]
 #[command(name = "kubectl-quorate", bin_name = "kubectl quorate", version)]
 struct Arguments {
-    /// The clusters' namespace; default: the context's
+    /// Namespace of the cluster; default: the kubeconfig context's namespace
     #[arg(short, long, global = true, value_name = "NAME")]
     namespace: Option<String>,
     /// Fail after this time, such as 10m; the operation itself continues. Default: no limit
@@ -35,9 +35,9 @@ struct Arguments {
 enum Command {
     /// Show the state of clusters, problems, and what to do about them
     Status {
-        /// One cluster; default: all
+        /// Name of the QuorateCluster; default: all clusters
         name: Option<String>,
-        /// In all namespaces
+        /// Show clusters in all namespaces
         #[arg(short = 'A', long, conflicts_with = "name")]
         all_namespaces: bool,
         /// Print a list of the clusters and their backup schedules as objects
@@ -46,37 +46,37 @@ enum Command {
     },
     /// Take a backup now, and wait for it
     Backup(act::Backup),
-    /// Replace a cluster's data by a backup, and wait until it is ready
+    /// Replace a cluster's data with a backup, and wait until it is ready
     Restore(act::Restore),
     /// Transfer leadership to another member
     Promote {
-        /// The cluster
+        /// Name of the QuorateCluster
         name: String,
         /// The member, such as kv-1 or 1
         member: String,
     },
-    /// Take over the store that a new cluster follows (bootstrap.importFrom), without losing a write
+    /// Complete an import (bootstrap.importFrom): block writes at the source and take over without losing a write
     Cutover {
-        /// The cluster
+        /// Name of the QuorateCluster
         name: String,
     },
-    /// Take over the store that a cluster follows when that store is gone, with what was copied
+    /// Complete an import whose source is lost; writes that were not copied are lost
     Failover(act::Failover),
     /// Restart the members one by one, the leader last
     Restart {
-        /// The cluster
+        /// Name of the QuorateCluster
         name: String,
     },
     /// Stop all members and keep their volumes
     Hibernate {
-        /// The cluster
+        /// Name of the QuorateCluster
         name: String,
     },
     /// Start the members of a hibernated cluster
     Wake {
-        /// The cluster
+        /// Name of the QuorateCluster
         name: String,
-        /// How many; default: as many as there were
+        /// Number of members; default: the number before hibernation
         #[arg(long, value_name = "N")]
         replicas: Option<i32>,
     },
@@ -84,9 +84,9 @@ enum Command {
     Logs(logs::Logs),
     /// Collect resources, events and logs for a bug report; reads no Secrets
     Report {
-        /// The cluster
+        /// Name of the QuorateCluster
         name: String,
-        /// The folder; default: quorate-report-NAME
+        /// Output directory; default: quorate-report-NAME
         #[arg(short, long, value_name = "DIR")]
         output: Option<std::path::PathBuf>,
     },
