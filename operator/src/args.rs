@@ -37,16 +37,16 @@ pub struct Run {
     /// Use leader election, so that several replicas can run
     #[arg(long, default_value_t = true, action = ArgAction::Set, value_name = "BOOL")]
     pub leader_election: bool,
-    /// Address of /healthz, /readyz and /metrics; without a host on all addresses
+    /// Address of /healthz, /readyz and /metrics; an empty host listens on all addresses
     #[arg(long, default_value = ":8080", value_parser = crate::address::parse, value_name = "[HOST]:PORT")]
     pub metrics_address: SocketAddr,
     /// Default server image for clusters
     #[arg(long, env = "QUORATE_IMAGE", value_name = "IMAGE")]
     pub image: Option<String>,
-    /// Additional node labels by which a storage driver binds a volume to a single node; never a zone label
+    /// Additional node labels that a storage driver uses to bind a volume to one node. Do not list zone labels
     #[arg(long = "volume-node-label", env = "QUORATE_VOLUME_NODE_LABELS", value_delimiter = ',', value_name = "LABEL")]
     pub volume_node_labels: Vec<String>,
-    /// Namespace of the lease
+    /// Namespace of the Lease for leader election
     #[arg(long, env = "POD_NAMESPACE", default_value = "default", value_name = "NS")]
     pub pod_namespace: String,
     /// Name of the Lease for leader election; operators that watch different namespaces need different ones

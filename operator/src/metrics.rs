@@ -41,22 +41,22 @@ impl Default for Metrics {
         let (reconciles, steps) = (Family::default(), Family::default());
         let duration = Histogram::new([0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0]);
         let (leading, seen) = (Gauge::default(), Gauge::default());
-        registry.register("reconciles", "Reconciles by outcome", Family::clone(&reconciles));
-        registry.register("steps", "Steps taken, by kind", Family::clone(&steps));
-        registry.register("reconcile_duration_seconds", "Duration of reconciles", duration.clone());
-        registry.register("leader", "1 while this process is the leader", leading.clone());
-        registry.register("last_reconcile_timestamp_seconds", "Time of the last reconcile", seen.clone());
+        registry.register("reconciles", "Number of reconciles, by outcome", Family::clone(&reconciles));
+        registry.register("steps", "Number of steps that the operator has run, by kind", Family::clone(&steps));
+        registry.register("reconcile_duration_seconds", "Duration of reconciles, in seconds", duration.clone());
+        registry.register("leader", "1 if this operator replica holds the leader election Lease, otherwise 0", leading.clone());
+        registry.register("last_reconcile_timestamp_seconds", "Unix time of the last reconcile, in seconds", seen.clone());
         let (verifications, covered) = (Family::default(), Family::default());
-        registry.register("backup_verifications", "Verification restores, by outcome", Family::clone(&verifications));
-        let reach = "Every change up to this time is in the backup store";
+        registry.register("backup_verifications", "Number of backup verifications, by outcome", Family::clone(&verifications));
+        let reach = "Unix time up to which all changes are in the backup store, in seconds";
         registry.register("backup_incremental_covered_timestamp_seconds", reach, Family::clone(&covered));
         // Its name of before.
         registry.register("backup_deltas_covered_timestamp_seconds", reach, Family::clone(&covered));
         let due = Family::default();
-        let wants = "When the next full backup is due; in the past if one is overdue";
+        let wants = "Unix time at which the next full backup is due, in seconds; in the past if it is overdue";
         registry.register("backup_due_timestamp_seconds", wants, Family::clone(&due));
         let conditions = Family::default();
-        registry.register("cluster_condition", "1 where the condition is True", Family::clone(&conditions));
+        registry.register("cluster_condition", "1 if the cluster's condition is True, otherwise 0", Family::clone(&conditions));
         // An alert goes by how much these rise, which is not seen of a figure that begins with its first event.
         for outcome in OUTCOMES {
             drop(reconciles.get_or_create(&vec![("outcome", outcome.to_string())]));

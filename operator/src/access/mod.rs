@@ -206,10 +206,10 @@ async fn revoke<K: StoreObject>(context: &ReconcileContext, store: &Store, objec
 fn refusal(context: &ReconcileContext, uid: &str, error: Error) -> Result<Finding, Error> {
     let Error::Member(told) = &error else { return Err(error) };
     if !told.is_transient() {
-        return Ok(Finding::lacks(Reason::Refused, format!("the store refuses it: {told}")));
+        return Ok(Finding::lacks(Reason::Refused, format!("the cluster rejected the change: {told}")));
     }
     match context.failing.lasts(uid, crate::now().0.as_second()) {
-        true => Ok(Finding::lacks(Reason::MemberFailed, format!("no member takes the change: {told}"))),
+        true => Ok(Finding::lacks(Reason::MemberFailed, format!("no member accepted the change: {told}"))),
         false => Err(error),
     }
 }
@@ -265,7 +265,7 @@ pub fn store_id(cluster: &QuorateCluster) -> Result<String, Finding> {
         None => closed(Reason::Forming, "has no data yet"),
         Some(_) if cluster.spec.paused => closed(Reason::SpecPaused, "is paused (spec.paused)"),
         Some(_) if cluster.spec.replicas == 0 => closed(Reason::Hibernated, "is hibernated (spec.replicas is 0)"),
-        Some(_) if import::is_open(status.import.as_ref()) => closed(Reason::Importing, "still takes over another store's data"),
+        Some(_) if import::is_open(status.import.as_ref()) => closed(Reason::Importing, "is still importing from its source"),
         Some(_) if is_busy => closed(Reason::Recovering, "is being recovered or restored"),
         Some(id) => Ok(id),
     }

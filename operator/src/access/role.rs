@@ -32,7 +32,7 @@ impl StoreObject for QuorateRole {
 
     async fn keep(&self, _: &ReconcileContext, store: &Store) -> Result<Finding, Error> {
         store::keep_role(&store.client, &self.stored_name(), &self.spec.permissions).await?;
-        Ok(Finding::ready(Reason::AsWished, "the store has the role"))
+        Ok(Finding::ready(Reason::AsWished, "the role matches its spec"))
     }
 
     async fn remove(&self, store: &Store) -> Result<(), quorate_client::Error> {

@@ -56,7 +56,7 @@ impl StoreObject for QuorateUser {
         let known = api.get_opt(&name).await?;
         let ours = |secret: &Secret| secret.owner_references().iter().any(|owner| Some(&owner.uid) == self.uid().as_ref());
         if known.as_ref().is_some_and(|secret| !ours(secret)) {
-            let why = format!("secret {name} was not made for this user: delete it, or use another name");
+            let why = format!("secret {name} is not managed by this user: delete it, or use another name");
             return Ok(Finding::lacks(Reason::ForeignObject, why));
         }
         let data = secrets::data_of(known.as_ref());
@@ -114,11 +114,11 @@ impl StoreObject for QuorateUser {
         }
         let asks = store.client.auth_status(AuthStatusRequest {}).await?.enabled;
         let finding = match asks {
-            true => Finding::ready(Reason::AsWished, "the store has the user"),
+            true => Finding::ready(Reason::AsWished, "the user matches its spec"),
             false => Finding::ready(
                 Reason::AuthDisabled,
                 format!(
-                    "the store has the user, but lets everybody do everything: set spec.auth.enabled in QuorateCluster {}",
+                    "the user exists, but authentication is disabled: set spec.auth.enabled in QuorateCluster {}",
                     cluster.name
                 ),
             ),

@@ -22,10 +22,10 @@ const AUTHORITIES: &str = "QUORATE_STORE_CA";
 /// Where backups are, as the pod's flags say. Credentials come from the environment.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct StoreFlags {
-    /// The folder at which the store's volume is mounted
+    /// Directory at which the store's volume is mounted
     #[arg(long, value_name = "DIR")]
     pub folder: Option<PathBuf>,
-    /// The bucket, reached by the S3 protocol
+    /// Name of the S3 bucket
     #[arg(long, conflicts_with = "folder", value_name = "NAME")]
     pub bucket: Option<String>,
     /// The S3 bucket's region
@@ -34,19 +34,19 @@ pub struct StoreFlags {
     /// URL of the S3 service
     #[arg(long, value_name = "URL")]
     pub s3_endpoint: Option<String>,
-    /// Whether the bucket's name is in the URL's path, the default, or in its host
+    /// S3 addressing style; default: path
     #[arg(long, value_name = "STYLE")]
     pub s3_addressing: Option<Addressing>,
-    /// Checksum that goes with what is uploaded; default: sha256 for Amazon's own service, none for others
+    /// Checksum to send with uploads; default: sha256 for Amazon's own service, none for others
     #[arg(long, value_name = "KIND")]
     pub s3_checksum: Option<Checksum>,
-    /// The key of Amazon's key management that objects are encrypted with
+    /// ID or ARN of the AWS KMS key that encrypts the objects
     #[arg(long, value_name = "ID")]
     pub s3_kms_key: Option<String>,
     /// The bucket of Google Cloud Storage
     #[arg(long, conflicts_with_all = ["folder", "bucket"], value_name = "NAME")]
     pub gcs_bucket: Option<String>,
-    /// URL of the service that speaks Google Cloud Storage's protocol
+    /// URL of a service compatible with Google Cloud Storage
     #[arg(long, value_name = "URL")]
     pub gcs_endpoint: Option<String>,
     /// The container of Azure Blob Storage
@@ -55,10 +55,10 @@ pub struct StoreFlags {
     /// The storage account of the container
     #[arg(long, value_name = "NAME")]
     pub azure_account: Option<String>,
-    /// URL of the service that speaks Azure Blob Storage's protocol
+    /// URL of a service compatible with Azure Blob Storage
     #[arg(long, value_name = "URL")]
     pub azure_endpoint: Option<String>,
-    /// A folder with encryption keys: the file `key` encrypts, all of them decrypt
+    /// Directory with encryption keys: the file `key` encrypts, all of them decrypt
     #[arg(long, value_name = "DIR")]
     pub keys: Option<PathBuf>,
 }

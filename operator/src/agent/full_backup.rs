@@ -77,7 +77,7 @@ pub async fn backup(
             return Ok(manifest);
         }
     }
-    Err(Error::Refused("cannot hash the backup's revision: each try was overtaken by a compaction".into()))
+    Err(Error::Refused("cannot hash the backup's revision: a compaction interrupted every attempt".into()))
 }
 
 /// One try; none when the revision was compacted before it was hashed.

@@ -31,31 +31,31 @@ const WORDS: u64 = 4096;
 /// Flags of this agent.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Settings {
-    /// A client URL of the store that is imported; may be given several times
+    /// A client URL of the source; may be given several times
     #[arg(long = "from", required = true, value_name = "URL")]
     pub from: Vec<String>,
-    /// A folder with ca.crt, tls.crt and tls.key for that store, as far as it needs them
+    /// Directory with ca.crt, tls.crt and tls.key for the source; each file is optional
     #[arg(long, value_name = "DIR")]
     pub from_tls: Option<PathBuf>,
-    /// A folder with username and password for that store
+    /// Directory with the files username and password for the source
     #[arg(long, value_name = "DIR")]
     pub from_credentials: Option<PathBuf>,
     /// A client URL of the new cluster; given for each member
     #[arg(long = "endpoint", required = true, value_name = "URL")]
     pub endpoints: Vec<String>,
-    /// A folder with tls.crt, tls.key and ca.crt for the new cluster
+    /// Directory with tls.crt, tls.key and ca.crt for the new cluster
     #[arg(long, value_name = "DIR")]
     pub tls: Option<PathBuf>,
-    /// Hand over as soon as the copy has caught up
+    /// Cut over as soon as the copy has caught up
     #[arg(long)]
     pub cutover: bool,
-    /// The same; when that store does not answer, take over with what was copied, and close it once it is back
+    /// Cut over, or fail over with the data copied so far if the source is unreachable; blocks the source's writes when it returns
     #[arg(long)]
     pub failover: bool,
-    /// Where to show the page /status; without a host at every address
+    /// Address of the /status endpoint; an empty host listens on all addresses
     #[arg(long, default_value = ":8081", value_parser = crate::address::parse, value_name = "[HOST]:PORT")]
     pub listen: SocketAddr,
-    /// The command line client
+    /// Path of the quoratectl binary
     #[arg(long, default_value = "/usr/bin/quoratectl", value_name = "FILE")]
     pub client: PathBuf,
 }

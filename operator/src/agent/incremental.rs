@@ -48,22 +48,22 @@ pub struct Settings {
     /// The store
     #[command(flatten)]
     pub store: StoreFlags,
-    /// The cluster's folder in the store, with a slash at the end
+    /// The cluster's prefix in the store, ending in a slash
     #[arg(long = "prefix", alias = "in", value_name = "NAME")]
     pub object_folder: String,
-    /// The name under which members hold history back for these files; another place needs another name
+    /// Name of the GC hold that makes members retain history for this agent; must be unique per backup location
     #[arg(long = "gc-hold", alias = "holder", value_name = "NAME")]
     pub holder: String,
     /// A member's client URL; may be given several times
     #[arg(long = "endpoint", required = true, value_name = "URL")]
     pub endpoints: Vec<String>,
-    /// A folder with tls.crt, tls.key and ca.crt
+    /// Directory with tls.crt, tls.key and ca.crt
     #[arg(long, value_name = "DIR")]
     pub tls: Option<PathBuf>,
-    /// Seconds between files while there is something new
+    /// Seconds between uploads while there are changes
     #[arg(long, default_value_t = 5, value_name = "N")]
     pub interval: u64,
-    /// Where to show the page /status; without a host at every address
+    /// Address of the /status endpoint; an empty host listens on all addresses
     #[arg(long, default_value = ":8081", value_parser = crate::address::parse, value_name = "[HOST]:PORT")]
     pub listen: SocketAddr,
 }

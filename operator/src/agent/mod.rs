@@ -53,16 +53,16 @@ pub enum AgentCommand {
         /// The store
         #[command(flatten)]
         store: StoreFlags,
-        /// The object's name
+        /// Name of the backup object
         #[arg(long, value_name = "NAME")]
         object: String,
         /// The member's client URL
         #[arg(long, value_name = "URL")]
         endpoint: String,
-        /// A folder with tls.crt, tls.key and ca.crt
+        /// Directory with tls.crt, tls.key and ca.crt
         #[arg(long, value_name = "DIR")]
         tls: Option<PathBuf>,
-        /// The schedule it belongs to
+        /// Name of the schedule that the backup belongs to
         #[arg(long, value_name = "NAME")]
         schedule: Option<String>,
         /// Also delete incremental backups without a full backup to start from
@@ -102,7 +102,7 @@ pub enum AgentCommand {
         /// The store
         #[command(flatten)]
         store: StoreFlags,
-        /// The object's name
+        /// Name of the backup object
         #[arg(long, value_name = "NAME")]
         object: String,
         /// Values recorded with the backup
@@ -114,34 +114,34 @@ pub enum AgentCommand {
         /// An empty scratch directory
         #[arg(long, default_value = "/scratch", value_name = "DIR")]
         scratch: PathBuf,
-        /// Path of the server program
+        /// Path of the server binary
         #[arg(long, default_value = "/usr/bin/quorate", value_name = "FILE")]
         server: PathBuf,
     },
-    /// Make a member of what a volume holds that was made from a snapshot of another member's
+    /// Initialize a member from a volume that was created from a VolumeSnapshot
     RestoreVolume(NewMember),
-    /// Verify a snapshot of a member's volume by starting a temporary server on a volume made from it
+    /// Verify a snapshot of a member's volume by starting a temporary server on a volume created from it
     VerifyVolume {
         /// The data directory on that volume
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
-        /// The revision that it has at least
+        /// Minimum revision that the snapshot must contain
         #[arg(long, value_name = "N")]
         expect_revision: i64,
-        /// Client URL of a living member to compare with
+        /// Client URL of a running member to compare with
         #[arg(long, value_name = "URL")]
         endpoint: String,
-        /// A folder with tls.crt, tls.key and ca.crt
+        /// Directory with tls.crt, tls.key and ca.crt
         #[arg(long, value_name = "DIR")]
         tls: Option<PathBuf>,
-        /// Path of the server program
+        /// Path of the server binary
         #[arg(long, default_value = "/usr/bin/quorate", value_name = "FILE")]
         server: PathBuf,
     },
     /// Write incremental backups continuously
     #[command(alias = "deltas")]
     Incremental(incremental::Settings),
-    /// Copies a running etcd to a new cluster and follows it, until that has taken over
+    /// Copy a running etcd into a new cluster, and replicate its writes until the cutover
     Import(import::Settings),
 }
 
@@ -160,10 +160,10 @@ pub struct NewMember {
     /// Token of the new cluster (--initial-cluster-token)
     #[arg(long, value_name = "TEXT")]
     pub token: String,
-    /// How far to raise the revision
+    /// Amount to add to the revision
     #[arg(long, default_value_t = REVISION_BUMP, value_name = "N")]
     pub bump_revision: i64,
-    /// Path of the server program
+    /// Path of the server binary
     #[arg(long, default_value = "/usr/bin/quorate", value_name = "FILE")]
     pub server: PathBuf,
 }
@@ -178,13 +178,13 @@ impl NewMember {
 /// What is restored.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Source {
-    /// The full backup's name, or its directory with a slash at the end for the newest
+    /// Name of the full backup, or a directory that ends in a slash to select its newest backup
     #[arg(long, value_name = "NAME")]
     pub object: String,
-    /// The state at this revision
+    /// Restore the state at this revision
     #[arg(long, conflicts_with = "time", value_name = "N")]
     pub revision: Option<i64>,
-    /// The newest state at or before this time
+    /// Restore the newest state at or before this time
     #[arg(long, value_name = "RFC3339")]
     pub time: Option<jiff::Timestamp>,
 }
@@ -270,7 +270,7 @@ fn sentence(words: &str) -> String {
         Some(rest.split_once(&format!("</{name}>"))?.0.trim())
     };
     if let (Some(code), message) = (tag("Code"), tag("Message")) {
-        let rights = if code == "AccessDenied" { "; the rights that backups need are in docs/backup.md" } else { "" };
+        let rights = if code == "AccessDenied" { "; the permissions that backups need are in docs/backup.md" } else { "" };
         return format!("request rejected with {code}: {}{rights}", message.unwrap_or("no reason given"));
     }
     words.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(LONGEST).collect()

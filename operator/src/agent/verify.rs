@@ -27,16 +27,16 @@ const PATIENCE: Duration = Duration::from_secs(300 + READ_ALL.as_secs());
 /// What was recorded when the backup was taken.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Expected {
-    /// Its revision
+    /// Expected revision
     #[arg(long = "expect-revision", value_name = "N")]
     pub revision: i64,
-    /// HashKV at it
+    /// Expected HashKV at that revision
     #[arg(long = "expect-hash", value_name = "N")]
     pub hash: u32,
     /// The compaction revision that the hash was taken at
     #[arg(long = "expect-compacted", value_name = "N", allow_hyphen_values = true)]
     pub compacted: i64,
-    /// Keys alive
+    /// Expected number of live keys
     #[arg(id = "expect_keys", long = "expect-keys", value_name = "N")]
     pub keys: i64,
 }
@@ -47,7 +47,7 @@ pub struct Expected {
 pub struct Verified {
     /// HashKV, equal to what was recorded.
     pub hash: u32,
-    /// Keys alive, as many as were recorded.
+    /// Expected number of live keys, as many as were recorded.
     pub keys: i64,
     /// The newest revision that deltas lead to, when they were proved too.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -77,7 +77,7 @@ pub async fn verify(data_dir: &Path, least: i64, (endpoint, tls): (&str, Option<
     })
     .await?;
     if is_same == Some(false) {
-        return Err(Error::Refuted(format!("the HashKV of revision {} differs from that of the living member", found.revision)));
+        return Err(Error::Refuted(format!("the HashKV of revision {} differs from that of the running member", found.revision)));
     }
     let Measured { revision, hash, compacted, keys } = found;
     Ok(Verified {

@@ -144,7 +144,8 @@ async fn prepare(
         return Ok(Err((Reason::Waiting, format!("QuorateBackupStore {store} does not exist"))));
     };
     if store_object.spec.volume_snapshot.is_some() {
-        let why = "there are no incremental backups beside volume snapshots: use another schedule, with a store for them, or remove incremental";
+        let why = "a store of volume snapshots does not support incremental backups: use another type of store, or remove \
+            spec.incremental";
         return Ok(Err((Reason::VolumeSnapshots, why.into())));
     }
     let cluster = match in_effect(&object, context.default_image.as_deref()) {

@@ -57,7 +57,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
                 "Valid",
                 true,
                 Reason::Readable.as_str(),
-                "the schedule can be read",
+                "the schedule is valid",
                 generation,
                 second,
             );
@@ -216,7 +216,8 @@ fn tell_proofs(schedule: &QuorateBackupSchedule, all: &[QuorateBackup], status: 
                 "False" => Reason::VerificationFailed.as_str(),
                 _ => Reason::NotProved.as_str(),
             };
-            let (message, generation) = (format!("of QuorateBackup {}", newest.name_any()), schedule.metadata.generation);
+            let (message, generation) =
+                (format!("verification result of QuorateBackup {}", newest.name_any()), schedule.metadata.generation);
             set_condition_to(&mut status.conditions, "Verified", &value, reason, &message, generation, crate::now());
         }
         _ => status.conditions.retain(|condition| condition.type_ != "Verified"),

@@ -155,13 +155,13 @@ fn tell(proof: &VerificationState, status: &BackupStatus) -> (&'static str, &'st
             let before = verified
                 .led_from
                 .as_ref()
-                .map(|_| "; restoring the full backup before it with its incremental files gives the same".to_string());
+                .map(|_| "; restoring the full backup before it with its incremental files gives the same data".to_string());
             let (revision, keys) = (verified.revision.or(status.revision).unwrap_or_default(), verified.keys);
             if verified.revision.is_some() {
                 let same = if verified.is_same {
-                    "same HashKV as a living member"
+                    "same HashKV as a running member"
                 } else {
-                    "no living member had the same history to compare with"
+                    "no running member had the same history to compare with"
                 };
                 return (
                     "True",

@@ -124,7 +124,7 @@ pub(super) async fn take(
     match api.create(&PostParams::default(), &wanted).await {
         Err(kube::Error::Api(status)) if status.is_already_exists() => (),
         Err(kube::Error::Api(status)) if status.is_not_found() => {
-            let why = "this Kubernetes has no VolumeSnapshots: install the CSI snapshot controller and its definitions";
+            let why = "this Kubernetes has no VolumeSnapshots: install the CSI snapshot controller and its CRDs";
             return Ok(Outcome::Waits(why.into()));
         }
         other => drop(other?),

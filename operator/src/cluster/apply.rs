@@ -59,7 +59,7 @@ pub enum Error {
         name: String,
     },
     /// It is no longer as it was when it was looked at.
-    #[error("{kind} {name} was changed by somebody else; retrying")]
+    #[error("{kind} {name} was modified concurrently; retrying")]
     Moved {
         /// Its kind.
         kind: String,

@@ -29,7 +29,7 @@ pub async fn ensure(
     let turned = async { turn(&members.leader(survey)?, identity, wish.enabled, needs_client).await };
     match turned.await {
         Ok(trouble) => trouble,
-        Err(error) => Some((Reason::MemberFailed, format!("spec.auth cannot be brought about: {error}"))),
+        Err(error) => Some((Reason::MemberFailed, format!("cannot apply spec.auth: {error}"))),
     }
 }
 
@@ -63,8 +63,8 @@ async fn turn(
     }
     let shown = identity.and_then(|identity| certificates::common_name(&identity.certificate));
     if shown.as_deref() != Some(ROOT) {
-        let why = "spec.auth.enabled: the operator's certificate (tls.secretRefs.client) must have the common name root, or the store would \
-            not let it in";
+        let why = "spec.auth.enabled: the operator's certificate (tls.secretRefs.client) must have the common name root, or \
+            authentication would lock the operator out";
         return Ok(Some((Reason::AuthNeedsRoot, why.into())));
     }
     if needs_client && !client.user_list(pb::AuthUserListRequest {}).await?.users.iter().any(|user| user == "client") {

@@ -47,7 +47,7 @@ pub type Data = BTreeMap<String, Vec<u8>>;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Making or signing.
-    #[error("cannot make a certificate: {0}")]
+    #[error("cannot generate a certificate: {0}")]
     Make(#[from] rcgen::Error),
     /// What is stored cannot be read. Replacing the authority would cut all clients off, so nobody does that unasked.
     #[error("secret {secret} has no usable {key}: restore it, or delete the secret to get a new one")]

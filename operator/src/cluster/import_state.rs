@@ -18,24 +18,24 @@ pub fn state(cluster: &ValidatedCluster, status: &ClusterStatus) -> Option<Impor
     let behind = import.behind.map(|behind| format!(", {behind} revisions behind")).unwrap_or_default();
     let text = match ImportPhase::parse(&import.phase) {
         _ if import.error.is_some() => import.error.clone().unwrap_or_default(),
-        Some(ImportPhase::Copying) => "the other store is being copied; its clients go on".into(),
+        Some(ImportPhase::Copying) => "copying the source, which keeps serving its clients".into(),
         Some(ImportPhase::Following) if manual => {
-            format!("the copy follows the other store{behind}: to take over, make a QuorateTask of type Cutover")
+            format!("replicating from the source{behind}: to cut over, create a QuorateTask of type Cutover")
         }
-        Some(ImportPhase::Following) => format!("the copy follows the other store{behind}"),
-        Some(ImportPhase::CuttingOver) => format!("take over from the other store{behind}"),
+        Some(ImportPhase::Following) => format!("replicating from the source{behind}"),
+        Some(ImportPhase::CuttingOver) => format!("cut over from the source{behind}"),
         Some(ImportPhase::HandedOver) => {
             let at = import.revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
             if import.source_open == Some(true) {
                 let text = format!(
-                    "this cluster took over{at} without the other store, which may still take writes: keep clients away from it until \
-                        it answers and is closed"
+                    "this cluster took over{at} without the source, which may still accept writes: keep clients away from \
+                        the source until the operator has blocked its writes"
                 );
                 return Some(ImportState { done: true, is_standby: false, text });
             }
             format!("this cluster took over{at}: point clients to {}", cluster.endpoint())
         }
-        _ => "wait for the members and for the pod that copies".into(),
+        _ => "wait for the members and the import pod".into(),
     };
     let is_standby = manual && import.error.is_none() && import.phase == ImportPhase::Following.as_str();
     Some(ImportState { done: !is_open(Some(import)), is_standby, text })

@@ -110,7 +110,7 @@ pub fn closed_until(window: &UpdateWindow, now: Seconds) -> Option<Seconds> {
 pub fn window_trouble(window: &UpdateWindow) -> Option<(Reason, String)> {
     let why = match (Cron::parse(&window.schedule, window.time_zone.as_deref()), duration(&window.duration)) {
         (Err(why), _) => format!("schedule cannot be read: {why}"),
-        (_, None) => "duration is not one, such as 4h".into(),
+        (_, None) => "duration is invalid: use a value such as 4h".into(),
         _ => return None,
     };
     Some((Reason::ScheduleUnreadable, format!("spec.update.window.{why}. Until then members are not restarted for changes")))

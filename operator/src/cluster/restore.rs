@@ -124,7 +124,7 @@ pub async fn advance(
             }
             Progress::Held(why) => RestoreStage::Busy(format!("cannot restore the backup to the first member's volume yet; {why}")),
             Progress::Dark(node) => RestoreStage::Busy(format!(
-                "node {node}, where a pod of job {job_name} restores the backup, is not reporting: if the node is down for good, \
+                "node {node}, where a pod of job {job_name} restores the backup, is not reporting: if the node is powered off, \
                     force-delete that pod"
             )),
             Progress::Done(_) | Progress::Unheard => RestoreStage::Filled,

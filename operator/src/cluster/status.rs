@@ -310,7 +310,7 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
         finding("Ready", false, stalled.reason, stalled.message.clone())
     } else if asleep {
         let has_stopped = observed.slots.values().all(|place| place.pod.is_none());
-        finding("Ready", has_stopped, Reason::Hibernated, "no member runs, as spec.replicas says")
+        finding("Ready", has_stopped, Reason::Hibernated, "the cluster is hibernated: spec.replicas is 0")
     } else if !(is(&available) || is_standby) || observed.members.is_none() {
         finding("Ready", false, available.reason, available.message.clone())
     } else if is(&progressing) {

@@ -62,7 +62,7 @@ pub enum ValidationError {
     #[error("spec.tls.mode is CertManager, but spec.tls.issuerRef is missing")]
     NoIssuer,
     /// Members of versions that far apart were never tried side by side.
-    #[error("spec asks for version {to}, but members run {from}: upgrade by one minor version at a time")]
+    #[error("spec requests version {to}, but members run {from}: upgrade by one minor version at a time")]
     VersionStep {
         /// What runs.
         from: String,

@@ -201,9 +201,9 @@ pub async fn node_of(client: &Client, claim: &PersistentVolumeClaim, labels: &[S
 pub fn untold(claim: &str, pod: &str, asked: &str) -> String {
     let label = asked.split('=').next().unwrap_or_default();
     format!(
-        "pod {pod} cannot be scheduled: its volume needs a node with {asked}, and there is none. If that node and its disk are lost for \
-            good, add {label} to volumeNodeLabels of the operator's chart, or delete the volume claim {claim} and the pod: the member is \
-            then replaced"
+        "pod {pod} cannot be scheduled: its volume needs a node with {asked}, and there is none. If that node and its disk are \
+            permanently lost, add {label} to volumeNodeLabels of the operator's chart, or delete the volume claim {claim} and the pod: \
+            the member is then replaced"
     )
 }
 

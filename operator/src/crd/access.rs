@@ -24,7 +24,7 @@ use super::reference::NameReference;
     namespaced,
     status = "AccessStatus",
     derive = "PartialEq",
-    doc = "A role in a Quorate cluster's store: what its users may do with which keys.",
+    doc = "A role in a Quorate cluster: a set of permissions on keys.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
@@ -99,13 +99,13 @@ pub enum KeyAccess {
     namespaced,
     status = "AccessStatus",
     derive = "PartialEq",
-    doc = "A user of a Quorate cluster's store, with a Secret of what it needs to connect.",
+    doc = "A user of a Quorate cluster. The operator creates a Secret with its credentials and endpoints.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
     printcolumn(name = "Secret", type_ = "string", json_path = ".status.secretName"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("self.metadata.name != 'root' && self.metadata.name.size() <= 63")
-        .message("the name is the user's: at most 63 characters, and not root, which is the operator's own user")
+        .message("metadata.name must be at most 63 characters, and not root, which is the operator's own user")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.clusterRef == oldSelf.clusterRef")

@@ -29,7 +29,7 @@ use super::rules::{any_object, any_objects};
 /// `volumeSnapshot`.
     status = "StoreStatus",
     derive = "PartialEq",
-    doc = "A place for backups of Quorate clusters.",
+    doc = "A storage location for backups of Quorate clusters.",
     printcolumn(name = "Bucket", type_ = "string", json_path = ".spec.s3.bucket"),
     printcolumn(name = "GCS", type_ = "string", json_path = ".spec.gcs.bucket"),
     printcolumn(name = "Azure", type_ = "string", json_path = ".spec.azure.container"),
@@ -115,7 +115,7 @@ pub struct StorePods {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ScratchVolume {
-    /// Storage class of the scratch volume. Default: the cluster's storage class.
+    /// Storage class of the scratch volume. Default: the default StorageClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
 }
@@ -361,7 +361,7 @@ pub struct BackupStatus {
     namespaced,
     status = "ScheduleStatus",
     derive = "PartialEq",
-    doc = "When backups of a Quorate cluster are made, and how many are kept.",
+    doc = "A schedule and retention policy for backups of a Quorate cluster.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Schedule", type_ = "string", json_path = ".spec.schedule"),
     printcolumn(name = "Suspend", type_ = "boolean", json_path = ".spec.suspend"),

@@ -20,7 +20,7 @@ use super::status::ClusterStatus;
 pub use super::tls::{BundleReference, IssuerReference, TlsMode, TlsSecrets, TlsSpec};
 pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, UpdateWindow};
 
-/// A Quorate cluster: a replicated store that speaks etcd's v3 API.
+/// A Quorate cluster: a replicated key-value store that implements etcd's v3 API.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "quorate.io",
@@ -34,7 +34,7 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
     status = "ClusterStatus",
     derive = "PartialEq",
     derive = "Default",
-    doc = "A Quorate cluster: a replicated store that speaks etcd's v3 API.",
+    doc = "A Quorate cluster: a replicated key-value store that implements etcd's v3 API.",
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -49,7 +49,7 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
     printcolumn(name = "Operation", type_ = "string", json_path = ".status.operation.step", priority = 1),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("!has(self.spec.auth) || !self.spec.auth.enabled || !has(self.spec.tls) || !has(self.spec.tls.mode) || self.spec.tls.mode != 'Disabled'")
-        .message("auth needs TLS: the operator shows who it is by its certificate"),
+        .message("auth needs TLS: the operator authenticates with its certificate"),
     validation = Rule::new("self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message("metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first"),
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))")
@@ -151,7 +151,7 @@ fn three() -> i32 {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.importFrom) ? has(oldSelf.importFrom) : self == oldSelf").message("bootstrap cannot be changed after creation: create a new cluster"))]
 #[x_kube(validation = Rule::new("[has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)")
-    .message("name a backup to restore or a store to import from, or set fromVolumes to true: one of these"))]
+    .message("set exactly one of restore, importFrom and fromVolumes: true"))]
 pub struct BootstrapSpec {
     /// Start from a backup. The restore raises the revision far above the backup's, so that clients
     /// detect the change and list again.

@@ -24,7 +24,7 @@ use super::task::{OldVolumes, RetainedVolume};
 /// Replaces a cluster's data with a backup.
     status = "RestoreStatus",
     derive = "PartialEq",
-    doc = "Puts a backup in place of what a Quorate cluster holds. Its name, Services, certificates and spec stay. Deleting this before the restored data serves goes back to the old data.",
+    doc = "Replaces a Quorate cluster's data with a backup. The cluster keeps its name, Services, certificates and spec. Deleting this object before the cluster serves the restored data reverts to the old data.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.phase"),
     printcolumn(name = "Step", type_ = "string", json_path = ".status.step"),

@@ -22,7 +22,7 @@ use super::cluster::NameReference;
     namespaced,
     status = "TaskStatus",
     derive = "PartialEq",
-    doc = "One thing that is done to a Quorate cluster once, because somebody asked for it.",
+    doc = "A one-time operation on a Quorate cluster.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
     printcolumn(name = "Type", type_ = "string", json_path = ".spec.type"),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.phase"),

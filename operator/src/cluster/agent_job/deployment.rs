@@ -91,11 +91,11 @@ async fn page(address: &str) -> std::io::Result<String> {
 }
 
 fn parse<T: DeserializeOwned>(answer: &str) -> Result<T, String> {
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or("the agent's answer is incomplete")?;
+    let (head, body) = answer.split_once("\r\n\r\n").ok_or("the agent's response is incomplete")?;
     if head.split(' ').nth(1) != Some("200") {
-        return Err(format!("the agent answers {}", head.lines().next().unwrap_or_default()));
+        return Err(format!("the agent responded with {}", head.lines().next().unwrap_or_default()));
     }
-    serde_json::from_str(body).map_err(|error| format!("the agent's page: {error}"))
+    serde_json::from_str(body).map_err(|error| format!("cannot parse the agent's status: {error}"))
 }
 
 #[cfg(test)]

@@ -139,7 +139,7 @@ fn lacks(wanted: &SecretRef, content: &Content) -> Option<String> {
     let named = if field.is_empty() {
         "it holds the client certificate for the members".to_string()
     } else {
-        format!("the store names it in {field}")
+        format!("the store references it in {field}")
     };
     let Some(content) = content else { return Some(format!("secret {name} does not exist: create it; {named}")) };
     if let Some(key) = all.iter().find(|key| !content.contains_key(**key)) {

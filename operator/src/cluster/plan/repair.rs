@@ -72,12 +72,12 @@ pub(super) fn lost_member(view: &PlanInput<'_>) -> Option<Decision> {
     let member = view.voters().find(|member| is_lost(observed, member))?;
     let slot = member.slot?;
     let (id, what) = match observed.lost_data(member) {
-        _ if is_off(observed, member) => (StepId::RemoveSilentMember, "its node is down for good"),
+        _ if is_off(observed, member) => (StepId::RemoveSilentMember, "its node is permanently down"),
         true => (StepId::RemoveEmptyMember, "its volume is missing"),
         false if observed.pod(slot).is_some_and(|pod| pod.node_lost) => {
             (StepId::RemoveStrandedMember, "the node of its local volume no longer exists")
         }
-        false => (StepId::RemoveDamagedMember, "its data is damaged"),
+        false => (StepId::RemoveDamagedMember, "its data is corrupt"),
     };
     if !observed.wish.automatic_repair {
         let message = format!(

@@ -85,7 +85,7 @@ fn unheard(observed: &ClusterView, request: &TaskRequest) -> Option<Plan> {
         return Some(journal(observed, seen));
     }
     let message = "most pods are ready, so the cluster has a quorum that the operator cannot reach: nothing was changed, since writes that \
-        only the other members have would be lost. The condition QuorumHealthy says what blocks the operator";
+        only the other members have would be lost. See the condition QuorumHealthy for the cause";
     Some(Plan { operation: None, ..refuse(observed, request, message.into()) })
 }
 
@@ -139,7 +139,7 @@ fn survivor(observed: &ClusterView, named: Option<Ordinal>) -> Result<(Ordinal, 
         Some(slot) if usable(slot) => slot,
         Some(slot) => {
             return Err(NoSurvivor::Never(format!(
-                "cannot recover from member {slot}: its volume is missing or its data is damaged"
+                "cannot recover from member {slot}: its volume is missing or its data is corrupt"
             )));
         }
         None => {
@@ -205,7 +205,7 @@ fn stop(observed: &ClusterView, set: &StatefulSetState, task: &ActiveTask) -> Op
         ));
     }
     let (slot, _) = observed.slots.iter().find(|(_, place)| place.pod.is_some())?;
-    let text = format!("wait for pod {slot} to stop; if its node is down for good, force-delete the pod");
+    let text = format!("wait for pod {slot} to stop; if its node is powered off, force-delete the pod");
     Some(with(observed, task, Decision::wait(kind(task.purpose), Some(*slot), StepId::WaitForStop, text)))
 }
 

@@ -34,7 +34,7 @@ pub(super) fn ready(seen: &StatusInput<'_>) -> ConditionUpdate {
             let (reason, message) = words(flaw, seen.observed.now);
             found(false, reason, message)
         }
-        (TlsMode::Secret, _) => found(true, Reason::Provided, "certificates are the user's".into()),
+        (TlsMode::Secret, _) => found(true, Reason::Provided, "the cluster uses the certificates in spec.tls.secretRefs".into()),
         (TlsMode::CertManager, _) => found(true, Reason::Issued, "cert-manager has issued all certificates".into()),
         (TlsMode::SelfSigned, Some(CertificateStatus::Made { not_after, overdue: true, .. })) => {
             let until = time(*not_after).0;

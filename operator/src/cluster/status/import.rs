@@ -31,9 +31,9 @@ pub(super) fn news(old: &ClusterStatus, new: &ClusterStatus) -> Option<(bool, St
     let now = phase(new).filter(|now| phase(old).as_ref() != Some(now))?;
     let note = match (ImportPhase::parse(&now)?, new.import.as_ref()?) {
         (ImportPhase::Waiting, _) => return None,
-        (ImportPhase::Copying, _) => "the other store is being copied".into(),
-        (ImportPhase::Following, _) => "the copy follows the other store".into(),
-        (ImportPhase::CuttingOver, _) => "this cluster takes over".into(),
+        (ImportPhase::Copying, _) => "copying the source".into(),
+        (ImportPhase::Following, _) => "replicating from the source".into(),
+        (ImportPhase::CuttingOver, _) => "cutting over from the source".into(),
         (ImportPhase::HandedOver, ImportStatus { revision, pause_milliseconds: Some(pause), .. }) => {
             format!("this cluster took over at revision {}, after a pause of {pause} ms", revision.unwrap_or_default())
         }

@@ -61,7 +61,7 @@ pub(super) fn findings(status: &ClusterStatus, seen: &StatusInput<'_>, ill: &[St
         [available, quorum, nothing_runs.clone()]
     };
     if is_asleep(seen) {
-        return resting(Reason::Hibernated, "no member runs, as spec.replicas says");
+        return resting(Reason::Hibernated, "the cluster is hibernated: spec.replicas is 0");
     }
     if let Some(task) = &plan.task {
         let (reason, message) = match task.purpose {
@@ -69,7 +69,7 @@ pub(super) fn findings(status: &ClusterStatus, seen: &StatusInput<'_>, ill: &[St
             TaskPurpose::RecoverQuorum => (Reason::Recovering, "recovering the cluster from one member"),
         };
         let [available, quorum, _] = all(Some(false), None, None, reason, message);
-        return [available, quorum, finding("Degraded", true, Reason::NoQuorum, "no quorum of members answers")];
+        return [available, quorum, finding("Degraded", true, Reason::NoQuorum, "no quorum of members is reachable")];
     }
     if let Some(ready) = observed.serves_unheard() {
         return all(Some(true), None, None, Reason::OperatorLockedOut, &locked_out_text(ready, seen));
@@ -81,9 +81,9 @@ pub(super) fn findings(status: &ClusterStatus, seen: &StatusInput<'_>, ill: &[St
         return resting(Reason::Waking, "the members are starting again");
     }
     [
-        finding("Available", false, Reason::NoQuorum, "no quorum of members answers"),
+        finding("Available", false, Reason::NoQuorum, "no quorum of members is reachable"),
         finding("QuorumHealthy", false, Reason::QuorumLost, lost_text(status, seen)),
-        finding("Degraded", true, Reason::NoQuorum, "no quorum of members answers"),
+        finding("Degraded", true, Reason::NoQuorum, "no quorum of members is reachable"),
     ]
 }
 
@@ -189,14 +189,14 @@ fn lost_text(status: &ClusterStatus, seen: &StatusInput<'_>) -> String {
             String::new()
         };
         return format!(
-            "{answering} of {needed} needed members answer{reach}. The volumes of {} are gone, so the quorum cannot return by itself: \
+            "{answering} of {needed} needed members answer{reach}. The volumes of {} are gone, so the quorum cannot recover automatically: \
                 restore a backup with a QuorateRestore{recover}",
             lost.join(", ")
         );
     }
     format!(
         "{answering} of {needed} needed members answer{reach}{other}. No volume is deleted: bring members back, and nothing is lost. If \
-            their data is lost for good, a QuorateTask of type RecoverQuorum continues with {alone} and loses the writes that only the \
+            their data is permanently lost, a QuorateTask of type RecoverQuorum continues with {alone} and loses the writes that only the \
             others have; a QuorateRestore loses everything after its backup"
     )
 }
