@@ -24,6 +24,7 @@ use x509_parser::pem::parse_x509_pem;
 use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::view::Seconds;
 use crate::crd::cluster::TlsMode;
+use crate::names::Reason;
 
 pub mod bundle;
 pub mod issued;
@@ -46,7 +47,7 @@ pub type Data = BTreeMap<String, Vec<u8>>;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Making or signing.
-    #[error("cannot make a certificate: {0}")]
+    #[error("cannot generate a certificate: {0}")]
     Make(#[from] rcgen::Error),
     /// What is stored cannot be read. Replacing the authority would cut all clients off, so nobody does that unasked.
     #[error("secret {secret} has no usable {key}: restore it, or delete the secret to get a new one")]
@@ -73,9 +74,9 @@ impl Rotation {
     /// The name that the status shows.
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::Steady => "Steady",
-            Self::Announcing => "Announcing",
-            Self::Retiring => "Retiring",
+            Self::Steady => Reason::Steady.as_str(),
+            Self::Announcing => Reason::Announcing.as_str(),
+            Self::Retiring => Reason::Retiring.as_str(),
         }
     }
 }
