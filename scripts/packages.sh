@@ -18,7 +18,7 @@ if [ "$deb_arch" != "$(dpkg --print-architecture)" ]; then
   # The programs write their own manual pages and completions.
   run=("qemu-$rpm_arch-static" -L "/usr/$rpm_arch-linux-gnu")
 fi
-summary="Replicated key-value store that speaks etcd's v3 API"
+summary="Replicated key-value store that implements the etcd v3 API"
 work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
 root=$work/root
 mkdir -p "$out"

@@ -6,8 +6,8 @@ use super::{Decision, HAND_OVER_TRIES, PlanInput, Step, repair, rollout};
 use crate::names::Reason;
 
 /// Volumes that were taken up hold what is not one cluster.
-const TWO_STORES: &str = "the volumes hold data of different clusters, for instance from before and after a recovery: delete this \
-    QuorateCluster and the volume claims of the unwanted cluster, then create it again";
+const TWO_STORES: &str = "the volumes hold data of different clusters, for instance from before and after a recovery: set \
+    spec.storage.whenDeleted to Retain, delete this QuorateCluster and the volume claims of the unwanted cluster, then create it again";
 
 /// The founders start and find each other. Their number is fixed by the first ticket: two tickets could found two stores.
 pub(super) fn form(observed: &ClusterView, set: &StatefulSetState) -> Option<Decision> {
