@@ -113,9 +113,27 @@ async fn records_show_users_keys_and_results_but_no_secret() {
     root.txn(pb::TxnRequest { compare: vec![compare], success: vec![], failure }).await.unwrap();
     find(
         &log,
-        json!({"keys": [{"op": "compare", "key": "c"}, {"op": "put", "key": "t", "branch": "failure"}], "succeeded": false}),
+        json!({"keys": [{"op": "put", "key": "t", "branch": "failure"}, {"op": "compare", "key": "c"}], "succeeded": false}),
     )
     .await;
+
+    root.lease_grant(pb::LeaseGrantRequest { id: 0xabc, ttl: 60 }).await.unwrap();
+    find(&log, json!({"method": "LeaseGrant", "lease": "abc"})).await;
+
+    // JSON escapes each of these bytes as six.
+    let op = |request| pb::RequestOp { request: Some(request) };
+    let read = op(pb::request_op::Request::RequestRange(pb::RangeRequest { key: vec![1; 1024].into(), ..Default::default() }));
+    let nest = |success| op(pb::request_op::Request::RequestTxn(pb::TxnRequest { success, ..Default::default() }));
+    let mut success = vec![nest(vec![read; 100]); 8];
+    success.push(nest(vec![op(pb::request_op::Request::RequestPut(put("padded")))]));
+    let (padded, write) =
+        (pb::TxnRequest { success, ..Default::default() }, json!({"op": "put", "key": "padded", "branch": "success/success"}));
+    anonymous.txn(padded.clone()).await.unwrap_err();
+    find(&log, json!({"user": "", "keys": [write], "omittedKeys": 800})).await;
+    root.txn(padded).await.unwrap();
+    let record = find(&log, json!({"user": "root", "method": "Txn", "succeeded": true})).await;
+    assert_eq!(record["keys"][0], write);
+    assert_eq!(record["keys"].as_array().unwrap().len() as u64 + record["omittedKeys"].as_u64().unwrap(), 801);
 
     let response = http(&member, "POST /v3/auth/authenticate", "", &json!({"name": "root", "password": SECRET}).to_string()).await;
     let token = response.split("\"token\":\"").nth(1).unwrap().split('"').next().unwrap();

@@ -12,6 +12,8 @@ use std::time::Duration;
 const MIN_SETTLE_ROUNDS: u32 = 10;
 /// For how many election timeouts a step-down suspends priorities. Also the longest settle time.
 const SUSPENSION_ROUNDS: u32 = 300;
+/// For how many election timeouts the step-down of a silent member still suspends priorities.
+const MAX_SILENT_ROUNDS: u32 = 30;
 
 /// The fields of a member's report to the leader that concern leader placement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,7 +26,8 @@ pub(super) struct Preference {
 struct Follower {
     preference: Preference,
     applied: u64,
-    has_reported: bool,
+    /// The rounds that have ended since its last report.
+    report_age: u32,
     /// Consecutive rounds in which it stored and applied what was committed when the round began.
     settled_rounds: u32,
 }
@@ -58,7 +61,7 @@ impl LeaderPlacement {
     /// Records a report that the leader received from `member`.
     pub fn record(&mut self, member: MemberId, preference: Preference, applied: u64) {
         let follower = self.followers.entry(member).or_default();
-        (follower.preference, follower.applied, follower.has_reported) = (preference, applied, true);
+        (follower.preference, follower.applied, follower.report_age) = (preference, applied, 0);
     }
 
     /// Forgets all reports, because this member is not the leader.
@@ -77,8 +80,10 @@ impl LeaderPlacement {
             return None;
         }
         let (_, due) = std::mem::replace(&mut self.round, (now, committed));
-        self.followers.retain(|_, follower| std::mem::take(&mut follower.has_reported));
+        self.followers
+            .retain(|_, follower| follower.report_age <= MAX_SILENT_ROUNDS * u32::from(follower.preference.has_stepped_down));
         for (id, follower) in &mut self.followers {
+            follower.report_age += 1;
             let keeps_up = follower.applied >= due && voters.iter().any(|(voter, matched)| voter == id && *matched >= due);
             follower.settled_rounds = if keeps_up { follower.settled_rounds.saturating_add(1) } else { 0 };
         }
@@ -134,5 +139,16 @@ mod tests {
     fn step_down_of_a_follower_suspends_priorities() {
         let report = |second| Some((Preference { has_stepped_down: second < 995, ..HIGH }, second, second));
         assert_eq!(transfers(report), [995]);
+    }
+
+    #[test]
+    fn suspension_outlasts_a_short_silence_of_the_former_leader() {
+        let mut placement = LeaderPlacement::new(SECOND);
+        placement.record(3, Preference { has_stepped_down: true, ..HIGH }, 0);
+        let transfer = (1..100).find(|second| {
+            placement.record(2, HIGH, 0);
+            placement.tick(Duration::from_secs(*second), 0, 0, &[(2, 0), (3, 0)]) == Some(2)
+        });
+        assert_eq!(transfer, Some(32));
     }
 }

@@ -28,7 +28,8 @@ pub(super) fn unset_fields(cluster: &mut ValidatedCluster, objects: &ObservedObj
     cluster.image = image.unwrap_or_else(|| cluster.image.clone());
     cluster.spec.storage.storage_class_name = cluster.spec.storage.storage_class_name.take().or(class);
     if !is_formed {
-        let has_data = adopts || (objects.set.is_some() && cluster.default_quota_bytes.is_none());
+        let is_copy = cluster.spec.bootstrap.as_ref().is_some_and(|from| from.restore.is_some() || from.import_from.is_some());
+        let has_data = adopts || is_copy || (objects.set.is_some() && cluster.default_quota_bytes.is_none());
         cluster.default_quota_bytes = default_quota(&cluster.spec.storage.size, has_data);
     }
 }

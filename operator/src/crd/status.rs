@@ -58,7 +58,8 @@ pub struct ClusterStatus {
     #[schemars(length(max = 32))]
     pub volume_size: Option<String>,
     /// Quota in bytes that applies without `spec.config.quotaBackendBytes`: half of
-    /// `spec.storage.size` at creation. Not set for a cluster that operator 0.1.0 created.
+    /// `spec.storage.size` at creation, and at least 2 GiB with `spec.bootstrap`. Not set for a
+    /// cluster that operator 0.1.0 created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_quota_bytes: Option<i64>,
     /// The members that run in `spec.preferredLeaderZone`.

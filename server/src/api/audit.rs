@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
+use quorate_proto::etcdserverpb::LeaseGrantResponse;
 use tonic::{Code, Status};
 
 use super::audit_subject::{JsonObject, describe, revision_and_branch};
@@ -35,12 +36,17 @@ impl ApiContext {
             let (api, client) = info.origin.map_or(("grpc", info.client), |origin| (origin.api, Some(&origin.client)));
             let certificate = client.and_then(|client| client.common_name.as_deref()).unwrap_or_default();
             // The user is resolved first, because the call may invalidate its own token.
-            let user = match self.context.shared.auth().is_on() {
+            let has_auth = self.context.shared.auth().is_on();
+            let user = match has_auth {
                 true => self.identity(&Caller::of(info)).await.map(|who| who.user).unwrap_or_default(),
                 false => certificate.into(),
             };
             if log.is_excluded(&user) {
                 return None;
+            }
+            if has_auth && user.is_empty() {
+                // Otherwise a client without credentials could crowd out other records.
+                fields.keep_first_key();
             }
             fields.text("api", api).text("user", &user);
             if !certificate.is_empty() {
@@ -63,6 +69,9 @@ impl AuditRecord {
         fields.literal("revision", own_revision.unwrap_or(revision));
         if let Some(succeeded) = succeeded {
             fields.literal("succeeded", succeeded);
+        }
+        if let Some(granted) = result.ok().and_then(|response| response.downcast_ref::<LeaseGrantResponse>()) {
+            fields.id("lease", granted.id);
         }
         if let Err(status) = result {
             fields.text("error", status.message());

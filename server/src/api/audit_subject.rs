@@ -14,8 +14,8 @@ use super::key_answer::KeyAnswer;
 
 /// Longer keys and names are cut, and the object gets `"truncated":true`.
 const MAX_TEXT_BYTES: usize = 1024;
-/// The most entries in the `keys` of one record: a transaction at the default `--max-txn-ops`.
-const MAX_KEYS: usize = 3 * 128;
+/// Entries are omitted from `keys` once a record has this size, so that one call cannot fill the log's buffer.
+const MAX_RECORD_BYTES: usize = 256 << 10;
 
 /// A JSON object that is written field by field.
 #[derive(Clone)]
@@ -24,13 +24,16 @@ pub(super) struct JsonObject {
     is_truncated: bool,
     /// The entries of `keys`, including the omitted ones.
     keys: usize,
+    omitted_keys: usize,
+    /// The length of `bytes` after the first entry of `keys`.
+    first_key_end: usize,
 }
 
 impl Default for JsonObject {
     fn default() -> Self {
         let mut bytes = Vec::with_capacity(512);
         bytes.push(b'{');
-        Self { bytes, is_truncated: false, keys: 0 }
+        Self { bytes, is_truncated: false, keys: 0, omitted_keys: 0, first_key_end: 0 }
     }
 }
 
@@ -72,8 +75,8 @@ impl JsonObject {
     /// Adds an entry to the array `keys`. No other field may come between two entries.
     fn access(&mut self, operation: &str, key: &[u8], range_end: &[u8], branch: Option<&str>) -> &mut Self {
         self.keys += 1;
-        if self.keys > MAX_KEYS {
-            self.is_truncated = true;
+        if self.bytes.len() >= MAX_RECORD_BYTES {
+            self.omitted_keys += 1;
             return self;
         }
         if self.keys == 1 {
@@ -90,15 +93,30 @@ impl JsonObject {
             self.text("branch", branch);
         }
         self.bytes.extend_from_slice(b"}]");
+        if self.keys == 1 {
+            self.first_key_end = self.bytes.len();
+        }
         self
     }
 
+    /// Omits all entries of `keys` but the first. `keys` must be the last field.
+    pub fn keep_first_key(&mut self) {
+        if self.keys > 1 {
+            self.bytes.truncate(self.first_key_end - 1);
+            self.bytes.push(b']');
+            self.omitted_keys = self.keys - 1;
+        }
+    }
+
     /// Adds a lease or member ID, in the hexadecimal form of the command line.
-    fn id(&mut self, name: &str, id: impl std::fmt::LowerHex) -> &mut Self {
+    pub fn id(&mut self, name: &str, id: impl std::fmt::LowerHex) -> &mut Self {
         self.plain(name, format_args!("{id:x}"))
     }
 
     pub fn into_line(mut self) -> Vec<u8> {
+        if let omitted @ 1.. = self.omitted_keys {
+            self.literal("omittedKeys", omitted);
+        }
         if self.is_truncated {
             self.literal("truncated", true);
         }
@@ -107,19 +125,21 @@ impl JsonObject {
     }
 }
 
-/// Adds the keys of `txn`. `outer` is the branch of the outermost transaction that contains it.
-fn add_txn<'a>(txn: &pb::TxnRequest, outer: Option<&str>, out: &'a mut JsonObject) -> &'a mut JsonObject {
-    for compare in &txn.compare {
+/// Adds the writes of `txn`, or its other operations. `outer` is the path of branches that leads to `txn`.
+fn add_txn<'a>(txn: &pb::TxnRequest, outer: Option<&str>, adds_writes: bool, out: &'a mut JsonObject) -> &'a mut JsonObject {
+    for compare in txn.compare.iter().filter(|_| !adds_writes) {
         out.access("compare", &compare.key, &compare.range_end, outer);
     }
-    for (branch, operations) in [("success", &txn.success), ("failure", &txn.failure)] {
-        let branch = outer.or(Some(branch));
+    for (name, operations) in [("success", &txn.success), ("failure", &txn.failure)] {
+        let path = outer.map(|outer| format!("{outer}/{name}"));
+        let branch = Some(path.as_deref().unwrap_or(name));
         for request in operations.iter().filter_map(|operation| operation.request.as_ref()) {
             match request {
-                Request::RequestRange(range) => out.access("get", &range.key, &range.range_end, branch),
-                Request::RequestPut(put) => out.access("put", &put.key, &[], branch),
-                Request::RequestDeleteRange(delete) => out.access("delete", &delete.key, &delete.range_end, branch),
-                Request::RequestTxn(nested) => add_txn(nested, branch, out),
+                Request::RequestRange(range) if !adds_writes => out.access("get", &range.key, &range.range_end, branch),
+                Request::RequestPut(put) if adds_writes => out.access("put", &put.key, &[], branch),
+                Request::RequestDeleteRange(delete) if adds_writes => out.access("delete", &delete.key, &delete.range_end, branch),
+                Request::RequestTxn(nested) => add_txn(nested, branch, adds_writes, out),
+                _ => continue,
             };
         }
     }
@@ -139,7 +159,8 @@ pub(super) fn describe(request: &dyn Any, out: &mut JsonObject) {
     let leader_key = |leader: &Option<election::LeaderKey>| leader.as_ref().map(|leader| leader.key.clone()).unwrap_or_default();
     by_type! { r:
         pb::PutRequest => out.access("put", &r.key, &[], None),
-        pb::TxnRequest => add_txn(r, None, out),
+        // Writes come first, so that reads cannot push them out of the record.
+        pb::TxnRequest => add_txn(r, None, false, add_txn(r, None, true, out)),
         pb::RangeRequest => out.access("get", &r.key, &r.range_end, None),
         pb::DeleteRangeRequest => out.access("delete", &r.key, &r.range_end, None),
         pb::WatchCreateRequest => out.access("watch", &r.key, &r.range_end, None),

@@ -62,7 +62,7 @@ fn exceeded_quota(quotas: &PrefixQuotas, store: &Store, puts: &[(pb::PutRequest,
         };
         for quota in quotas.covering(&put.key).into_iter().filter(|_| growth > 0) {
             let (_, total, lowest) = growths.entry(quota.prefix.clone()).or_insert((quota, 0, Priority::Renewal));
-            (*total, *lowest) = (*total + growth, priority(put, stored).min(*lowest));
+            (*total, *lowest) = (*total + growth, priority(store, put, stored).min(*lowest));
         }
     }
     let is_exceeded = |(quota, growth, priority): &(QuotaUsage, u64, Priority)| {

@@ -38,19 +38,33 @@ impl Priority {
 }
 
 /// Returns the priority of `put`. `stored_bytes` is the size of the key's current value.
-pub(super) fn priority(put: &pb::PutRequest, stored_bytes: Option<usize>) -> Priority {
-    let is_small_with =
-        |part: &[u8]| put.value.len() <= MAX_GROWTH_BYTES && put.key.windows(part.len()).any(|window| window == part);
+pub(super) fn priority(store: &Store, put: &pb::PutRequest, stored_bytes: Option<usize>) -> Priority {
+    let is_small = put.value.len() <= MAX_GROWTH_BYTES;
+    // A `*` in `pattern` matches one segment of the key.
+    let is_small_at = |pattern: &[&str]| {
+        let mut parts = put.key.rsplitn(pattern.len() + 1, |byte| *byte == b'/');
+        is_small
+            && pattern.iter().rev().all(|wanted| parts.next().is_some_and(|part| *wanted == "*" || part == wanted.as_bytes()))
+            && parts.next().is_some_and(|prefix| is_etcd_prefix(store, prefix))
+    };
     match stored_bytes {
-        _ if is_small_with(COMPACTION_KEY) || is_small_with(b"/masterleases/") => Priority::Renewal,
-        Some(_) if is_small_with(b"/leases/") => Priority::Renewal,
+        _ if (is_small && put.key == COMPACTION_KEY) || is_small_at(&["masterleases", "*"]) => Priority::Renewal,
+        Some(_) if is_small_at(&["leases", "*", "*"]) => Priority::Renewal,
         Some(bytes) if put.value.len() <= bytes => Priority::NoGrowth,
         Some(bytes) if put.value.len() <= bytes + MAX_GROWTH_BYTES => Priority::SmallGrowth,
         // An API server creates its own Lease when it starts.
-        None if is_small_with(b"/leases/kube-system/") => Priority::NoGrowth,
-        None if is_small_with(b"/leases/") => Priority::SmallGrowth,
+        None if is_small_at(&["leases", "kube-system", "*"]) => Priority::NoGrowth,
+        None if is_small_at(&["leases", "*", "*"]) => Priority::SmallGrowth,
         _ => Priority::Growth,
     }
+}
+
+/// Returns true if `prefix` is an API server's `--etcd-prefix`, and not a resource under one.
+fn is_etcd_prefix(store: &Store, prefix: &[u8]) -> bool {
+    // No choice of a namespace and a name can produce this key under a resource.
+    let service = [prefix, b"/services/specs/default/kubernetes"].concat().into();
+    !prefix.iter().skip(1).any(|byte| *byte == b'/')
+        || store.range(&entry::Range { key: service, count_only: true, ..Default::default() }).is_ok_and(|found| found.count > 0)
 }
 
 pub(super) fn stored_bytes(store: &Store, put: &pb::PutRequest) -> Option<usize> {
@@ -86,7 +100,7 @@ impl ApiContext {
         let keys: Vec<(&[u8], &[u8])> = puts.iter().map(|put| (&put.key[..], &[][..])).collect();
         let mut lowest = Priority::Growth;
         if puts.len() <= MAX_PUTS && self.allow_reads(caller, keys).await.is_ok() {
-            lowest = puts.iter().map(|put| priority(put, stored_bytes(store, put))).min().unwrap_or(Priority::Renewal);
+            lowest = puts.iter().map(|put| priority(store, put, stored_bytes(store, put))).min().unwrap_or(Priority::Renewal);
         }
         let (limit, began) = (lowest.limit(quota), Instant::now());
         while store.quota_usage().saturating_add(cost) >= limit {
@@ -108,6 +122,11 @@ mod tests {
 
     #[test]
     fn renewals_rank_above_updates_and_updates_above_growth() {
+        let policy = crate::mvcc::FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false };
+        let store = Store::open(std::sync::Arc::new(crate::engine::MemEngine::new()), policy).unwrap();
+        let mut write = store.write();
+        write.put(b"/tenants/a/services/specs/default/kubernetes", b"", 0).unwrap();
+        write.finish();
         for (key, bytes, stored, expected) in [
             ("compact_rev_key", 5, None, Priority::Renewal),
             ("/registry/masterleases/10.0.0.1", 150, None, Priority::Renewal),
@@ -119,9 +138,15 @@ mod tests {
             ("/registry/pods/a/p", 94_097, Some(90_000), Priority::Growth),
             ("/registry/leases/a/large", 90_000, Some(500), Priority::Growth),
             ("/registry/pods/a/q", 10, None, Priority::Growth),
+            ("/tenants/a/masterleases/10.0.0.1", 150, None, Priority::Renewal),
+            ("/tenants/a/leases/kube-node-lease/n1", 510, Some(500), Priority::Renewal),
+            ("/registry/configmaps/masterleases/10.0.0.1", 150, None, Priority::Growth),
+            ("/registry/configmaps/leases/x", 150, None, Priority::Growth),
+            ("/registry/example.com/leases/kube-system/x", 150, None, Priority::Growth),
+            ("/registry/roles/a/compact_rev_key", 150, None, Priority::Growth),
         ] {
             let put = pb::PutRequest { key: key.into(), value: vec![0; bytes].into(), ..Default::default() };
-            assert_eq!(priority(&put, stored), expected, "{key} {bytes}");
+            assert_eq!(priority(&store, &put, stored), expected, "{key} {bytes}");
         }
     }
 }

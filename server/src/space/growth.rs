@@ -104,7 +104,7 @@ fn read_revision(store: &Store, revision: i64, is_history_freed: bool) -> Result
     let page = store.history(Revision::new(revision, 0), revision, MAX_SAMPLE_BYTES)?.ok_or(ReadError::Compacted)?;
     let growth = |row| {
         let change = Change::decode(row)?;
-        let bytes = if is_history_freed { change.live_bytes - change.replaced_bytes(store)? } else { row_bytes(&row.kv) };
+        let bytes = if is_history_freed { change.live_bytes - change.replaced_bytes(store, None)? } else { row_bytes(&row.kv) };
         Ok((change.kv.key, bytes))
     };
     page.rows.iter().map(growth).collect()

@@ -17,7 +17,7 @@ use quorate_proto::mvccpb::KeyValue;
 
 pub use self::growth::{Forecast, Growth};
 pub use self::prefix_usage::{PrefixQuotas, QuotaUsage};
-use crate::mvcc::{HistoryRow, ReadError, Store};
+use crate::mvcc::{HistoryRow, ReadError, ReadHold, Store};
 
 /// The interval for reloading the quota file and for sampling the growth.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -48,11 +48,11 @@ impl Change {
     }
 
     /// Returns the size of the version that this change replaced, or `Compacted` if it is gone.
-    fn replaced_bytes(&self, store: &Store) -> Result<i64, ReadError> {
+    fn replaced_bytes(&self, store: &Store, hold: Option<&ReadHold>) -> Result<i64, ReadError> {
         if self.kv.version == 1 {
             return Ok(0);
         }
-        store.previous(&self.kv.key, self.revision, None)?.map(|kv| row_bytes(&kv.0)).ok_or(ReadError::Compacted)
+        store.previous(&self.kv.key, self.revision, hold)?.map(|kv| row_bytes(&kv.0)).ok_or(ReadError::Compacted)
     }
 }
 

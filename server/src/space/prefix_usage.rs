@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::quota_file::Rules;
 use super::{Change, row_bytes};
-use crate::mvcc::{ReadError, Store};
+use crate::mvcc::{HistoryRow, ReadError, ReadHold, Store};
 use crate::types::{KeyRange, Revision};
 
 const PAGE_BYTES: usize = 1 << 20;
@@ -80,6 +80,8 @@ impl Count {
 #[derive(Default)]
 struct Counter {
     revision: i64,
+    /// Keeps the changes after `revision` readable through a compaction, which would otherwise force a recount.
+    hold: Option<ReadHold>,
     /// One for each quota of the table.
     counts: Vec<Count>,
 }
@@ -190,24 +192,23 @@ impl Counter {
     fn apply_changes(&mut self, table: &Table, store: &Store) -> Result<(), ReadError> {
         let (from, to) = (self.revision, store.revision());
         self.revision = to;
+        let hold = std::mem::replace(&mut self.hold, (!table.quotas.is_empty()).then(|| store.hold_for_reading(to)));
         let is_started = |(quota, count): (&Quota, &Count)| count.uncounted_from.as_ref() != Some(&quota.prefix);
         if from == to || !table.quotas.iter().zip(&self.counts).any(is_started) {
             return Ok(());
         }
         let mut next = Revision::new(from + 1, 0);
         loop {
-            let page = store.history(next, to, PAGE_BYTES)?.ok_or(ReadError::Compacted)?;
+            let page = store.events(next, to, PAGE_BYTES)?;
             // The first change of each key, with the size that its last change left.
             let mut changes: BTreeMap<Bytes, Change> = BTreeMap::new();
-            for row in &page.rows {
-                let change = Change::decode(row)?;
-                if table.covering(&change.kv.key).next().is_some() {
-                    let live_bytes = change.live_bytes;
-                    changes.entry(change.kv.key.clone()).or_insert(change).live_bytes = live_bytes;
-                }
+            for event in page.events.into_iter().filter(|event| table.covering(&event.key).next().is_some()) {
+                let change = Change::decode(&HistoryRow { revision: event.revision, tombstone: event.delete, kv: event.kv.0 })?;
+                let live_bytes = change.live_bytes;
+                changes.entry(event.key).or_insert(change).live_bytes = live_bytes;
             }
             for (key, change) in &changes {
-                let growth = change.live_bytes - change.replaced_bytes(store)?;
+                let growth = change.live_bytes - change.replaced_bytes(store, hold.as_ref())?;
                 for at in table.covering(key) {
                     let count = &mut self.counts[at];
                     if count.uncounted_from.as_ref().is_none_or(|uncounted| key < uncounted) {
@@ -215,13 +216,11 @@ impl Counter {
                     }
                 }
             }
-            match page.rows.last() {
-                Some(last) if page.more => next = Revision::new(last.revision.main, last.revision.sub + 1),
-                _ => break,
+            match page.next {
+                Some(position) => next = position,
+                None => return if from > to { Err(ReadError::Compacted) } else { Ok(()) },
             }
         }
-        // A snapshot or an import may have skipped revisions.
-        if from > to || from < store.compact_revision() { Err(ReadError::Compacted) } else { Ok(()) }
     }
 
     fn count_page(&mut self, table: &Table, store: &Store) -> Result<(), ReadError> {

@@ -64,6 +64,20 @@ fn usage_matches_du_through_writes_compactions_and_rule_changes() {
 }
 
 #[test]
+fn compactions_do_not_interrupt_the_count() {
+    let (store, quotas) = (store(), PrefixQuotas::default());
+    quotas.set_rules(Rules::from([("/a/".into(), 1), ("/z/".into(), 1)]));
+    while quotas.count_next_page(&store) {}
+    for round in 0..10 {
+        put(&store, &format!("/z/{}", round % 4), 100 * round);
+        put(&store, "/other", 1);
+        store.compact(store.revision()).unwrap();
+        quotas.catch_up(&store);
+        assert_eq!(quotas.all()[1].usage, du(&store, b"/z/"), "round {round}");
+    }
+}
+
+#[test]
 fn uncounted_writes_leave_the_fast_path() {
     let (store, quotas) = (store(), PrefixQuotas::default());
     quotas.set_rules(Rules::from([("/a/".into(), 10_000), ("/a/b/".into(), 1000), ("/a/c/".into(), 1)]));
