@@ -15,7 +15,8 @@ use serde_json::{Map, Value};
 use super::cluster::{NameReference, Resources};
 use super::rules::{any_object, any_objects};
 
-/// A place for backups, described once.
+/// Location and settings of the backup store. Set exactly one of `s3`, `gcs`, `azure`, `volume` and
+/// `volumeSnapshot`.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "quorate.io",
@@ -25,8 +26,6 @@ use super::rules::{any_object, any_objects};
     shortname = "qbstore",
     category = "quorate",
     namespaced,
-/// Location and settings of the backup store. Set exactly one of `s3`, `gcs`, `azure`, `volume` and
-/// `volumeSnapshot`.
     status = "StoreStatus",
     derive = "PartialEq",
     doc = "A storage location for backups of Quorate clusters.",

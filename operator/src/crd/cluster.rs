@@ -20,7 +20,7 @@ use super::status::ClusterStatus;
 pub use super::tls::{BundleReference, IssuerReference, TlsMode, TlsSecrets, TlsSpec};
 pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, UpdateWindow};
 
-/// A Quorate cluster: a replicated key-value store that implements etcd's v3 API.
+/// Desired state of the cluster.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "quorate.io",
@@ -30,7 +30,6 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
     shortname = "qc",
     category = "quorate",
     namespaced,
-/// Desired state of the cluster.
     status = "ClusterStatus",
     derive = "PartialEq",
     derive = "Default",

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::{NameReference, RestoreSource};
 use super::task::{OldVolumes, RetainedVolume};
 
-/// Replaces a cluster's data by a backup.
+/// Replaces a cluster's data with a backup.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "quorate.io",
@@ -21,7 +21,6 @@ use super::task::{OldVolumes, RetainedVolume};
     shortname = "qrestore",
     category = "quorate",
     namespaced,
-/// Replaces a cluster's data with a backup.
     status = "RestoreStatus",
     derive = "PartialEq",
     doc = "Replaces a Quorate cluster's data with a backup. The cluster keeps its name, Services, certificates and spec. Deleting this object before the cluster serves the restored data reverts to the old data.",

@@ -29,6 +29,8 @@ const alarm = "(the members show a no-space alarm)"
 func (r *recording) expect(t *testing.T, state string, fires []string, may ...string) {
 	t.Helper()
 	found := r.firing(t)
+	// A member forecasts in real time, in which these tests write much faster than in the recording's time.
+	may = append(may, "QuorateQuotaExhaustion")
 	sure := slices.DeleteFunc(slices.Clone(found), func(name string) bool { return slices.Contains(may, name) })
 	slices.Sort(fires)
 	if !slices.Equal(sure, fires) {
