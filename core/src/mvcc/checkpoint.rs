@@ -6,6 +6,7 @@
 
 use super::interval_counts::IntervalCounts;
 use super::memtable::{Memtable, Row};
+use super::old_versions::OldVersions;
 use super::read::corrupt;
 use super::{StoreVersion, row_usage};
 use crate::engine::schema::latest::Latest;
@@ -118,6 +119,7 @@ impl StoreVersion {
     fn walk_with(&self, delta: &Memtable, range: &KeyRange, visit: &mut dyn FnMut(&[u8]) -> bool) -> Result<(), EngineError> {
         let upper = range.upper();
         let mut cursor = self.base.passing_cursor(ColumnFamilyId::Latest, &range.start, upper.as_deref())?;
+        let mut old_versions = OldVersions::new(self.base.as_ref(), upper.as_deref().map(Cow::from));
         let mut changed =
             delta.newest_rows(&range.start).take_while(|row| upper.as_ref().is_none_or(|upper| row.key < upper)).peekable();
         loop {
@@ -126,7 +128,7 @@ impl StoreVersion {
                 (Some(row), _) => (&row.key[..], !row.tombstone),
                 (None, Some((key, row))) => {
                     let latest = Latest::decode(row).ok_or_else(|| corrupt("latest", key))?;
-                    (key, self.resolve(key, latest, delta.revision())?.is_some_and(|found| !found.tombstone))
+                    (key, self.resolve(key, latest, delta.revision(), &mut old_versions)?.is_some_and(|found| !found.tombstone))
                 }
                 (None, None) => return Ok(()),
             };

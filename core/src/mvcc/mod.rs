@@ -29,6 +29,7 @@ mod key_hash;
 mod kv_cache;
 mod memtable;
 mod meta_changes;
+mod old_versions;
 mod range;
 mod read;
 mod read_hold;

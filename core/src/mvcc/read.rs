@@ -1,8 +1,9 @@
 //! Point reads: one key as of a revision, and rows of the `sys` family.
 
 use super::key_hash::Hashed;
+use super::old_versions::OldVersions;
 use super::{ReadError, ReadHold, StoreVersion, VersionRef};
-use crate::engine::schema::{hist, latest::Latest, log};
+use crate::engine::schema::{latest::Latest, log};
 use crate::engine::{ColumnFamilyId, EngineError};
 use crate::env::mutation::{self, Mutation};
 use crate::env::paths::{self, Path};
@@ -67,11 +68,17 @@ impl StoreVersion {
     fn base_at(&self, key: &[u8], at: i64) -> Result<Option<VersionRef>, EngineError> {
         let Some(row) = self.base.get(ColumnFamilyId::Latest, key)? else { return Ok(None) };
         let row = Latest::decode(&row).ok_or_else(|| corrupt("latest", key))?;
-        self.resolve(key, row, at)
+        self.resolve(key, row, at, &mut OldVersions::new(self.base.as_ref(), Some(key.into())))
     }
 
     /// The version at or before `at`, given the newest durable one.
-    pub(super) fn resolve(&self, key: &[u8], row: Latest, at: i64) -> Result<Option<VersionRef>, EngineError> {
+    pub(super) fn resolve(
+        &self,
+        key: &[u8],
+        row: Latest,
+        at: i64,
+        old_versions: &mut OldVersions<'_>,
+    ) -> Result<Option<VersionRef>, EngineError> {
         // After a crash the durable rows may be ahead of the revision that the replayed log has reached. A request must not see what
         // it is about to write as what was there before it.
         let at = at.min(self.revision());
@@ -79,11 +86,7 @@ impl StoreVersion {
             let numbers = Some((row.create, row.version, row.lease));
             return Ok(Some(VersionRef { rev: row.rev, tombstone: row.tombstone, numbers, kv: None }));
         }
-        let cursor = self.base.cursor(ColumnFamilyId::Hist, &hist::seek_key(key, at), Some(&hist::upper(key)))?;
-        let Some((k, v)) = cursor.row() else {
-            return Ok(None);
-        };
-        let (_, old) = hist::parse(k, v).ok_or_else(|| corrupt("hist", key))?;
+        let Some(old) = old_versions.find(key, at)? else { return Ok(None) };
         // What superseded it has no row any more: it was a deletion, and a sweep that has not come as far as this row removed it.
         if old.next.main <= at && !mutation::is(Mutation::HalfSweptRead) {
             return Ok(None);

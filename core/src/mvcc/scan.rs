@@ -3,6 +3,7 @@
 //! The deltas are read in chunks of keys, each under a short lock, so that a long walk never holds up the writer. A durable cursor
 //! sees the rows as they were when it was made; when a delta was dropped since (its rows are durable now), the cursor is made anew.
 
+use super::old_versions::OldVersions;
 use super::read::corrupt;
 use super::{StoreVersion, VersionRef};
 use crate::engine::schema::latest::Latest;
@@ -21,7 +22,7 @@ pub(super) struct Scan<'a> {
     /// Every key before this one has been given out.
     from: Vec<u8>,
     upper: Option<Bytes>,
-    cursor: Option<Box<dyn Cursor + 'a>>,
+    cursor: Option<(Box<dyn Cursor + 'a>, OldVersions<'a>)>,
     dropped: u64,
     chunk: VecDeque<(Bytes, VersionRef)>,
     chunk_size: usize,
@@ -85,7 +86,8 @@ impl<'a> Scan<'a> {
         rows.dedup_by(|(a, _), (b, _)| a == b);
         self.chunk = rows.into_iter().take_while(|(k, _)| bound.as_ref().is_none_or(|b| k < b)).collect();
         if self.cursor.is_none() || self.dropped != dropped {
-            self.cursor = Some(self.store.base.cursor(ColumnFamilyId::Latest, &self.from, upper)?);
+            let old_versions = OldVersions::new(self.store.base.as_ref(), upper.map(|upper| upper.to_vec().into()));
+            self.cursor = Some((self.store.base.cursor(ColumnFamilyId::Latest, &self.from, upper)?, old_versions));
             self.dropped = dropped;
         }
         Ok(bound)
@@ -93,7 +95,7 @@ impl<'a> Scan<'a> {
 
     /// Walks both sources up to `bound`; false when `visit` wants no more.
     fn merge(&mut self, bound: Option<&[u8]>, visit: &mut impl FnMut(&[u8], VersionRef) -> bool) -> Result<bool, EngineError> {
-        let cursor = self.cursor.as_mut().expect("fill made a cursor");
+        let (cursor, old_versions) = self.cursor.as_mut().expect("fill made a cursor");
         loop {
             let row = cursor.row().filter(|(k, _)| bound.is_none_or(|b| *k < b));
             let newer = self.chunk.front();
@@ -115,7 +117,7 @@ impl<'a> Scan<'a> {
             }
             let (key, value) = row.expect("one of the two is there");
             let latest = Latest::decode(value).ok_or_else(|| corrupt("latest", key))?;
-            if let Some(found) = self.store.resolve(key, latest, self.at)?
+            if let Some(found) = self.store.resolve(key, latest, self.at, old_versions)?
                 && !found.tombstone
                 && !visit(key, found)
             {
