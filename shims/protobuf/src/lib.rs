@@ -4,7 +4,7 @@
 //! Invariant: nothing here knows a message type or keeps state; the wire format is prost's alone.
 //! Left out on purpose: reflection, descriptors, streams, generated code. A crate that needs any of those does not
 //! compile against this one, which is how the real `protobuf` 2 is kept out of the tree
-//! (ARCHITECTURE.md, "Design decisions").
+//! (docs/design-notes.md).
 
 use std::fmt;
 

@@ -7,7 +7,7 @@
 //! - payloads (`data`, `context`) are [`bytes::Bytes`]: cloning an entry counts a reference and copies no payload;
 //! - fields are encoded in order of their numbers, and numbers in `ConfState` are packed, as proto3 writes them.
 //!
-//! Left to others: when a message is sent, stored or limited. Why it exists: ARCHITECTURE.md, "Design decisions".
+//! Left to others: when a message is sent, stored or limited. Why it exists: docs/design-notes.md.
 
 pub mod eraftpb;
 
