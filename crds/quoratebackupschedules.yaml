@@ -43,35 +43,39 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: When backups of a Quorate cluster are made, and how many are kept.
+        description: A schedule and retention policy for backups of a Quorate cluster.
         properties:
           spec:
             description: When to take backups, and how many to keep.
             properties:
               clusterRef:
-                description: The QuorateCluster, of this namespace.
+                description: The QuorateCluster in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     minLength: 1
                     type: string
                 required:
                 - name
                 type: object
               deltas:
-                description: 'Deprecated: use incremental, which wins.'
+                description: 'Deprecated: use incremental, which takes precedence.'
                 nullable: true
                 properties:
                   interval:
                     default: 5s
-                    description: How often changes are written, which is the most that can be lost. Seconds or minutes.
+                    description: |-
+                      Interval at which the backup agent uploads changes, in seconds or minutes, such as 5s or 1m.
+                      Changes since the last upload can be lost. Default: 5s.
                     maxLength: 5
                     type: string
                     x-kubernetes-validations:
                     - message: an interval is a number and s or m, such as 5s
                       rule: self.matches('^[1-9][0-9]{0,2}(s|m)$')
                   keepFor:
-                    description: 'How far back any point in time can be restored, such as 7d. Before that, only full backups can. Default: back to the oldest full backup.'
+                    description: |-
+                      How long point-in-time restores remain possible, such as 7d. Older states can be restored
+                      only from full backups. Default: back to the oldest full backup.
                     maxLength: 16
                     nullable: true
                     type: string
@@ -85,14 +89,18 @@ spec:
                 properties:
                   interval:
                     default: 5s
-                    description: How often changes are written, which is the most that can be lost. Seconds or minutes.
+                    description: |-
+                      Interval at which the backup agent uploads changes, in seconds or minutes, such as 5s or 1m.
+                      Changes since the last upload can be lost. Default: 5s.
                     maxLength: 5
                     type: string
                     x-kubernetes-validations:
                     - message: an interval is a number and s or m, such as 5s
                       rule: self.matches('^[1-9][0-9]{0,2}(s|m)$')
                   keepFor:
-                    description: 'How far back any point in time can be restored, such as 7d. Before that, only full backups can. Default: back to the oldest full backup.'
+                    description: |-
+                      How long point-in-time restores remain possible, such as 7d. Older states can be restored
+                      only from full backups. Default: back to the oldest full backup.
                     maxLength: 16
                     nullable: true
                     type: string
@@ -101,7 +109,9 @@ spec:
                       rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
                 type: object
               keepDaily:
-                description: Of how many days to keep the newest successful backup. Days without one do not count.
+                description: |-
+                  Number of days for which to keep the day's newest successful backup. Days without a backup
+                  do not count. Default: no daily rule.
                 format: int32
                 maximum: 10000.0
                 minimum: 1.0
@@ -109,8 +119,8 @@ spec:
                 type: integer
               keepFor:
                 description: |-
-                  How long to keep successful backups of this schedule, such as 12h or 30d. A backup stays if any of the keep rules keeps it; the newest
-                  one always does.
+                  How long to keep successful backups, such as 12h or 30d. A backup is kept if any keep rule
+                  matches it, and the newest backup is always kept. Default: no rule by age.
                 maxLength: 16
                 nullable: true
                 type: string
@@ -119,40 +129,47 @@ spec:
                   rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
               keepLast:
                 description: |-
-                  How many successful backups of this schedule to keep, in the store and as resources. Older ones are deleted after a newer one
-                  succeeded, together with their incremental backups. The newest verified one is always kept, and one whose verification failed does
-                  not count. Five failed ones are kept as resources. Default: all.
+                  Number of most recent successful backups to keep. After a successful backup, the operator
+                  deletes older QuorateBackups with their data and incremental backups. It always keeps the
+                  newest verified backup and the last five failed QuorateBackups. Backups that failed
+                  verification do not count. Default: all backups are kept if no keep rule is set.
                 format: int32
                 maximum: 10000.0
                 minimum: 1.0
                 nullable: true
                 type: integer
               keepMonthly:
-                description: The same for months.
+                description: |-
+                  Number of months for which to keep the month's newest successful backup. Default: no monthly
+                  rule.
                 format: int32
                 maximum: 10000.0
                 minimum: 1.0
                 nullable: true
                 type: integer
               keepWeekly:
-                description: The same for weeks, which begin on Mondays.
+                description: |-
+                  Number of weeks for which to keep the week's newest successful backup. Weeks start on
+                  Monday. Default: no weekly rule.
                 format: int32
                 maximum: 10000.0
                 minimum: 1.0
                 nullable: true
                 type: integer
               schedule:
-                description: 'Five fields as in crontab: minute, hour, day of month, month, day of week. Backups of one schedule never overlap.'
+                description: |-
+                  Cron schedule with five fields (minute, hour, day of month, month, day of week), or a macro
+                  such as @daily. Backups of one schedule never overlap.
                 maxLength: 128
                 type: string
                 x-kubernetes-validations:
                 - message: a schedule is five fields as in crontab, such as 0 3 * * *, or a macro such as @daily
                   rule: self.matches('^[[:space:]]*(@yearly|@annually|@monthly|@weekly|@daily|@midnight|@hourly|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
               storeRef:
-                description: The QuorateBackupStore, of this namespace.
+                description: The QuorateBackupStore in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     minLength: 1
                     type: string
                 required:
@@ -160,10 +177,10 @@ spec:
                 type: object
               suspend:
                 default: false
-                description: 'True: no new backups are started.'
+                description: 'If true, the schedule starts no new backups. Default: false.'
                 type: boolean
               timeZone:
-                description: 'The time zone of this schedule, of the verification schedule and of the days that keepDaily means, such as Europe/Berlin. Default: UTC.'
+                description: 'Time zone of the schedules and retention rules, such as Europe/Berlin. Default: UTC.'
                 maxLength: 64
                 minLength: 1
                 nullable: true
@@ -183,7 +200,7 @@ spec:
                     nullable: true
                     type: integer
                   schedule:
-                    description: 'Verify the newest backup at these times: five fields as in crontab.'
+                    description: 'Cron schedule on which to verify the newest backup. Default: none.'
                     maxLength: 128
                     nullable: true
                     type: string
@@ -204,9 +221,8 @@ spec:
             properties:
               conditions:
                 description: |-
-                  Valid: False if the schedule is invalid. ContinuousBackup, with incremental backups: False if changes are not copied to the store;
-                  also set under its old name Flowing. Verified, with verification: result for the newest backup to verify. Pruned, with keepLast or
-                  incremental backups: False if old backups cannot be deleted.
+                  Conditions Ready, Stalled and Valid. Depending on the spec, also ContinuousBackup
+                  (deprecated name: Flowing), Verified and Pruned.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -246,17 +262,17 @@ spec:
                 nullable: true
                 properties:
                   coveredUntil:
-                    description: All writes acknowledged before this time are in the store.
+                    description: All writes acknowledged before this time are in the backup store.
                     format: date-time
                     nullable: true
                     type: string
                   revision:
-                    description: Up to this one.
+                    description: Newest revision in the backup store.
                     format: int64
                     nullable: true
                     type: integer
                   sinceRevision:
-                    description: Without a gap from this revision on.
+                    description: First revision of the range that the backups cover without a gap.
                     format: int64
                     nullable: true
                     type: integer
@@ -266,17 +282,17 @@ spec:
                 nullable: true
                 properties:
                   coveredUntil:
-                    description: All writes acknowledged before this time are in the store.
+                    description: All writes acknowledged before this time are in the backup store.
                     format: date-time
                     nullable: true
                     type: string
                   revision:
-                    description: Up to this one.
+                    description: Newest revision in the backup store.
                     format: int64
                     nullable: true
                     type: integer
                   sinceRevision:
-                    description: Without a gap from this revision on.
+                    description: First revision of the range that the backups cover without a gap.
                     format: int64
                     nullable: true
                     type: integer
@@ -292,11 +308,11 @@ spec:
                 nullable: true
                 type: string
               lastSuccess:
-                description: The newest backup that succeeded.
+                description: Name of the newest successful QuorateBackup.
                 nullable: true
                 type: string
               lastSuccessAt:
-                description: When it completed.
+                description: Completion time of the newest successful backup.
                 format: date-time
                 nullable: true
                 type: string

@@ -42,20 +42,22 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A place for backups of Quorate clusters.
+        description: A storage location for backups of Quorate clusters.
         properties:
           spec:
-            description: A place for backups, described once.
+            description: |-
+              Location and settings of the backup store. Set exactly one of `s3`, `gcs`, `azure`, `volume` and
+              `volumeSnapshot`.
             properties:
               azure:
                 description: A container of Azure Blob Storage.
                 nullable: true
                 properties:
                   account:
-                    description: The storage account.
+                    description: Name of the storage account.
                     type: string
                   container:
-                    description: The container.
+                    description: Name of the container.
                     type: string
                   credentialsSecretRef:
                     description: |-
@@ -64,20 +66,20 @@ spec:
                     nullable: true
                     properties:
                       name:
-                        description: Its name.
+                        description: Name of the referenced object.
                         type: string
                     required:
                     - name
                     type: object
                   endpoint:
-                    description: URL of a service other than Azure's. An http URL is accepted.
+                    description: 'HTTP or HTTPS URL of a compatible service. Default: Azure Blob Storage.'
                     nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: an endpoint begins with https:// or http://
                       rule: self.matches('(?i)^(https?://|$)')
                   prefix:
-                    description: Prefix of all objects, without slashes at either end.
+                    description: 'Prefix of all object names, without a leading or trailing slash. Default: none.'
                     nullable: true
                     type: string
                 required:
@@ -85,7 +87,9 @@ spec:
                 - container
                 type: object
               encryption:
-                description: Encrypt new backups. Backups contain all data of the cluster, including Kubernetes Secrets.
+                description: |-
+                  Encrypt new backups. Backups contain all data of the cluster, including Kubernetes Secrets.
+                  Default: no encryption.
                 nullable: true
                 properties:
                   secretRef:
@@ -94,7 +98,7 @@ spec:
                       the same Secret: all entries are tried for decryption. Without the key the data cannot be recovered.
                     properties:
                       name:
-                        description: Its name.
+                        description: Name of the referenced object.
                         type: string
                     required:
                     - name
@@ -107,7 +111,7 @@ spec:
                 nullable: true
                 properties:
                   bucket:
-                    description: Its name.
+                    description: Name of the bucket.
                     type: string
                   credentialsSecretRef:
                     description: |-
@@ -116,20 +120,20 @@ spec:
                     nullable: true
                     properties:
                       name:
-                        description: Its name.
+                        description: Name of the referenced object.
                         type: string
                     required:
                     - name
                     type: object
                   endpoint:
-                    description: URL of a service other than Google's. An http URL is accepted.
+                    description: 'HTTP or HTTPS URL of a compatible service. Default: Google Cloud Storage.'
                     nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: an endpoint begins with https:// or http://
                       rule: self.matches('(?i)^(https?://|$)')
                   prefix:
-                    description: Prefix of all objects, without slashes at either end.
+                    description: 'Prefix of all object names, without a leading or trailing slash. Default: none.'
                     nullable: true
                     type: string
                 required:
@@ -142,10 +146,10 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations.
+                    description: 'Annotations of the pods. Default: none.'
                     type: object
                   env:
-                    description: Environment, such as HTTPS_PROXY.
+                    description: 'Environment variables, such as HTTPS_PROXY. Default: none.'
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -154,33 +158,36 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels; the operator's own win.
+                    description: 'Labels of the pods. The operator''s own take precedence. Default: none.'
                     type: object
                   overrides:
                     description: |-
-                      A patch of the pod's spec, merged like the cluster's `pod.overrides`, such as `{nodeSelector: {disk: large}}`. A pod that restores to a member's volume still runs
-                      where the member may.
+                      A patch of the pod spec, such as `{nodeSelector: {disk: large}}`, merged like the cluster's
+                      `pod.overrides`. A pod that restores to a member's volume keeps that member's placement.
+                      Default: none.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   resources:
                     default: {}
                     description: |-
-                      CPU and memory. Default: requests of 50m and 128Mi, no limits. A pod that restores to a member's volume requests at least what the
-                      member does.
+                      CPU and memory of the pods. A pod that restores to a member's volume requests at least as
+                      much as the member.
                     properties:
                       limits:
                         additionalProperties:
                           maxLength: 32
                           pattern: ^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
-                        description: 'Limits. Default: none.'
+                        description: 'Resource limits, as quantities. Default: none.'
                         type: object
                       requests:
                         additionalProperties:
                           maxLength: 32
                           pattern: ^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
-                        description: 'Requests. Default: 100m of cpu and 256Mi of memory.'
+                        description: |-
+                          Resource requests, as quantities. Default: 100m CPU and 256Mi memory for a member; 50m CPU
+                          and 128Mi memory for a backup pod.
                         type: object
                     type: object
                     x-kubernetes-validations:
@@ -189,23 +196,26 @@ spec:
                     - message: the request of memory exceeds its limit
                       rule: '!(has(self.requests) && has(self.requests.memory) && has(self.limits) && has(self.limits.memory)) || (type(self.requests[''memory'']) == string ? quantity(self.requests[''memory'']) : quantity(''0'').add(int(self.requests[''memory'']))).compareTo((type(self.limits[''memory'']) == string ? quantity(self.limits[''memory'']) : quantity(''0'').add(int(self.limits[''memory''])))) <= 0'
                   scratch:
-                    description: 'Scratch volume for verification, which needs twice the backup''s size. Default: on the node''s own disk.'
+                    description: |-
+                      Scratch volume for verification, which needs twice the backup's size. Default: the node's
+                      disk.
                     nullable: true
                     properties:
                       storageClassName:
-                        description: 'Its storage class. Default: the cluster''s.'
+                        description: 'Storage class of the scratch volume. Default: the default StorageClass.'
                         nullable: true
                         type: string
                     type: object
                 type: object
               s3:
-                description: A bucket of a service that speaks the S3 protocol.
+                description: A bucket of Amazon S3 or an S3-compatible service.
                 nullable: true
                 properties:
                   addressing:
                     description: |-
-                      Addressing style: `Path` (`https://HOST/BUCKET`, the default) or `VirtualHost` (`https://BUCKET.HOST`), which services such as
-                      Alibaba's and Huawei's require. The endpoint may include the bucket or not.
+                      Addressing style: `Path` (`https://HOST/BUCKET`) or `VirtualHost` (`https://BUCKET.HOST`).
+                      Services such as Alibaba's and Huawei's require `VirtualHost`. The endpoint may include the
+                      bucket. Default: Path.
                     enum:
                     - Path
                     - VirtualHost
@@ -213,7 +223,7 @@ spec:
                     nullable: true
                     type: string
                   bucket:
-                    description: Its name.
+                    description: Name of the bucket.
                     type: string
                   checksum:
                     description: |-
@@ -232,13 +242,13 @@ spec:
                     nullable: true
                     properties:
                       name:
-                        description: Its name.
+                        description: Name of the referenced object.
                         type: string
                     required:
                     - name
                     type: object
                   endpoint:
-                    description: URL of a service other than Amazon's. An http URL is accepted.
+                    description: 'HTTP or HTTPS URL of an S3-compatible service. Default: Amazon S3.'
                     nullable: true
                     type: string
                     x-kubernetes-validations:
@@ -249,7 +259,7 @@ spec:
                     nullable: true
                     type: string
                   prefix:
-                    description: Prefix of all objects, without slashes at either end.
+                    description: 'Prefix of all object names, without a leading or trailing slash. Default: none.'
                     nullable: true
                     type: string
                   region:
@@ -260,14 +270,16 @@ spec:
                 - bucket
                 type: object
               volume:
-                description: A volume of this namespace.
+                description: A PersistentVolumeClaim in the same namespace.
                 nullable: true
                 properties:
                   claimName:
-                    description: The PersistentVolumeClaim. Backups and restores mount it from several nodes if it allows that.
+                    description: |-
+                      Name of the PersistentVolumeClaim. Backup and restore pods mount it from several nodes if
+                      its access mode allows that.
                     type: string
                   prefix:
-                    description: Prefix of all objects, without slashes at either end.
+                    description: 'Prefix of all object names, without a leading or trailing slash. Default: none.'
                     nullable: true
                     type: string
                 required:
@@ -275,8 +287,8 @@ spec:
                 type: object
               volumeSnapshot:
                 description: |-
-                  Snapshots of a member's volume, taken by the storage provider (CSI) in seconds, whatever the size. They stay where the volumes are: keep
-                  other backups elsewhere. There are no incremental backups beside them.
+                  CSI snapshots of a member's volume. They stay in the same storage system as the volumes, so
+                  keep other backups elsewhere. This type does not support incremental backups.
                 nullable: true
                 properties:
                   className:
@@ -297,7 +309,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: 'Ready: True if the Secrets and the volume claim that the store names exist.'
+                description: Condition Ready, which is True if the referenced Secrets and PersistentVolumeClaim exist.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

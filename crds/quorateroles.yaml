@@ -28,23 +28,25 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'A role in a Quorate cluster''s store: what its users may do with which keys.'
+        description: 'A role in a Quorate cluster: a set of permissions on keys.'
         properties:
           spec:
             description: A role in a cluster's store.
             properties:
               clusterRef:
-                description: The QuorateCluster, of this namespace.
+                description: The QuorateCluster in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     minLength: 1
                     type: string
                 required:
                 - name
                 type: object
               deletionPolicy:
-                description: '`Retain` leaves it in the cluster''s data when this object is deleted, and sets no finalizer. Default: `Delete`.'
+                description: |-
+                  Whether deleting this object deletes the role from the cluster. `Retain` keeps the role and
+                  sets no finalizer. Default: Delete.
                 enum:
                 - Delete
                 - Retain
@@ -52,7 +54,7 @@ spec:
                 nullable: true
                 type: string
               name:
-                description: 'The name in the cluster''s data. Default: `metadata.name`.'
+                description: 'Name of the role in the cluster. Default: `metadata.name`.'
                 maxLength: 64
                 minLength: 1
                 nullable: true
@@ -62,30 +64,30 @@ spec:
                   rule: self != 'root'
               permissions:
                 default: []
-                description: What the role permits. Permissions that somebody grants it otherwise are revoked.
+                description: 'Permissions of the role. The operator revokes all others. Default: none.'
                 items:
-                  description: What may be done with one key or several.
+                  description: Access to a key, a key range or a prefix.
                   properties:
                     access:
-                      description: What may be done with them.
+                      description: Permitted operations on the keys.
                       enum:
                       - Read
                       - Write
                       - ReadWrite
                       type: string
                     key:
-                      description: One key; with `rangeEnd` the first of several.
+                      description: A single key, or with `rangeEnd` the first key of a range. Set either `key` or `prefix`.
                       maxLength: 1024
                       minLength: 1
                       nullable: true
                       type: string
                     prefix:
-                      description: All keys that begin with this; all keys when it is empty.
+                      description: A key prefix. An empty prefix matches all keys.
                       maxLength: 1024
                       nullable: true
                       type: string
                     rangeEnd:
-                      description: The first key after the range.
+                      description: 'Exclusive end of the range that starts at `key`. Default: only `key`.'
                       maxLength: 1024
                       minLength: 1
                       nullable: true
@@ -114,21 +116,21 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: How a role or a user stands.
+            description: Observed state of the role or user.
             nullable: true
             properties:
               certificates:
                 additionalProperties:
                   format: int64
                   type: integer
-                description: 'Of a user: the certificates that were issued and are valid. Maps each serial number to the end of its validity, in seconds since 1970.'
+                description: 'For a user: the valid certificates. Maps each serial number to its expiry, in Unix seconds.'
                 type: object
               clusterID:
-                description: The `status.clusterID` of the cluster whose store has it.
+                description: The `status.clusterID` of the cluster in which the role or user exists.
                 nullable: true
                 type: string
               conditions:
-                description: '`Ready`: the store has it as the spec says.'
+                description: Conditions Ready and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -170,8 +172,8 @@ spec:
                 type: integer
               secretName:
                 description: |-
-                  Of a user: the Secret with what it needs to connect (`endpoints`, `username`, `password`, `ca.crt`, and in `tls.mode` SelfSigned its own
-                  certificate, `tls.crt` and `tls.key`).
+                  For a user: name of the connection Secret. It contains `endpoints`, `username`, `password`
+                  and `ca.crt`. In `tls.mode` SelfSigned it also contains `tls.crt` and `tls.key`.
                 nullable: true
                 type: string
             type: object

@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -32,10 +32,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
   annotations:
     example.com/role: quorate
 
@@ -48,10 +48,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -77,10 +77,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -100,10 +100,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -121,10 +121,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -144,10 +144,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
@@ -240,10 +240,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
@@ -337,10 +337,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -360,10 +360,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -383,10 +383,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -406,10 +406,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -429,10 +429,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 spec:
   replicas: 2
   # Said in full, so that a server-side apply that changes to the other takes it away.
@@ -448,8 +448,8 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/part-of: quorate
-        app.kubernetes.io/version: 0.1.0
-        helm.sh/chart: quorate-operator-0.1.0
+        app.kubernetes.io/version: 0.2.0
+        helm.sh/chart: quorate-operator-0.2.0
         team: storage
       annotations:
         example.com/scrape: "false"
@@ -530,10 +530,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.1.0
+    helm.sh/chart: quorate-operator-0.2.0
 spec:
   priorityLevelConfiguration:
     name: leader-election
@@ -564,8 +564,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: quorate-operator-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: quorate-operator-0.2.0
     release: prometheus
 spec:
   selector:
@@ -591,8 +591,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: quorate-operator-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: quorate-operator-0.2.0
     release: prometheus
 spec:
   namespaceSelector:
@@ -620,13 +620,13 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: quorate-operator-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: quorate-operator-0.2.0
     release: prometheus
 spec:
-  # Alert rules for clusters of Quorate: the body of a Prometheus rule file.
-  # `job` is the cluster's name and `namespace` its namespace, as the chart's PodMonitor sets them. The members' metrics have
-  # etcd's names, so etcd's own rules and dashboards work as well.
+  # Prometheus alert rules for Quorate clusters. docs/alerts.md has a runbook for each alert.
+  # The rules expect the cluster's name in the `job` label and its namespace in the `namespace` label.
+  # The chart's PodMonitor sets both.
   groups:
     - name: quorate
       rules:
@@ -636,23 +636,23 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value }} member(s) of {{ $labels.namespace }}/{{ $labels.job }} cannot be scraped"
-            description: A member that is gone is replaced by the operator once it cannot come back. See the cluster's status.
+            description: Prometheus cannot scrape a member. The operator replaces the member if its node or volume is lost. Check the pod and the QuorateCluster status.
         - alert: QuorateAllUnreachable
           expr: max by (namespace, job) (up) == 0 and on (namespace, job) group by (namespace, job) (last_over_time(etcd_server_id[1d]))
           for: 2m
           labels: {severity: critical}
           annotations:
             summary: "No member of {{ $labels.namespace }}/{{ $labels.job }} can be scraped"
-            description: Their pods are there and none answers, so nothing is read or written, unless only the way to their metrics is cut. See the pods and the cluster's status.
+            description: The pods exist, but none responds. Either the cluster is down or the metrics port is blocked. Check the pods and the QuorateCluster status.
         - alert: QuorateNoLeader
           expr: min by (namespace, job, pod) (etcd_server_has_leader) == 0
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: "{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.job }} sees no leader"
-            description: Without a leader nothing is written. Fewer than half of the members may be alive, or they cannot reach each other.
+            summary: "{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.job }} has no leader"
+            description: The member cannot serve writes or linearizable reads. Check that a majority of members are running and can reach each other.
         - alert: QuorateQuorumAtRisk
-          # The members' own list, so that those that were removed no longer count.
+          # Uses the cluster's member list, so removed members are not counted.
           expr: >-
             sum by (namespace, job) (etcd_server_has_leader)
             < floor(max by (namespace, job) (sum by (namespace, job, pod) (etcd_network_known_peers)) / 2) + 2
@@ -661,35 +661,35 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.job }} cannot lose another member"
-            description: Only a bare majority of the members works. The loss of one more stops all writes.
+            description: Only the minimum number of members for a quorum is healthy. One more failure stops all writes.
         - alert: QuorateLeaderChanges
           expr: max by (namespace, job) (increase(etcd_server_leader_changes_seen_total[15m])) > 4
           for: 5m
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.job }} changed its leader {{ $value | humanize }} times in 15 minutes"
-            description: Members lose sight of each other or their disks are too slow. Clients see a pause with each change.
+            description: Each leader change briefly pauses requests. Check for slow disks and for network problems between members.
         - alert: QuorateProposalsFail
           expr: sum by (namespace, job) (rate(etcd_server_proposals_failed_total[15m])) > 0.02
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: "Writes to {{ $labels.namespace }}/{{ $labels.job }} fail"
-            description: Proposals did not reach a majority, about {{ $value | humanize }} a second.
+            summary: "Writes to {{ $labels.namespace }}/{{ $labels.job }} are failing"
+            description: About {{ $value | humanize }} proposals per second fail to reach a majority of members. Check the leader and the network between members.
         - alert: QuorateLogSyncSlow
           expr: histogram_quantile(0.99, sum by (namespace, job, pod, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m]))) > 0.5
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: "The log's disk of {{ $labels.pod }} ({{ $labels.namespace }}/{{ $labels.job }}) is slow"
-            description: One sync in a hundred takes over {{ $value | humanizeDuration }}; every write waits for a majority of such syncs.
+            summary: "WAL fsync is slow on {{ $labels.pod }} ({{ $labels.namespace }}/{{ $labels.job }})"
+            description: The 99th percentile of the fsync duration is {{ $value | humanizeDuration }}. Each write waits for an fsync on a majority of members.
         - alert: QuorateLogUnreadable
-          # One read may be all that ever asks for that part of the disk.
+          # Fires on a single failure, because that part of the WAL may never be read again.
           expr: sum by (namespace, job, pod) (increase(quorate_log_read_failures_total[6h])) > 0
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.job }} cannot read its old log"
-            description: A follower got a snapshot instead, and the member serves on, but its disk may be going. Its log names the file. Check the disk, and replace the member if it is bad.
+            summary: "{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.job }} cannot read an old WAL segment"
+            description: The member sent a snapshot to a follower instead and keeps serving, but its disk may be failing. The member's log identifies the file. Check the disk, and replace the member if the disk is faulty.
         - alert: QuorateRequestsFail
           expr: >-
             sum by (namespace, job) (rate(grpc_server_handled_total{grpc_service=~"etcdserverpb.*", grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
@@ -697,15 +697,46 @@ spec:
           for: 10m
           labels: {severity: critical}
           annotations:
-            summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.namespace }}/{{ $labels.job }} fail"
-            description: Members answer with errors that are not the clients' own fault.
+            summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.namespace }}/{{ $labels.job }} are failing"
+            description: Members are returning server-side errors. Check the status page and the members' logs.
         - alert: QuorateQuotaNear
-          expr: max by (namespace, job) (quorate_quota_usage_bytes / (etcd_server_quota_backend_bytes > 0)) > 0.8
+          # With quota protection, history alone takes up to 90%.
+          expr: >-
+            max by (namespace, job) (quorate_quota_usage_bytes / (etcd_server_quota_backend_bytes > 0) > 0.95
+            or (quorate_quota_usage_bytes / (etcd_server_quota_backend_bytes > 0) > 0.8 unless quorate_quota_protection_enabled == 1))
           for: 10m
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota"
-            description: At the quota writes that add data are refused until keys are deleted and compacted. Raise spec.config.quotaBackendBytes, or delete.
+            description: At the quota, the cluster rejects writes that add data. Delete keys and compact, or raise spec.config.quotaBackendBytes.
+        - alert: QuorateQuotaExhaustion
+          expr: min by (namespace, job, resource) (quorate_quota_exhaustion_seconds) < 6 * 3600
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.namespace }}/{{ $labels.job }} reaches its quota in about {{ $value | humanizeDuration }}; {{ $labels.resource }} grows fastest"
+            description: Stop the client that creates this resource, delete unneeded objects, or limit the resource in spec.prefixQuotas.
+        - alert: QuoratePrefixQuotaNear
+          expr: max by (namespace, job, prefix) (quorate_prefix_usage_bytes / quorate_prefix_quota_bytes) > 0.9
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "The prefix {{ $labels.prefix }} in {{ $labels.namespace }}/{{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota"
+            description: At the quota, the cluster rejects new keys under this prefix. Delete keys under it, or raise its limit in spec.prefixQuotas.
+        - alert: QuoratePrefixQuotaFileBroken
+          expr: max by (namespace, job) (quorate_prefix_quota_file_broken) > 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "A member of {{ $labels.namespace }}/{{ $labels.job }} cannot load its prefix quota file"
+            description: The previous rules stay in force, but the member cannot restart until the file is valid. Its log and status page name the line.
+        - alert: QuorateAuditRecordsDropped
+          expr: sum by (namespace, job) (increase(quorate_audit_records_dropped_total[10m])) > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.namespace }}/{{ $labels.job }} dropped {{ $value | humanize }} audit records in 10 minutes"
+            description: The disk or the reader of the audit log is full or too slow. Requests are not affected.
         - alert: QuorateVolumeFilling
           expr: >-
             min by (namespace, persistentvolumeclaim) (kubelet_volume_stats_available_bytes{persistentvolumeclaim=~"data-.+-[0-9]+"}
@@ -714,52 +745,52 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: "Volume {{ $labels.persistentvolumeclaim }} in {{ $labels.namespace }} has {{ $value | humanizePercentage }} left"
-            description: A full volume stops its member. Make spec.storage.size larger if the storage class can expand volumes.
+            summary: "Volume {{ $labels.persistentvolumeclaim }} in {{ $labels.namespace }} has {{ $value | humanizePercentage }} free space"
+            description: A member with a full volume cannot write. Increase spec.storage.size if the storage class supports volume expansion.
         - alert: QuorateHistoryNotCompacted
           expr: max by (namespace, job) (etcd_debugging_mvcc_current_revision - etcd_debugging_mvcc_compact_revision) > 10000000
           for: 1h
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.job }} keeps {{ $value | humanize }} revisions of history"
-            description: Nobody compacts. kube-apiserver does so by itself every five minutes; elsewhere set spec.config.autoCompaction.
+            description: The history is not being compacted. kube-apiserver compacts every five minutes. For other clients, set spec.config.autoCompaction.
         - alert: QuorateLearnerStays
           expr: max by (namespace, job, pod) (etcd_server_is_learner) == 1
           for: 30m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.job }} has been a learner for half an hour"
-            description: A member that joins should be promoted within minutes. See the operation in the cluster's status.
+            summary: "{{ $labels.pod }} of {{ $labels.namespace }}/{{ $labels.job }} has been a learner for 30 minutes"
+            description: A new member is normally promoted within minutes. Check status.operation of the QuorateCluster.
         - alert: QuorateOperatorAbsent
           expr: absent(quorate_operator_leader == 1)
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: No Quorate operator is at work
-            description: Clusters serve on, but nothing is repaired, rolled or backed up. Its pod may be down, or none holds the lease.
+            summary: No Quorate operator is active
+            description: Clusters keep serving, but repairs, rollouts and scheduled backups have stopped. Check that an operator pod is running and holds the Lease.
         - alert: QuorateOperatorFails
           expr: sum by (namespace, pod) (increase(quorate_operator_reconciles_total{outcome="error"}[15m])) > 10
           for: 15m
           labels: {severity: warning}
           annotations:
             summary: "The Quorate operator {{ $labels.pod }} keeps failing"
-            description: More than ten reconciles in 15 minutes ended in an error. Its log says which, and the condition Stalled of the cluster for whom.
+            description: More than 10 reconciles failed in 15 minutes. Check the operator's log and the Stalled condition of each QuorateCluster.
         - alert: QuorateClusterStalled
           expr: max by (namespace, cluster) (quorate_operator_cluster_condition{condition="Stalled"}) == 1
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.cluster }} waits for a person"
-            description: The operator cannot go on by itself, with a repair, a change or what else the spec asks for. The condition Stalled of the QuorateCluster says why and what to do.
+            summary: "{{ $labels.namespace }}/{{ $labels.cluster }} needs manual intervention"
+            description: The operator cannot complete a repair or a spec change. The Stalled condition of the QuorateCluster gives the cause and the remedy.
         - alert: QuorateCertificatesNotReady
           expr: min by (namespace, cluster) (quorate_operator_cluster_condition{condition="CertificatesReady"}) == 0
           for: 15m
           labels: {severity: warning}
           annotations:
-            summary: "The certificates of {{ $labels.namespace }}/{{ $labels.cluster }} are not made or not renewed"
-            description: When they end members no longer reach each other. The condition CertificatesReady of the QuorateCluster says what is missing; a paused cluster's are not renewed.
+            summary: "The certificates of {{ $labels.namespace }}/{{ $labels.cluster }} are not being issued or renewed"
+            description: Members cannot connect to each other after their certificates expire. Check the CertificatesReady condition of the QuorateCluster. The operator does not renew the certificates of a paused cluster.
         - alert: QuorateCertificateExpires
-          # By the part of its time that is left, since some are made for a day and others for years.
+          # Uses the remaining fraction of the lifetime, which can range from a day to years.
           expr: >-
             min by (namespace, job, pod, listener) ((quorate_certificate_expiration_timestamp_seconds - time())
             / (quorate_certificate_expiration_timestamp_seconds - quorate_certificate_not_before_timestamp_seconds)) < 0.1
@@ -767,24 +798,24 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "The {{ $labels.listener }} certificate of {{ $labels.pod }} ({{ $labels.namespace }}/{{ $labels.job }}) expires soon"
-            description: Over nine tenths of its time are over and nobody has renewed it. Once it has expired, others refuse to connect. A member takes up a new file within seconds.
+            description: Less than 10% of the certificate's lifetime remains. Connections fail after it expires. Renew it; the member reloads the file within seconds.
         - alert: QuorateBackupRefuted
           expr: increase(quorate_operator_backup_verifications_total{outcome="failed"}[1h]) > 0
           labels: {severity: critical}
           annotations:
-            summary: A backup could not be restored for proof
-            description: A restore into a server of its own did not show what was recorded, or what is in the store is damaged or incomplete. The condition Verified of the newest QuorateBackups says which and why.
+            summary: A backup failed verification
+            description: The backup is corrupt or incomplete, or a test restore did not match its manifest. Check the Verified condition of the newest QuorateBackups, and take a new backup.
         - alert: QuorateBackupBehind
           expr: time() - quorate_operator_backup_deltas_covered_timestamp_seconds > 300
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "The incremental backups of {{ $labels.namespace }}/{{ $labels.schedule }} lag behind by {{ $value | humanizeDuration }}"
-            description: What changed since then would be lost with the cluster. The condition ContinuousBackup of the QuorateBackupSchedule says why; the agent's log has more.
+            summary: "The incremental backups of {{ $labels.namespace }}/{{ $labels.schedule }} are {{ $value | humanizeDuration }} behind"
+            description: Writes from this period are not backed up. Check the ContinuousBackup condition of the QuorateBackupSchedule and the backup agent's log.
         - alert: QuorateBackupMissing
           expr: time() - quorate_operator_backup_due_timestamp_seconds > 7200
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "A full backup of the schedule {{ $labels.namespace }}/{{ $labels.schedule }} has been missing for {{ $value | humanizeDuration }}"
-            description: It was due then, and neither it nor a later one is in the store. The newest QuorateBackups of the schedule say why.
+            summary: "A full backup of the schedule {{ $labels.namespace }}/{{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue"
+            description: No full backup has succeeded since this backup was due. Check the status of the schedule's newest QuorateBackups.

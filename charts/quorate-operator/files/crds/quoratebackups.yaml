@@ -53,20 +53,20 @@ spec:
             description: One full backup.
             properties:
               clusterRef:
-                description: The QuorateCluster, of this namespace.
+                description: The QuorateCluster in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     minLength: 1
                     type: string
                 required:
                 - name
                 type: object
               storeRef:
-                description: The QuorateBackupStore, of this namespace.
+                description: The QuorateBackupStore in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     minLength: 1
                     type: string
                 required:
@@ -75,9 +75,10 @@ spec:
               verify:
                 default: false
                 description: |-
-                  Verify the backup: restore it to a temporary server, and compare revision, number of keys and HashKV with those recorded. With
-                  incremental backups, also restore their newest state, and compare the state reached from the previous full backup. Set the
-                  annotation quorate.io/verify to a new value to verify again.
+                  Verify the backup: restore it to a temporary server, and compare revision, number of keys
+                  and HashKV with those recorded. With incremental backups, also restore their newest state,
+                  and compare the state reached from the previous full backup. Set the annotation
+                  quorate.io/verify to a new value to verify again. Default: false.
                 type: boolean
             required:
             - clusterRef
@@ -93,23 +94,23 @@ spec:
             nullable: true
             properties:
               attempt:
-                description: Number of retries after its node stopped reporting.
+                description: Number of retries because the backup pod's node stopped reporting.
                 format: int32
                 nullable: true
                 type: integer
               clusterID:
-                description: The store's cluster id, hexadecimal.
+                description: ID of the source cluster, in hexadecimal.
                 nullable: true
                 type: string
               compactRevision:
-                description: The compaction revision that the hash was taken at.
+                description: Compaction revision at which `hashKV` was computed.
                 format: int64
                 nullable: true
                 type: integer
               conditions:
                 description: |-
-                  Complete: True once the backup is complete. Verified, if requested: True once a restore matched the recorded values, False if it did
-                  not, Unknown while the verification could not run and is retried.
+                  Conditions Complete, Ready, Failed and Stalled, and Verified if a verification was
+                  requested. Verified is Unknown while the verification cannot run.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -156,7 +157,7 @@ spec:
                 nullable: true
                 type: string
               hashKV:
-                description: HashKV at that revision.
+                description: HashKV at the backup's revision.
                 format: int64
                 nullable: true
                 type: integer
@@ -165,12 +166,12 @@ spec:
                 nullable: true
                 type: string
               keys:
-                description: Keys alive at that revision.
+                description: Number of live keys at the backup's revision.
                 format: int64
                 nullable: true
                 type: integer
               location:
-                description: The object's name in the store, or that of the VolumeSnapshot.
+                description: Name of the object in the store, or of the VolumeSnapshot.
                 nullable: true
                 type: string
               notDeleted:
@@ -191,12 +192,12 @@ spec:
                 nullable: true
                 type: string
               revision:
-                description: The revision whose state it is; of a volume snapshot that was not verified, the one that it has at least.
+                description: Revision of the backup. For an unverified volume snapshot, this is a lower bound.
                 format: int64
                 nullable: true
                 type: integer
               serverVersion:
-                description: The version of the member that it was taken from.
+                description: Version of the member that supplied the backup.
                 nullable: true
                 type: string
               sha256:
@@ -204,7 +205,7 @@ spec:
                 nullable: true
                 type: string
               size:
-                description: Bytes.
+                description: Size of the backup, in bytes.
                 format: int64
                 nullable: true
                 type: integer
@@ -214,16 +215,16 @@ spec:
                 nullable: true
                 type: string
               takenAt:
-                description: The time of that revision, by the cluster's clock.
+                description: Time of the backup's revision, by the cluster's clock.
                 format: date-time
                 nullable: true
                 type: string
               verificationRequest:
-                description: The value of the annotation quorate.io/verify that the last verification was asked for by.
+                description: Value of the annotation quorate.io/verify that requested the last verification.
                 nullable: true
                 type: string
               verifiedAt:
-                description: When it was verified.
+                description: Time of the last successful verification.
                 format: date-time
                 nullable: true
                 type: string

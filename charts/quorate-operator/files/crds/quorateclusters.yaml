@@ -45,59 +45,73 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'A Quorate cluster: a replicated store that speaks etcd''s v3 API.'
+        description: 'A Quorate cluster: a replicated key-value store that implements etcd''s v3 API.'
         properties:
           spec:
-            description: 'A Quorate cluster: a replicated store that speaks etcd''s v3 API.'
+            description: Desired state of the cluster.
             properties:
               auth:
-                description: Authentication of clients.
+                description: |-
+                  Authentication of clients. If omitted, the operator does not change the cluster's
+                  authentication setting.
                 nullable: true
                 properties:
                   allowMissingClientUser:
-                    description: Enable authentication on a cluster in use even though it has no user `client`. This locks out the clients that use NAME-client-tls.
+                    description: |-
+                      Enable authentication on a cluster in use even though it has no user `client`. This locks
+                      out the clients that use NAME-client-tls. Default: false.
                     nullable: true
                     type: boolean
                   enabled:
                     description: |-
-                      True: clients may do what the roles of their user permit, and nothing without one. The user is the one of their password, or else the
-                      common name of their certificate; that in the Secret NAME-client-tls is `client`. Default: as `quoratectl auth` has left it.
+                      If true, clients must authenticate and have only the permissions of their roles. A client
+                      authenticates with a password, or else with its certificate's common name. The common name
+                      in the Secret NAME-client-tls is `client`.
                     type: boolean
                 required:
                 - enabled
                 type: object
               bootstrap:
-                description: Where the initial data comes from. Only the fields of `importFrom` can change later.
+                description: |-
+                  Source of the initial data. Only the fields of `importFrom` can change later. Default: the
+                  cluster starts empty.
                 nullable: true
                 properties:
                   fromVolumes:
                     description: |-
-                      Adopt the volumes of a deleted cluster of this name (`storage.whenDeleted: Retain`): the same cluster id, members and revisions.
-                      `tls.mode` must be the same as before.
+                      Adopt the volumes of a deleted cluster with the same name (`storage.whenDeleted: Retain`).
+                      The cluster keeps its ID, members and revisions. `tls.mode` must be the same as before.
+                      Default: false.
                     type: boolean
                   importFrom:
-                    description: 'Take over a running etcd: with its revisions, leases and users, and a pause of about a second.'
+                    description: |-
+                      Import a running etcd or Quorate cluster with its revisions, leases and users. Writes pause
+                      for about a second at the cutover.
                     nullable: true
                     properties:
                       credentialsSecretRef:
-                        description: Secret with `username` and `password` of a user with the role root, where it asks for one.
+                        description: |-
+                          Secret with the `username` and `password` of a source user with the root role, if the source
+                          requires authentication. Default: none.
                         nullable: true
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the referenced object.
                             type: string
                         required:
                         - name
                         type: object
                       cutover:
                         default: Manual
-                        description: When it is handed over.
+                        description: |-
+                          When to cut over. `Manual` keeps replicating until you create a QuorateTask of type Cutover.
+                          `Automatic` cuts over as soon as the copy has caught up. Default: Manual.
                         enum:
                         - Manual
                         - Automatic
                         type: string
                       endpoints:
-                        description: Its client URLs, all members', such as `https://10.0.0.1:2379`.
+                        description: Client URLs of all members of the source, such as `https://10.0.0.1:2379`.
                         items:
                           maxLength: 512
                           type: string
@@ -110,12 +124,12 @@ spec:
                           rule: self.all(url, url.matches('^https?://[^/,[:space:]]+$'))
                       tlsSecretRef:
                         description: |-
-                          Secret with `ca.crt`, the authority that signed its certificate, and `tls.crt` and `tls.key`, a certificate that it lets in. Default:
-                          none is shown, and the system's authorities are trusted.
+                          Secret with the source's CA (`ca.crt`), and a client certificate (`tls.crt`) and key
+                          (`tls.key`) that the source accepts. Default: no client certificate, and the system's CAs.
                         nullable: true
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the referenced object.
                             type: string
                         required:
                         - name
@@ -124,15 +138,17 @@ spec:
                     - endpoints
                     type: object
                   restore:
-                    description: Start from a backup. The revision is raised far above the backup's, so that clients that have seen later revisions notice.
+                    description: |-
+                      Start from a backup. The restore raises the revision far above the backup's, so that clients
+                      detect the change and list again.
                     nullable: true
                     properties:
                       backupRef:
-                        description: A QuorateBackup of this namespace.
+                        description: A QuorateBackup in the same namespace. Set either this field, or `storeRef` and `location`.
                         nullable: true
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the referenced object.
                             minLength: 1
                             type: string
                         required:
@@ -140,33 +156,37 @@ spec:
                         type: object
                       location:
                         description: |-
-                          The object's name in the store, as in a QuorateBackup's status; or its directory, ending in a slash, for the newest full backup in
-                          it.
+                          Name of the backup object in the store, as in a QuorateBackup's `status.location`. A
+                          directory that ends in a slash selects its newest full backup.
                         maxLength: 1024
                         minLength: 1
                         nullable: true
                         type: string
                       revision:
                         description: |-
-                          Restore the state at this revision instead of the backup's: from the newest full backup at or below it in the same directory, and
-                          the incremental backups after it.
+                          Restore the state at this revision. The restore uses the newest full backup at or below it
+                          in the same directory, and the incremental backups after that. Default: the state that
+                          `backupRef` or `location` selects.
                         format: int64
                         minimum: 1.0
                         nullable: true
                         type: integer
                       storeRef:
-                        description: A QuorateBackupStore of this namespace.
+                        description: A QuorateBackupStore in the same namespace. Requires `location`.
                         nullable: true
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the referenced object.
                             minLength: 1
                             type: string
                         required:
                         - name
                         type: object
                       time:
-                        description: Restore the newest recorded state at or before this time, by the cluster's clock, in the same way.
+                        description: |-
+                          Restore the newest recorded state at or before this time (RFC 3339, by the cluster's clock).
+                          Cannot be combined with `revision`. Default: the state that `backupRef` or `location`
+                          selects.
                         format: date-time
                         nullable: true
                         type: string
@@ -180,18 +200,20 @@ spec:
                 x-kubernetes-validations:
                 - message: 'bootstrap cannot be changed after creation: create a new cluster'
                   rule: 'has(self.importFrom) ? has(oldSelf.importFrom) : self == oldSelf'
-                - message: 'name a backup to restore or a store to import from, or set fromVolumes to true: one of these'
+                - message: 'set exactly one of restore, importFrom and fromVolumes: true'
                   rule: '[has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)'
               config:
                 default: {}
                 description: Settings of the server. A change restarts the members one by one, the leader last.
                 properties:
                   autoCompaction:
-                    description: Compaction by the server itself. Not needed under a kube-apiserver, which compacts by itself.
+                    description: |-
+                      Automatic compaction by the server. Not needed for kube-apiserver, which runs its own
+                      compactions. Default: disabled.
                     nullable: true
                     properties:
                       mode:
-                        description: By time or by number of revisions.
+                        description: '`periodic` retains history by age, and `revision` by number of revisions.'
                         enum:
                         - periodic
                         - revision
@@ -208,14 +230,16 @@ spec:
                     - retention
                     type: object
                   electionTimeout:
-                    description: 'Time without a leader after which members start an election, in milliseconds; at least five heartbeats. Default: the server''s.'
+                    description: |-
+                      Time without a leader after which members start an election, in milliseconds. Must be at
+                      least five times `heartbeatInterval`. Default: 1000.
                     format: int32
                     maximum: 60000.0
                     minimum: 50.0
                     nullable: true
                     type: integer
                   extraArgs:
-                    description: Further flags of the server, each as one argument (`--flag=value`).
+                    description: 'Additional server flags, each as one argument (`--flag=value`). Default: none.'
                     items:
                       maxLength: 512
                       type: string
@@ -226,14 +250,14 @@ spec:
                     - message: 'this flag is set by the operator: use its field in spec instead'
                       rule: self.all(arg, !arg.matches('^--?(name|data-dir|boot-ticket|bootstrap-config|config-file|listen-[a-z-]+|initial-[a-z-]+|advertise-[a-z-]+|force-new-cluster|cert-file|key-file|trusted-ca-file|client-cert-auth|peer-[a-z-]+|auto-tls|quota-backend-bytes|auto-compaction-[a-z]+|max-request-bytes|heartbeat-interval|election-timeout|log-level)(=|$)'))
                   heartbeatInterval:
-                    description: 'Time between heartbeats, milliseconds. Default: the server''s.'
+                    description: 'Interval between Raft heartbeats, in milliseconds. Default: 100.'
                     format: int32
                     maximum: 60000.0
                     minimum: 10.0
                     nullable: true
                     type: integer
                   logLevel:
-                    description: Log level of the server.
+                    description: 'Log level of the server. Default: info.'
                     enum:
                     - debug
                     - info
@@ -243,13 +267,15 @@ spec:
                     nullable: true
                     type: string
                   maxRequestBytes:
-                    description: 'Largest request, in bytes or as a quantity. Default: the server''s.'
+                    description: 'Maximum request size, in bytes or as a quantity. Default: 1572864 (1.5Mi).'
                     minimum: 1.0
                     nullable: true
                     pattern: ^[1-9][0-9]{0,17}$|^[1-9][0-9]{0,5}([.][0-9]{1,3})?([kMGT]|[KMGT]i)$
                     x-kubernetes-int-or-string: true
                   quotaBackendBytes:
-                    description: 'Quota of the data, in bytes or as a quantity such as 8Gi; beyond it writes are refused. Default: the server''s.'
+                    description: |-
+                      The store's quota, in bytes or as a quantity such as 8Gi. Writes that add data beyond it are rejected. Default:
+                      `status.defaultQuotaBytes`, or 2Gi if that is not set.
                     minimum: 1.0
                     nullable: true
                     pattern: ^[1-9][0-9]{0,17}$|^[1-9][0-9]{0,5}([.][0-9]{1,3})?([kMGT]|[KMGT]i)$
@@ -260,17 +286,17 @@ spec:
                   rule: '(has(self.electionTimeout) ? self.electionTimeout : 1000) >= 5 * (has(self.heartbeatInterval) ? self.heartbeatInterval : 100)'
               image:
                 default: {}
-                description: Where the server's image comes from.
+                description: The server's container image.
                 properties:
                   digest:
-                    description: Digest, such as `sha256:...`; wins over the tag.
+                    description: 'Image digest, such as `sha256:...`. Takes precedence over the tag. Default: none.'
                     nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: 'a digest is sha256: and 64 hexadecimal digits'
                       rule: self.matches('^sha256:[0-9a-f]{64}$')
                   pullPolicy:
-                    description: 'When the image is pulled. Default: as Kubernetes decides by the tag.'
+                    description: 'Image pull policy. Default: the Kubernetes default for the tag.'
                     enum:
                     - Always
                     - IfNotPresent
@@ -279,12 +305,12 @@ spec:
                     nullable: true
                     type: string
                   pullSecrets:
-                    description: Secrets with registry credentials.
+                    description: 'Secrets with registry credentials. Default: none.'
                     items:
-                      description: Another object of the same namespace.
+                      description: A reference to an object in the same namespace.
                       properties:
                         name:
-                          description: Its name.
+                          description: Name of the referenced object.
                           type: string
                       required:
                       - name
@@ -292,7 +318,9 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   repository:
-                    description: Registry and path, without a tag.
+                    description: |-
+                      Registry and path, without a tag. Default: the repository of the operator's `--image` when
+                      the cluster was created.
                     nullable: true
                     type: string
                   tag:
@@ -308,11 +336,15 @@ spec:
                 description: Scheduled compaction and defragmentation, and what to do when the quota is exceeded.
                 properties:
                   compaction:
-                    description: Compaction. Not needed under a kube-apiserver, which compacts by itself.
+                    description: |-
+                      Scheduled compaction. Not needed for kube-apiserver, which runs its own compactions.
+                      Default: disabled.
                     nullable: true
                     properties:
                       keepFor:
-                        description: How long to keep revisions, such as 30m, 12h or 7d; as exact as the schedule is frequent.
+                        description: |-
+                          How long to keep revisions, such as 30m, 12h or 7d. The precision is one interval of the
+                          schedule.
                         maxLength: 16
                         nullable: true
                         type: string
@@ -320,13 +352,15 @@ spec:
                         - message: keepFor is a number and m, h or d, such as 12h
                           rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
                       keepRevisions:
-                        description: Number of newest revisions to keep.
+                        description: Number of newest revisions to keep. Set either this field or `keepFor`.
                         format: int64
                         minimum: 0.0
                         nullable: true
                         type: integer
                       schedule:
-                        description: 'Five fields as in crontab: minute, hour, day of month, month, day of week.'
+                        description: |-
+                          Cron schedule with five fields (minute, hour, day of month, month, day of week), or a macro
+                          such as @daily.
                         maxLength: 128
                         type: string
                         x-kubernetes-validations:
@@ -342,18 +376,20 @@ spec:
                     default:
                       action: Heal
                       keepRevisions: 1000
-                    description: 'Deprecated: use quotaExceeded, which wins.'
+                    description: 'Deprecated: use quotaExceeded, which takes precedence.'
                     properties:
                       action:
                         default: Heal
-                        description: '`Heal`: compact, defragment and disarm the alarm if that frees enough space. `Report`: only report it in the status.'
+                        description: |-
+                          `Heal`: compact, defragment and disarm the alarm if that frees enough space. `Report`: only
+                          report it in the status. Default: Heal.
                         enum:
                         - Heal
                         - Report
                         type: string
                       keepRevisions:
                         default: 1000
-                        description: Number of newest revisions to keep.
+                        description: 'Number of newest revisions that the compaction keeps. Default: 1000.'
                         format: int64
                         minimum: 0.0
                         type: integer
@@ -364,37 +400,45 @@ spec:
                     properties:
                       action:
                         default: Heal
-                        description: '`Heal`: compact, defragment and disarm the alarm if that frees enough space. `Report`: only report it in the status.'
+                        description: |-
+                          `Heal`: compact, defragment and disarm the alarm if that frees enough space. `Report`: only
+                          report it in the status. Default: Heal.
                         enum:
                         - Heal
                         - Report
                         type: string
                       keepRevisions:
                         default: 1000
-                        description: Number of newest revisions to keep.
+                        description: 'Number of newest revisions that the compaction keeps. Default: 1000.'
                         format: int64
                         minimum: 0.0
                         type: integer
                     type: object
                   reclaim:
-                    description: Defragmentation of the members, one by one, the leader last.
+                    description: 'Scheduled defragmentation of the members, one by one, the leader last. Default: disabled.'
                     nullable: true
                     properties:
                       minFreeBytes:
                         default: 104857600
-                        description: Skip members with less free space than this, in bytes.
+                        description: |-
+                          Skip members whose reclaimable space is below this number of bytes. Default: 104857600
+                          (100Mi).
                         format: int64
                         minimum: 0.0
                         type: integer
                       minFreePercent:
                         default: 45
-                        description: Skip members with less free space than this percentage of their size on disk.
+                        description: |-
+                          Skip members whose reclaimable space is below this percentage of their size on disk.
+                          Default: 45.
                         format: int32
                         maximum: 100.0
                         minimum: 0.0
                         type: integer
                       schedule:
-                        description: 'Five fields as in crontab: minute, hour, day of month, month, day of week.'
+                        description: |-
+                          Cron schedule with five fields (minute, hour, day of month, month, day of week), or a macro
+                          such as @daily.
                         maxLength: 128
                         type: string
                         x-kubernetes-validations:
@@ -420,14 +464,16 @@ spec:
                 properties:
                   enabled:
                     default: false
-                    description: 'True: only members can reach the peer port; everyone can reach the client and metrics ports. Off by default.'
+                    description: |-
+                      If true, only members can reach the peer port. The client and metrics ports stay open to
+                      all. Default: false.
                     type: boolean
                 type: object
               paused:
                 default: false
                 description: |-
-                  True: the operator changes nothing in this cluster and only updates its status. Certificates are not renewed either; the condition
-                  CertificatesReady tells when one is overdue.
+                  If true, the operator only updates the status. It does not repair members or renew
+                  certificates; the condition CertificatesReady reports an overdue renewal. Default: false.
                 type: boolean
               pod:
                 default: {}
@@ -436,17 +482,18 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations; the operator's own win.
+                    description: 'Annotations of the members'' pods. The operator''s own take precedence. Default: none.'
                     type: object
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels; the operator's own win.
+                    description: 'Labels of the members'' pods. The operator''s own take precedence. Default: none.'
                     type: object
                   overrides:
                     description: |-
-                      An untyped patch of the members' pod spec, merged after `podTemplate` and in the same way. A null removes a field, which needs
-                      `kubectl apply --server-side`, and `$patch: delete` removes an item of a list.
+                      An untyped patch of the members' pod spec, merged after `podTemplate` and in the same way. A
+                      null removes a field, which needs `kubectl apply --server-side`, and `$patch: delete`
+                      removes an item of a list. Default: none.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   serviceAccountName:
@@ -454,7 +501,7 @@ spec:
                     nullable: true
                     type: string
                   terminationGracePeriodSeconds:
-                    description: 'How long a member may take to hand over leadership and stop, seconds. Default: 30.'
+                    description: 'Seconds that a member has to transfer leadership and stop. Default: 30.'
                     format: int64
                     maximum: 3600.0
                     minimum: 1.0
@@ -463,9 +510,10 @@ spec:
                 type: object
               podTemplate:
                 description: |-
-                  A pod template that is merged into the members and into the pods for backups, restores and imports. Containers, variables and
-                  volumes are matched by name. The container `quorate` is the server, `agent` is the container of the other pods, and any further
-                  container is a sidecar of the members.
+                  A pod template that is merged into the members and into the pods for backups, restores and
+                  imports. Containers, variables and volumes are matched by name. The container `quorate` is
+                  the server, `agent` is the container of the other pods, and any further container is a
+                  sidecar of the members. Default: none.
                 properties:
                   metadata:
                     properties:
@@ -3795,23 +3843,62 @@ spec:
                         type: array
                     type: object
                 type: object
+              preferredLeaderZone:
+                description: |-
+                  The zone that should have the leader, as in the node label `topology.kubernetes.io/zone`.
+                  Members in other zones vote, and lead only while no member in this zone is healthy. Adding
+                  or removing the field restarts the members one by one. Requires server version 0.2.0.
+                  Default: no preference.
+                maxLength: 63
+                nullable: true
+                pattern: ^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
+                type: string
+              prefixQuotas:
+                description: |-
+                  Size limits for key prefixes. Adding the first or removing the last one restarts the members
+                  one by one. Other changes take effect within about a minute, without a restart. Requires
+                  server version 0.2.0. Default: none.
+                items:
+                  description: A limit on the size of the live keys under a prefix.
+                  properties:
+                    limit:
+                      description: The limit, in bytes or as a quantity such as `512Mi`.
+                      minimum: 1.0
+                      pattern: ^[1-9][0-9]{0,17}$|^[1-9][0-9]{0,5}([.][0-9]{1,3})?([kMGT]|[KMGT]i)$
+                      x-kubernetes-int-or-string: true
+                    prefix:
+                      description: The key prefix, such as `/registry/example.com/widgets/`.
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                  required:
+                  - limit
+                  - prefix
+                  type: object
+                maxItems: 1000
+                type: array
+                x-kubernetes-list-map-keys:
+                - prefix
+                x-kubernetes-list-type: atomic
               repair:
                 default:
                   afterSeconds: 300
                   mode: Auto
-                description: What happens when a member has lost its data.
+                description: Replacement of members that have lost their data.
                 properties:
                   afterSeconds:
                     default: 300
-                    description: Seconds after which a member on a lost or unreachable node is replaced, on another node and with a new volume.
+                    description: |-
+                      Seconds after which a member on a lost or unreachable node is replaced, on another node and
+                      with a new volume. Default: 300.
                     format: int64
                     minimum: 0.0
                     type: integer
                   mode:
                     default: Auto
                     description: |-
-                      `Auto`: a member whose volume is lost or damaged is replaced, as long as the others have a quorum. `Manual`: the operator only
-                      reports it in the status.
+                      `Auto`: the operator replaces a member whose volume is lost or corrupt, if the other members
+                      have a quorum. `Manual`: the operator only reports the fault in the status. Default: Auto.
                     enum:
                     - Auto
                     - Manual
@@ -3820,8 +3907,8 @@ spec:
               replicas:
                 default: 3
                 description: |-
-                  Number of voting members: 1, 3, 5 or 7. 0 hibernates the cluster: no pods run, volumes are kept, and any other number starts it
-                  again.
+                  Number of voting members: 1, 3, 5 or 7. 0 hibernates the cluster: the pods stop and the
+                  volumes are kept. Default: 3.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -3829,21 +3916,25 @@ spec:
                   rule: self in [0, 1, 3, 5, 7]
               resources:
                 default: {}
-                description: CPU and memory of each member. Pods are resized in place if possible; changing the memory limit or removing an entry restarts them.
+                description: |-
+                  CPU and memory of each member. The operator resizes pods in place if possible. Changing the
+                  memory limit or removing an entry restarts them.
                 properties:
                   limits:
                     additionalProperties:
                       maxLength: 32
                       pattern: ^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                       x-kubernetes-int-or-string: true
-                    description: 'Limits. Default: none.'
+                    description: 'Resource limits, as quantities. Default: none.'
                     type: object
                   requests:
                     additionalProperties:
                       maxLength: 32
                       pattern: ^[+]?([0-9]+([.][0-9]*)?|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                       x-kubernetes-int-or-string: true
-                    description: 'Requests. Default: 100m of cpu and 256Mi of memory.'
+                    description: |-
+                      Resource requests, as quantities. Default: 100m CPU and 256Mi memory for a member; 50m CPU
+                      and 128Mi memory for a backup pod.
                     type: object
                 type: object
                 x-kubernetes-validations:
@@ -3854,10 +3945,10 @@ spec:
               scheduling:
                 default:
                   antiAffinity: Preferred
-                description: Where members may run.
+                description: Placement of the members. By default they prefer different nodes and zones.
                 properties:
                   affinity:
-                    description: Affinity; replaces the one made from `antiAffinity`.
+                    description: 'Affinity of the pods. Default: the affinity that `antiAffinity` generates.'
                     properties:
                       nodeAffinity:
                         properties:
@@ -4287,7 +4378,9 @@ spec:
                     type: object
                   antiAffinity:
                     default: Preferred
-                    description: Whether two members may share a node.
+                    description: |-
+                      Pod anti-affinity between the members. `Required` never puts two members on one node,
+                      `Preferred` avoids it, and `None` sets no rule. Default: Preferred.
                     enum:
                     - Preferred
                     - Required
@@ -4296,14 +4389,16 @@ spec:
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: Labels that nodes must have.
+                    description: 'Labels that nodes must have. Default: none.'
                     type: object
                   priorityClassName:
-                    description: Priority class.
+                    description: 'PriorityClass of the pods. Default: none.'
                     nullable: true
                     type: string
                   spread:
-                    description: Spread constraints; replace the default one over zones.
+                    description: |-
+                      Topology spread constraints of the pods. Default: one constraint that spreads the members
+                      over zones.
                     items:
                       properties:
                         labelSelector:
@@ -4358,7 +4453,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   tolerations:
-                    description: Tolerations.
+                    description: 'Tolerations of the pods. Default: none.'
                     items:
                       properties:
                         effect:
@@ -4388,15 +4483,15 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations, for example of a load balancer.
+                    description: 'Annotations of the Service, for example to configure a load balancer. Default: none.'
                     type: object
                   externalTrafficPolicy:
-                    description: Cluster or Local, for the types NodePort and LoadBalancer.
+                    description: 'Cluster or Local, for the types NodePort and LoadBalancer. Default: Cluster.'
                     nullable: true
                     pattern: ^(Cluster|Local)$
                     type: string
                   ipFamilies:
-                    description: 'Its families, the first of which cannot change. Default: as Kubernetes decides.'
+                    description: 'IP families of the Service. The first entry cannot change. Default: chosen by Kubernetes.'
                     items:
                       description: A family of addresses.
                       enum:
@@ -4408,8 +4503,8 @@ spec:
                     x-kubernetes-list-type: atomic
                   ipFamilyPolicy:
                     description: |-
-                      Whether it has addresses of one family or of both, as in any Service; also that of the members among themselves. Default: as Kubernetes
-                      decides, which is one.
+                      IP family policy of the client and peer Services. Default: the Kubernetes default, which is
+                      single-stack.
                     enum:
                     - SingleStack
                     - PreferDualStack
@@ -4420,14 +4515,14 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels. The operator's own take precedence.
+                    description: 'Labels of the Service. The operator''s own take precedence. Default: none.'
                     type: object
                   loadBalancerClass:
-                    description: The implementation of a load balancer.
+                    description: 'Load balancer implementation, for the type LoadBalancer. Default: the platform''s.'
                     nullable: true
                     type: string
                   loadBalancerSourceRanges:
-                    description: The CIDR ranges that a load balancer admits.
+                    description: 'Client CIDR ranges that the load balancer accepts. Default: all.'
                     items:
                       type: string
                     type: array
@@ -4449,7 +4544,7 @@ spec:
                     type: string
                   type:
                     default: ClusterIP
-                    description: Type of the Service.
+                    description: 'Type of the Service. Default: ClusterIP.'
                     enum:
                     - ClusterIP
                     - NodePort
@@ -4480,15 +4575,19 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations of the claims. Existing claims keep annotations that are removed here.
+                    description: |-
+                      Annotations of the PersistentVolumeClaims. Existing claims keep annotations that you remove
+                      here. Default: none.
                     type: object
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels of the claims. The operator's own take precedence. Existing claims keep labels that are removed here.
+                    description: |-
+                      Labels of the PersistentVolumeClaims. The operator's own take precedence. Existing claims
+                      keep labels that you remove here. Default: none.
                     type: object
                   selector:
-                    description: Selects the PersistentVolumes that new claims may bind to.
+                    description: 'Selects the PersistentVolumes that new claims may bind to. Default: any volume.'
                     properties:
                       matchExpressions:
                         items:
@@ -4515,7 +4614,9 @@ spec:
                     type: object
                   size:
                     default: 8Gi
-                    description: Size of each volume. It can be increased later if the storage class allows expansion; a refused increase can be reverted.
+                    description: |-
+                      Size of each volume, as a quantity. You can increase it if the storage class allows
+                      expansion, and revert an increase that failed. Default: 8Gi.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -4529,17 +4630,18 @@ spec:
                     type: boolean
                   storageClassName:
                     description: |-
-                      Storage class. Default: the cluster's default class. When it changes, a spare member joins with a volume of the new class, and
-                      then the members are replaced one by one. A cluster of one must be scaled to three first.
+                      Storage class. When it changes, a spare member joins with a volume of the new class, and the
+                      operator then replaces the members one by one. Scale a single-member cluster to three first.
+                      Default: the default StorageClass.
                     nullable: true
                     type: string
                   volumeAttributesClassName:
-                    description: The VolumeAttributesClass of new claims.
+                    description: 'The VolumeAttributesClass of new claims. Default: none.'
                     nullable: true
                     type: string
                   whenDeleted:
                     default: Retain
-                    description: What happens to the volumes when the QuorateCluster is deleted.
+                    description: 'Whether to retain or delete the volumes when the QuorateCluster is deleted. Default: Retain.'
                     enum:
                     - Retain
                     - Delete
@@ -4547,8 +4649,9 @@ spec:
                   whenScaled:
                     default: Delete
                     description: |-
-                      What happens to a member's volume when the cluster is scaled in. A kept volume must be deleted by hand before scaling out again: the
-                      data of a removed member cannot join.
+                      Whether to retain or delete the volume of a member that a scale-in removes. You must delete
+                      a retained volume before you scale out again, because a removed member cannot rejoin.
+                      Default: Delete.
                     enum:
                     - Retain
                     - Delete
@@ -4559,27 +4662,30 @@ spec:
                   authorityDays: 3650
                   certificateDays: 90
                   mode: SelfSigned
-                description: Certificates.
+                description: TLS certificates of the members, clients and operator.
                 properties:
                   authorityDays:
                     default: 3650
-                    description: Validity of the CA in days; it is replaced, with an overlap, after two thirds of it. For mode SelfSigned.
+                    description: |-
+                      Lifetime of the CA in days, for mode SelfSigned. The operator rotates the CA after two
+                      thirds of it. Default: 3650.
                     format: int32
                     maximum: 36500.0
                     minimum: 2.0
                     type: integer
                   caBundleRef:
                     description: |-
-                      For mode CertManager: additional CAs that members, clients and the operator trust, such as a bundle of trust-manager. If an issuer's
-                      next CA is in it before it signs, its rotation needs no waiting.
+                      For mode CertManager: a ConfigMap with additional CAs that members, clients and the operator
+                      trust, such as a trust-manager bundle. Adding an issuer's next CA in advance shortens the
+                      wait during its rotation. Default: none.
                     nullable: true
                     properties:
                       key:
                         default: ca.crt
-                        description: The entry, as PEM.
+                        description: 'Key of the entry with the PEM certificates. Default: ca.crt.'
                         type: string
                       name:
-                        description: Its name.
+                        description: Name of the ConfigMap.
                         type: string
                     required:
                     - name
@@ -4587,14 +4693,17 @@ spec:
                   certificateDays:
                     default: 90
                     description: |-
-                      Validity of certificates in days; in mode SelfSigned at most a third of the CA's. They are renewed after two thirds of it. For modes
-                      SelfSigned and CertManager.
+                      Lifetime of certificates in days, for modes SelfSigned and CertManager. They are renewed
+                      after two thirds of it. Mode SelfSigned limits it to one third of `authorityDays`.
+                      Default: 90.
                     format: int32
                     maximum: 3650.0
                     minimum: 1.0
                     type: integer
                   extraSANs:
-                    description: Additional names and addresses (SANs) of the server certificate. For modes SelfSigned and CertManager.
+                    description: |-
+                      Additional names and addresses (SANs) of the server certificate. For modes SelfSigned and
+                      CertManager. Default: none.
                     items:
                       maxLength: 253
                       pattern: ^[ -~]*$
@@ -4603,19 +4712,23 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   issuerRef:
-                    description: 'For mode CertManager: the issuer. It must provide its CA (ca.crt), as a CA issuer does.'
+                    description: |-
+                      The cert-manager issuer. Required for mode CertManager. It must provide ca.crt, as a CA
+                      issuer does.
                     nullable: true
                     properties:
                       group:
                         default: cert-manager.io
-                        description: Its API group.
+                        description: 'API group of the issuer. Default: cert-manager.io.'
                         type: string
                       kind:
                         default: Issuer
-                        description: Issuer, of this namespace, or ClusterIssuer, or what another group calls it.
+                        description: |-
+                          Kind of the issuer: Issuer (in the same namespace), ClusterIssuer, or an external issuer's
+                          kind. Default: Issuer.
                         type: string
                       name:
-                        description: Its name.
+                        description: Name of the issuer.
                         type: string
                     required:
                     - name
@@ -4623,8 +4736,9 @@ spec:
                   mode:
                     default: SelfSigned
                     description: |-
-                      `SelfSigned`: the operator runs a CA for this cluster and renews all certificates. `Secret`: you provide them. `CertManager`:
-                      cert-manager issues and renews them. `Disabled`: no TLS.
+                      `SelfSigned`: the operator runs a CA for this cluster and renews all certificates. `Secret`:
+                      you provide them. `CertManager`: cert-manager issues and renews them. `Disabled`: no TLS.
+                      Default: SelfSigned.
                     enum:
                     - SelfSigned
                     - Secret
@@ -4632,14 +4746,16 @@ spec:
                     - Disabled
                     type: string
                   secretRefs:
-                    description: For mode Secret.
+                    description: |-
+                      Your certificates, as Secrets with the keys tls.crt, tls.key and ca.crt. Required for mode
+                      Secret.
                     nullable: true
                     properties:
                       client:
                         description: Client certificate of the operator.
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the referenced object.
                             type: string
                         required:
                         - name
@@ -4648,7 +4764,7 @@ spec:
                         description: 'Certificate between members: valid for `*.NAME-peer.NAMESPACE.svc`, for server and client use.'
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the referenced object.
                             type: string
                         required:
                         - name
@@ -4657,7 +4773,7 @@ spec:
                         description: 'Server certificate for clients: valid for `*.NAME-peer.NAMESPACE.svc` and NAME-client.NAMESPACE.svc, for server and client use.'
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the referenced object.
                             type: string
                         required:
                         - name
@@ -4687,7 +4803,9 @@ spec:
                 properties:
                   deadlineSeconds:
                     default: 600
-                    description: A restarted member that is not ready after this many seconds halts the rollout.
+                    description: |-
+                      A restarted member that is not ready after this many seconds halts the rollout.
+                      Default: 600.
                     format: int64
                     minimum: 10.0
                     type: integer
@@ -4700,25 +4818,29 @@ spec:
                   strategy:
                     default: Automatic
                     description: |-
-                      `Automatic`: members are restarted one by one, the leader last. `Supervised`: healthy members are not restarted until you delete
-                      their pods.
+                      `Automatic`: members are restarted one by one, the leader last. `Supervised`: healthy
+                      members are not restarted until you delete their pods. Default: Automatic.
                     enum:
                     - Automatic
                     - Supervised
                     type: string
                   window:
-                    description: 'When members may be restarted for a change. Default: at any time. Broken members are repaired at any time.'
+                    description: |-
+                      Maintenance window for rollouts. An unfinished rollout continues in the next window. Repairs
+                      ignore the window. Default: rollouts run at any time.
                     nullable: true
                     properties:
                       duration:
-                        description: How long it stays open, such as 90m or 4h.
+                        description: Length of the window, such as 90m or 4h.
                         maxLength: 16
                         type: string
                         x-kubernetes-validations:
                         - message: duration is a number and m, h or d, such as 4h
                           rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
                       schedule:
-                        description: 'When it opens: five fields as in crontab: minute, hour, day of month, month, day of week.'
+                        description: |-
+                          Start of the window. Cron schedule with five fields (minute, hour, day of month, month, day
+                          of week), or a macro such as @daily.
                         maxLength: 128
                         type: string
                         x-kubernetes-validations:
@@ -4756,29 +4878,29 @@ spec:
                 nullable: true
                 properties:
                   keep:
-                    description: Old volumes are kept.
+                    description: True if the operator retains the old volumes.
                     type: boolean
                   name:
-                    description: The name of the resource.
+                    description: Name of the QuorateTask or QuorateRestore.
                     type: string
                   note:
-                    description: What may be lost, for people.
+                    description: Human-readable description of the writes that may be lost.
                     type: string
                   old:
                     description: The volumes that hold the old data.
                     items:
-                      description: A volume that holds what was there before.
+                      description: A volume that holds data from before a restore or recovery.
                       properties:
                         claim:
                           description: UID of the PersistentVolumeClaim.
                           type: string
                         slot:
-                          description: The pod's number.
+                          description: Ordinal of the pod.
                           format: int32
                           type: integer
                         volume:
                           default: ''
-                          description: The PersistentVolume; empty for a claim that never got one.
+                          description: Name of the PersistentVolume. Empty if the claim was never bound.
                           type: string
                       required:
                       - claim
@@ -4792,7 +4914,7 @@ spec:
                     format: int64
                     type: integer
                   slot:
-                    description: The number of the pod whose data is used.
+                    description: Ordinal of the pod whose data is used.
                     format: int32
                     type: integer
                   stage:
@@ -4806,7 +4928,7 @@ spec:
                     description: RecoverQuorum or Restore.
                     type: string
                   uid:
-                    description: Its UID.
+                    description: UID of the QuorateTask or QuorateRestore.
                     type: string
                 required:
                 - keep
@@ -4832,11 +4954,15 @@ spec:
                 nullable: true
                 type: boolean
               clusterID:
-                description: The cluster id, hexadecimal. Once set, empty volumes never form a new cluster under this resource.
+                description: |-
+                  Cluster ID, in hexadecimal. Once it is set, empty volumes never form a new cluster under
+                  this resource.
                 nullable: true
                 type: string
               conditions:
-                description: Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady, Paused, Stalled, UpToDate; Imported where there is an import.
+                description: |-
+                  Conditions Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady,
+                  Paused, Stalled and UpToDate. Where they apply, also Maintained and Imported.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -4872,11 +4998,19 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               dbSize:
-                description: The largest size of a member's data as the quota counts it, such as 24 MiB.
+                description: Largest database size among the members, as counted against the quota, such as 24 MiB.
                 nullable: true
                 type: string
+              defaultQuotaBytes:
+                description: |-
+                  Quota in bytes that applies without `spec.config.quotaBackendBytes`: half of
+                  `spec.storage.size` at creation, and at least 2 GiB with `spec.bootstrap`. Not set for a
+                  cluster that operator 0.1.0 created.
+                format: int64
+                nullable: true
+                type: integer
               endpoints:
-                description: Where clients find the cluster.
+                description: Client URLs of the cluster.
                 items:
                   type: string
                 type: array
@@ -4886,29 +5020,29 @@ spec:
                 nullable: true
                 properties:
                   keep:
-                    description: Old volumes are kept.
+                    description: True if the operator retains the old volumes.
                     type: boolean
                   name:
-                    description: The name of the resource.
+                    description: Name of the QuorateTask or QuorateRestore.
                     type: string
                   note:
-                    description: What may be lost, for people.
+                    description: Human-readable description of the writes that may be lost.
                     type: string
                   old:
                     description: The volumes that hold the old data.
                     items:
-                      description: A volume that holds what was there before.
+                      description: A volume that holds data from before a restore or recovery.
                       properties:
                         claim:
                           description: UID of the PersistentVolumeClaim.
                           type: string
                         slot:
-                          description: The pod's number.
+                          description: Ordinal of the pod.
                           format: int32
                           type: integer
                         volume:
                           default: ''
-                          description: The PersistentVolume; empty for a claim that never got one.
+                          description: Name of the PersistentVolume. Empty if the claim was never bound.
                           type: string
                       required:
                       - claim
@@ -4922,7 +5056,7 @@ spec:
                     format: int64
                     type: integer
                   slot:
-                    description: The number of the pod whose data is used.
+                    description: Ordinal of the pod whose data is used.
                     format: int32
                     type: integer
                   stage:
@@ -4936,7 +5070,7 @@ spec:
                     description: RecoverQuorum or Restore.
                     type: string
                   uid:
-                    description: Its UID.
+                    description: UID of the QuorateTask or QuorateRestore.
                     type: string
                 required:
                 - keep
@@ -4948,30 +5082,32 @@ spec:
                 - uid
                 type: object
               import:
-                description: How far the import of another store's data is (`bootstrap.importFrom`).
+                description: Progress of the import (`bootstrap.importFrom`).
                 nullable: true
                 properties:
                   behind:
-                    description: How many revisions the other store was ahead.
+                    description: Number of revisions by which the copy lagged the source at `reportedAt`.
                     format: int64
                     nullable: true
                     type: integer
                   error:
-                    description: Why it does not go on, and what to do. It is tried again all the while.
+                    description: The error that blocks the import, and its remedy. The operator keeps retrying.
                     nullable: true
                     type: string
                   handedOverAt:
-                    description: When this cluster took over.
+                    description: Time of the cutover or failover.
                     format: date-time
                     nullable: true
                     type: string
                   lostRevisions:
-                    description: 'After a failover, once the other store has answered: how many revisions it had taken that are not here.'
+                    description: |-
+                      After a failover, once the source is reachable again: the number of its revisions that this
+                      cluster lacks.
                     format: int64
                     nullable: true
                     type: integer
                   pauseMilliseconds:
-                    description: For how long neither store took writes, milliseconds.
+                    description: Time during which neither cluster accepted writes, in milliseconds.
                     format: int64
                     nullable: true
                     type: integer
@@ -4979,7 +5115,7 @@ spec:
                     description: Waiting, Copying, Following, CuttingOver or HandedOver.
                     type: string
                   reportedAt:
-                    description: When that was so.
+                    description: Time of the last progress report.
                     format: date-time
                     nullable: true
                     type: string
@@ -4990,8 +5126,8 @@ spec:
                     type: integer
                   sourceOpen:
                     description: |-
-                      After a failover: whether the other store may still take writes. It is closed as soon as it answers; for that it is looked for during a
-                      week.
+                      After a failover: true while the source may still accept writes. The operator tries for one
+                      week to reach the source and block its writes.
                     nullable: true
                     type: boolean
                 required:
@@ -5002,23 +5138,23 @@ spec:
                 nullable: true
                 properties:
                   done:
-                    description: True if it succeeded.
+                    description: True if the task or restore succeeded.
                     type: boolean
                   kept:
                     description: Volumes that were replaced and kept.
                     items:
-                      description: A volume that holds what was there before.
+                      description: A volume that holds data from before a restore or recovery.
                       properties:
                         claim:
                           description: UID of the PersistentVolumeClaim.
                           type: string
                         slot:
-                          description: The pod's number.
+                          description: Ordinal of the pod.
                           format: int32
                           type: integer
                         volume:
                           default: ''
-                          description: The PersistentVolume; empty for a claim that never got one.
+                          description: Name of the PersistentVolume. Empty if the claim was never bound.
                           type: string
                       required:
                       - claim
@@ -5027,7 +5163,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   message:
-                    description: The outcome, for people.
+                    description: Human-readable result.
                     type: string
                   uid:
                     description: UID of the resource.
@@ -5042,23 +5178,23 @@ spec:
                 nullable: true
                 properties:
                   done:
-                    description: True if it succeeded.
+                    description: True if the task or restore succeeded.
                     type: boolean
                   kept:
                     description: Volumes that were replaced and kept.
                     items:
-                      description: A volume that holds what was there before.
+                      description: A volume that holds data from before a restore or recovery.
                       properties:
                         claim:
                           description: UID of the PersistentVolumeClaim.
                           type: string
                         slot:
-                          description: The pod's number.
+                          description: Ordinal of the pod.
                           format: int32
                           type: integer
                         volume:
                           default: ''
-                          description: The PersistentVolume; empty for a claim that never got one.
+                          description: Name of the PersistentVolume. Empty if the claim was never bound.
                           type: string
                       required:
                       - claim
@@ -5067,7 +5203,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   message:
-                    description: The outcome, for people.
+                    description: Human-readable result.
                     type: string
                   uid:
                     description: UID of the resource.
@@ -5082,26 +5218,26 @@ spec:
                 nullable: true
                 type: string
               maintenance:
-                description: 'Scheduled maintenance: when it was done last and is due next.'
+                description: Last and next runs of scheduled maintenance.
                 nullable: true
                 properties:
                   compactedRevision:
-                    description: The revision it compacted to.
+                    description: Target revision of the last scheduled compaction.
                     format: int64
                     nullable: true
                     type: integer
                   healedAt:
-                    description: The last time that space was freed after the quota was exceeded, or could not be.
+                    description: Time of the last attempt to free space after the quota was exceeded.
                     format: date-time
                     nullable: true
                     type: string
                   lastCompactionAt:
-                    description: The last scheduled compaction.
+                    description: Time of the last scheduled compaction.
                     format: date-time
                     nullable: true
                     type: string
                   lastReclaimAt:
-                    description: The last scheduled defragmentation.
+                    description: Time of the last scheduled defragmentation.
                     format: date-time
                     nullable: true
                     type: string
@@ -5111,7 +5247,7 @@ spec:
                       description: A revision and its time.
                       properties:
                         at:
-                          description: When.
+                          description: Time at which the operator observed the revision.
                           format: date-time
                           type: string
                         revision:
@@ -5125,12 +5261,12 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   nextCompactionAt:
-                    description: The next one.
+                    description: Time of the next scheduled compaction.
                     format: date-time
                     nullable: true
                     type: string
                   nextReclaimAt:
-                    description: The next one.
+                    description: Time of the next scheduled defragmentation.
                     format: date-time
                     nullable: true
                     type: string
@@ -5145,29 +5281,29 @@ spec:
                   description: A member.
                   properties:
                     appliedIndex:
-                      description: The last log entry it had applied when last seen. After a lost quorum the member with the highest one is the most recent.
+                      description: Approximate Raft applied index when the member was last observed.
                       format: int64
                       nullable: true
                       type: integer
                     id:
-                      description: The member's id, hexadecimal.
+                      description: Member ID, in hexadecimal.
                       type: string
                     name:
-                      description: The pod's name; the peer URL of a member without a pod.
+                      description: Name of the pod, or the peer URL if the member has no pod.
                       type: string
                     phase:
-                      description: Joining, Ready, Unhealthy, Restarting, Replacing or Leaving.
+                      description: Joining, Ready, Unhealthy, Restarting, Replacing, Leaving or Stopped.
                       type: string
                     role:
                       description: Leader, Voter or Learner.
                       type: string
                     slot:
-                      description: The pod's number.
+                      description: Ordinal of the pod.
                       format: int32
                       nullable: true
                       type: integer
                     version:
-                      description: The version it runs, as its image says.
+                      description: Version of the member, from its image.
                       nullable: true
                       type: string
                   required:
@@ -5188,16 +5324,16 @@ spec:
                 nullable: true
                 properties:
                   attempt:
-                    description: How often this step was tried.
+                    description: Number of attempts at the current step.
                     format: int32
                     type: integer
                   revision:
-                    description: 'For compactions: up to which revision.'
+                    description: Target revision of a compaction.
                     format: int64
                     nullable: true
                     type: integer
                   slot:
-                    description: The pod's number.
+                    description: Ordinal of the pod that the operation concerns.
                     format: int32
                     nullable: true
                     type: integer
@@ -5206,18 +5342,18 @@ spec:
                     format: date-time
                     type: string
                   step:
-                    description: The current step, for people.
+                    description: Human-readable description of the current step.
                     type: string
                   stepAt:
                     description: Start time of the current step.
                     format: date-time
                     type: string
                   stepID:
-                    description: The current step, for programs, such as AddLearner or WaitForReady.
+                    description: Machine-readable name of the current step, such as AddLearner or WaitForReady.
                     nullable: true
                     type: string
                   stepSlot:
-                    description: The pod's number of the step, if it differs from the operation's.
+                    description: Ordinal of the pod that the step concerns, if it differs from `slot`.
                     format: int32
                     nullable: true
                     type: integer
@@ -5235,24 +5371,30 @@ spec:
                 type: object
               origin:
                 description: |-
-                  The UID of the deleted cluster whose volumes this one adopted (`bootstrap.fromVolumes`). The bootstrap config always contains it,
-                  since the members' data carries it.
+                  UID of the deleted QuorateCluster whose volumes this cluster adopted
+                  (`bootstrap.fromVolumes`). The members' data records this UID.
                 nullable: true
                 type: string
               phase:
-                description: Short state for people. Programs should use `conditions`.
+                description: Human-readable summary of the state. Use `conditions` in automation.
                 nullable: true
                 type: string
+              preferredLeaders:
+                description: The members that run in `spec.preferredLeaderZone`.
+                items:
+                  type: string
+                type: array
+                x-kubernetes-list-type: atomic
               quorum:
-                description: How many voters answer, and how many must.
+                description: Number of healthy voters, and the number required for a quorum.
                 nullable: true
                 properties:
                   healthy:
-                    description: Voters that answer and know a leader.
+                    description: Number of voters that respond and have a leader.
                     format: int32
                     type: integer
                   needed:
-                    description: The majority of all voters.
+                    description: Number of voters that form a majority.
                     format: int32
                     type: integer
                 required:
@@ -5261,11 +5403,11 @@ spec:
                 type: object
               readyReplicas:
                 default: 0
-                description: Pods that are ready.
+                description: Number of ready pods.
                 format: int32
                 type: integer
               recovery:
-                description: 'The last recovery of a lost quorum. The bootstrap config always contains it: members reject data from before it.'
+                description: The last quorum recovery. Members reject data from before it.
                 nullable: true
                 properties:
                   id:
@@ -5284,7 +5426,9 @@ spec:
                 format: int32
                 type: integer
               revision:
-                description: A revision that the cluster has reached; it may be up to a million higher.
+                description: |-
+                  A revision that the cluster has reached. The current revision may be up to one million
+                  higher.
                 format: int64
                 nullable: true
                 type: integer
@@ -5297,7 +5441,9 @@ spec:
                 nullable: true
                 properties:
                   client:
-                    description: 'A client certificate, its key and the CA: tls.crt, tls.key, ca.crt.'
+                    description: |-
+                      Name of the Secret with a client certificate (tls.crt), its key (tls.key) and the CA
+                      (ca.crt).
                     type: string
                 required:
                 - client
@@ -5311,7 +5457,7 @@ spec:
                 nullable: true
                 type: boolean
               summary:
-                description: Healthy voters of all voters, such as 3/3.
+                description: Healthy voters and total voters, such as 3/3.
                 nullable: true
                 type: string
               tls:
@@ -5332,7 +5478,7 @@ spec:
                       Retiring (the next CA signs; the old one is still trusted).
                     type: string
                   rotationSince:
-                    description: Start of that step.
+                    description: Start time of the current `rotation` stage.
                     format: date-time
                     type: string
                 required:
@@ -5342,7 +5488,9 @@ spec:
                 - rotationSince
                 type: object
               version:
-                description: The version of all members, from their image's tag or digest; the lowest while they differ, the last known while none runs.
+                description: |-
+                  Lowest version among the running members, from the image's tag or digest. If no member runs,
+                  the last known version.
                 nullable: true
                 type: string
               volumeSize:
@@ -5351,15 +5499,15 @@ spec:
                 nullable: true
                 type: string
               volumes:
-                description: Which member used which volume.
+                description: The volume that each member has written to.
                 items:
                   description: A volume that a member used.
                   properties:
                     member:
-                      description: Id of the member, hexadecimal.
+                      description: Member ID, in hexadecimal.
                       type: string
                     slot:
-                      description: The pod's number.
+                      description: Ordinal of the pod.
                       format: int32
                       type: integer
                     uid:
@@ -5378,7 +5526,7 @@ spec:
         title: QuorateCluster
         type: object
         x-kubernetes-validations:
-        - message: 'auth needs TLS: the operator shows who it is by its certificate'
+        - message: 'auth needs TLS: the operator authenticates with its certificate'
           rule: '!has(self.spec.auth) || !self.spec.auth.enabled || !has(self.spec.tls) || !has(self.spec.tls.mode) || self.spec.tls.mode != ''Disabled'''
         - message: 'metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first'
           rule: self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')

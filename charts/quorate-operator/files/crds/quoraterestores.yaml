@@ -35,29 +35,33 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Puts a backup in place of what a Quorate cluster holds. Its name, Services, certificates and spec stay. Deleting this before the restored data serves goes back to the old data.
+        description: Replaces a Quorate cluster's data with a backup. The cluster keeps its name, Services, certificates and spec. Deleting this object before the cluster serves the restored data reverts to the old data.
         properties:
           spec:
-            description: Replaces a cluster's data by a backup.
+            description: Replaces a cluster's data with a backup.
             properties:
               clusterRef:
-                description: The QuorateCluster, of this namespace; living or dead.
+                description: The QuorateCluster in the same namespace. It does not need a quorum.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     minLength: 1
                     type: string
                 required:
                 - name
                 type: object
               confirm:
-                description: The cluster's `status.clusterID`. With another id nothing is changed, so that a copied manifest cannot affect another cluster.
+                description: |-
+                  Must equal the cluster's `status.clusterID`, so that a copied manifest cannot affect another
+                  cluster.
                 maxLength: 16
                 minLength: 1
                 type: string
               oldVolumes:
                 default: Keep
-                description: What happens to the members' old volumes once the restored cluster is ready.
+                description: |-
+                  Whether to keep or delete the members' old PersistentVolumes once the restored cluster is
+                  ready. Default: Keep.
                 enum:
                 - Keep
                 - Delete
@@ -65,18 +69,20 @@ spec:
               safetyBackup:
                 default:
                   enabled: true
-                description: A backup of the current data, taken first.
+                description: A backup of the current data, taken before the restore.
                 properties:
                   enabled:
                     default: true
-                    description: Whether to take it. A cluster without a quorum for a minute is restored without it; its old volumes are kept.
+                    description: |-
+                      Whether to take the safety backup. If the cluster has had no quorum for a minute, the
+                      operator skips it and keeps the old volumes. Default: true.
                     type: boolean
                   storeRef:
-                    description: 'The QuorateBackupStore for it. Default: the one of the restored backup.'
+                    description: 'The QuorateBackupStore for the safety backup. Default: the store of the restored backup.'
                     nullable: true
                     properties:
                       name:
-                        description: Its name.
+                        description: Name of the referenced object.
                         minLength: 1
                         type: string
                     required:
@@ -84,14 +90,16 @@ spec:
                     type: object
                 type: object
               source:
-                description: The backup. Revisions continue far above those of the backup and of the present, so that clients notice.
+                description: |-
+                  The backup to restore. The restore raises the revision far above both the backup's and the
+                  cluster's, so that clients detect the change and list again.
                 properties:
                   backupRef:
-                    description: A QuorateBackup of this namespace.
+                    description: A QuorateBackup in the same namespace. Set either this field, or `storeRef` and `location`.
                     nullable: true
                     properties:
                       name:
-                        description: Its name.
+                        description: Name of the referenced object.
                         minLength: 1
                         type: string
                     required:
@@ -99,33 +107,37 @@ spec:
                     type: object
                   location:
                     description: |-
-                      The object's name in the store, as in a QuorateBackup's status; or its directory, ending in a slash, for the newest full backup in
-                      it.
+                      Name of the backup object in the store, as in a QuorateBackup's `status.location`. A
+                      directory that ends in a slash selects its newest full backup.
                     maxLength: 1024
                     minLength: 1
                     nullable: true
                     type: string
                   revision:
                     description: |-
-                      Restore the state at this revision instead of the backup's: from the newest full backup at or below it in the same directory, and
-                      the incremental backups after it.
+                      Restore the state at this revision. The restore uses the newest full backup at or below it
+                      in the same directory, and the incremental backups after that. Default: the state that
+                      `backupRef` or `location` selects.
                     format: int64
                     minimum: 1.0
                     nullable: true
                     type: integer
                   storeRef:
-                    description: A QuorateBackupStore of this namespace.
+                    description: A QuorateBackupStore in the same namespace. Requires `location`.
                     nullable: true
                     properties:
                       name:
-                        description: Its name.
+                        description: Name of the referenced object.
                         minLength: 1
                         type: string
                     required:
                     - name
                     type: object
                   time:
-                    description: Restore the newest recorded state at or before this time, by the cluster's clock, in the same way.
+                    description: |-
+                      Restore the newest recorded state at or before this time (RFC 3339, by the cluster's clock).
+                      Cannot be combined with `revision`. Default: the state that `backupRef` or `location`
+                      selects.
                     format: date-time
                     nullable: true
                     type: string
@@ -136,7 +148,7 @@ spec:
                 - message: set either revision or time
                   rule: '!has(self.revision) || !has(self.time)'
               ttlSecondsAfterFinished:
-                description: 'Deletes this object so many seconds after it has finished. Default: never.'
+                description: 'Seconds after completion at which the operator deletes this object. Default: never.'
                 format: int64
                 minimum: 0.0
                 nullable: true
@@ -156,7 +168,9 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: 'Complete and Ready: True once it has succeeded. Failed: True once it has failed. Stalled: True if it needs manual action.'
+                description: |-
+                  Conditions Complete, Ready, Failed and Stalled, and SourceUsable once the backup has been
+                  checked.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -202,7 +216,7 @@ spec:
                   description: A volume that was replaced and kept.
                   properties:
                     slot:
-                      description: The number of the pod that it belonged to.
+                      description: Ordinal of the pod that used the volume.
                       format: int32
                       type: integer
                     volume:
@@ -224,13 +238,14 @@ spec:
                 nullable: true
                 type: string
               safetyBackup:
-                description: The safety backup.
+                description: Name of the QuorateBackup that is the safety backup.
                 nullable: true
                 type: string
               safetyBackupAt:
                 description: |-
-                  When the safety backup completed. After ten minutes it is taken again; if it cannot be, old volumes are kept whatever
-                  spec.oldVolumes says.
+                  Completion time of the safety backup. If the restore has not started ten minutes later, the
+                  operator takes a new one. If that is impossible, it keeps the old volumes regardless of
+                  `spec.oldVolumes`.
                 format: date-time
                 nullable: true
                 type: string

@@ -34,23 +34,23 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: One thing that is done to a Quorate cluster once, because somebody asked for it.
+        description: A one-time operation on a Quorate cluster.
         properties:
           spec:
             description: A one-off operation on a cluster.
             properties:
               clusterRef:
-                description: The QuorateCluster, of this namespace.
+                description: The QuorateCluster in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     minLength: 1
                     type: string
                 required:
                 - name
                 type: object
               compact:
-                description: For type Compact.
+                description: Options for the type Compact.
                 nullable: true
                 properties:
                   keepRevisions:
@@ -61,17 +61,19 @@ spec:
                     type: integer
                 type: object
               confirm:
-                description: The cluster's `status.clusterID`. With another id nothing is changed, so that a copied manifest cannot affect another cluster.
+                description: |-
+                  Must equal the cluster's `status.clusterID`, so that a copied manifest cannot affect another
+                  cluster. Required for the types RecoverQuorum and Failover.
                 maxLength: 16
                 minLength: 1
                 nullable: true
                 type: string
               moveLeader:
-                description: For type MoveLeader.
+                description: Options for the type MoveLeader, which requires them.
                 nullable: true
                 properties:
                   slot:
-                    description: The number of the pod that becomes the leader.
+                    description: Ordinal of the pod that becomes the leader.
                     format: int32
                     maximum: 6.0
                     minimum: 0.0
@@ -80,18 +82,20 @@ spec:
                 - slot
                 type: object
               recoverQuorum:
-                description: For type RecoverQuorum.
+                description: Options for the type RecoverQuorum.
                 nullable: true
                 properties:
                   oldVolumes:
                     default: Keep
-                    description: What happens to the other members' old volumes once the recovered cluster is ready.
+                    description: |-
+                      Whether to keep or delete the other members' old PersistentVolumes once the recovered
+                      cluster is ready. Default: Keep.
                     enum:
                     - Keep
                     - Delete
                     type: string
                   slot:
-                    description: 'The number of the pod to recover from. Default: of those that answer, the one with the longest log.'
+                    description: 'Ordinal of the pod to recover from. Default: the reachable member with the longest log.'
                     format: int32
                     maximum: 6.0
                     minimum: 0.0
@@ -99,13 +103,18 @@ spec:
                     type: integer
                 type: object
               ttlSecondsAfterFinished:
-                description: 'Deletes this object so many seconds after it has finished. Default: never.'
+                description: 'Seconds after completion at which the operator deletes this object. Default: never.'
                 format: int64
                 minimum: 0.0
                 nullable: true
                 type: integer
               type:
-                description: What to do.
+                description: |-
+                  The operation. `Compact` discards old revisions. `Defragment` defragments the members one by
+                  one. `MoveLeader` transfers leadership. `Cutover` completes an import and blocks writes at
+                  the source. `Failover` completes an import without the source, and loses its writes after
+                  `status.import.revision`. `RecoverQuorum` rebuilds the cluster from one member, and loses
+                  the writes that this member lacks.
                 enum:
                 - RecoverQuorum
                 - Compact
@@ -138,7 +147,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: 'Complete and Ready: True once it has succeeded. Failed: True once it has failed. Stalled: True if it needs manual action.'
+                description: Conditions Complete, Ready, Failed and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -184,7 +193,7 @@ spec:
                   description: A volume that was replaced and kept.
                   properties:
                     slot:
-                      description: The number of the pod that it belonged to.
+                      description: Ordinal of the pod that used the volume.
                       format: int32
                       type: integer
                     volume:
@@ -197,7 +206,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               mayBeLost:
-                description: 'Type RecoverQuorum: what may be lost.'
+                description: 'For the type RecoverQuorum: a description of the writes that may be lost.'
                 nullable: true
                 type: string
               observedGeneration:
@@ -219,7 +228,7 @@ spec:
                 nullable: true
                 type: string
               survivor:
-                description: 'Type RecoverQuorum: the pod whose data is used.'
+                description: 'For the type RecoverQuorum: the pod whose data is used.'
                 nullable: true
                 type: string
             type: object

@@ -31,7 +31,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A user of a Quorate cluster's store, with a Secret of what it needs to connect.
+        description: A user of a Quorate cluster. The operator creates a Secret with its credentials and endpoints.
         properties:
           spec:
             description: A user of a cluster's store.
@@ -41,17 +41,19 @@ spec:
                 nullable: true
                 type: boolean
               clusterRef:
-                description: The QuorateCluster, of this namespace.
+                description: The QuorateCluster in the same namespace.
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     minLength: 1
                     type: string
                 required:
                 - name
                 type: object
               deletionPolicy:
-                description: '`Retain` leaves it in the cluster''s data when this object is deleted, and sets no finalizer. Default: `Delete`.'
+                description: |-
+                  Whether deleting this object deletes the user from the cluster. `Retain` keeps the user and
+                  sets no finalizer. Default: Delete.
                 enum:
                 - Delete
                 - Retain
@@ -59,7 +61,7 @@ spec:
                 nullable: true
                 type: string
               name:
-                description: 'The name in the cluster''s data. Default: `metadata.name`.'
+                description: 'Name of the user in the cluster. Default: `metadata.name`.'
                 maxLength: 64
                 minLength: 1
                 nullable: true
@@ -68,18 +70,20 @@ spec:
                 - message: 'root is the operator''s own user and role: use another name'
                   rule: self != 'root'
               passwordSecretRef:
-                description: 'Secret with its `password`. Default: the operator makes one up.'
+                description: 'Secret with the key `password`. Default: the operator generates a password.'
                 nullable: true
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the referenced object.
                     type: string
                 required:
                 - name
                 type: object
               roles:
                 default: []
-                description: 'Its roles: QuorateRoles, others that the store has, or `root`. Roles that somebody grants it otherwise are revoked.'
+                description: |-
+                  Names of the user's roles: QuorateRoles, other roles in the cluster, or `root`. The operator
+                  revokes all others. Default: none.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -98,21 +102,21 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: How a role or a user stands.
+            description: Observed state of the role or user.
             nullable: true
             properties:
               certificates:
                 additionalProperties:
                   format: int64
                   type: integer
-                description: 'Of a user: the certificates that were issued and are valid. Maps each serial number to the end of its validity, in seconds since 1970.'
+                description: 'For a user: the valid certificates. Maps each serial number to its expiry, in Unix seconds.'
                 type: object
               clusterID:
-                description: The `status.clusterID` of the cluster whose store has it.
+                description: The `status.clusterID` of the cluster in which the role or user exists.
                 nullable: true
                 type: string
               conditions:
-                description: '`Ready`: the store has it as the spec says.'
+                description: Conditions Ready and Stalled.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -154,8 +158,8 @@ spec:
                 type: integer
               secretName:
                 description: |-
-                  Of a user: the Secret with what it needs to connect (`endpoints`, `username`, `password`, `ca.crt`, and in `tls.mode` SelfSigned its own
-                  certificate, `tls.crt` and `tls.key`).
+                  For a user: name of the connection Secret. It contains `endpoints`, `username`, `password`
+                  and `ca.crt`. In `tls.mode` SelfSigned it also contains `tls.crt` and `tls.key`.
                 nullable: true
                 type: string
             type: object
@@ -164,7 +168,7 @@ spec:
         title: QuorateUser
         type: object
         x-kubernetes-validations:
-        - message: 'the name is the user''s: at most 63 characters, and not root, which is the operator''s own user'
+        - message: metadata.name must be at most 63 characters, and not root, which is the operator's own user
           rule: self.metadata.name != 'root' && self.metadata.name.size() <= 63
     served: true
     storage: true
