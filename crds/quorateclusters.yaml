@@ -3879,7 +3879,7 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys:
                 - prefix
-                x-kubernetes-list-type: atomic
+                x-kubernetes-list-type: map
               repair:
                 default:
                   afterSeconds: 300

@@ -34,7 +34,7 @@ pub mod member_client;
 pub mod metrics;
 pub mod names;
 #[cfg(test)]
-mod reference;
+mod reference_tests;
 pub mod restore;
 pub mod task;
 pub mod types;

@@ -34,7 +34,9 @@ fn visit(schema: &mut Value) {
                 "use a time zone such as Europe/Berlin",
             ),
             // A set would reject manifests that repeat an entry.
-            _ if field["type"] == "array" => field["x-kubernetes-list-type"] = json!("atomic"),
+            _ if field["type"] == "array" && field.get("x-kubernetes-list-type").is_none() => {
+                field["x-kubernetes-list-type"] = json!("atomic")
+            }
             _ => {}
         }
         visit(field);
