@@ -15,6 +15,7 @@ lab exec kubectl apply --server-side --field-manager=kubelet --subresource=statu
 mkdir -p "$out"
 count=0
 while read -r value; do
-  base64 -d <<<"$value" >"$out/$((count += 1))"
+  count=$((count + 1))
+  base64 -d <<<"$value" >"$out/$count"
 done < <(lab exec "$bin/quoratectl" get /registry/pods/ --prefix -w json | jq -r '.kvs[].value')
 [ "$count" = 600 ] || { echo "corpus.sh: the store has $count pods instead of 600" >&2; exit 1; }
