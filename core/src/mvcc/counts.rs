@@ -1,14 +1,15 @@
 //! Counts the live keys of a range. Every page of a list reports the count of its whole range.
 //!
-//! A page continues from the count that the previous page left in [`CountCache`]. Any other count
-//! adds up [`super::interval_counts`] if the revision is recent enough, and otherwise walks the keys.
-//! A paged list therefore walks its range at most twice.
+//! A page continues from the count that an earlier page left in [`CountCache`], even if other members
+//! served the pages between. Any other count adds up [`super::interval_counts`] if the revision is
+//! recent enough, and otherwise walks the keys. A member thus walks a list's range at most three times.
 
 use super::scan::Scan;
 use super::{Caches, ReadError, StoreVersion};
 use crate::env::paths::{self, Path};
 use crate::types::{KeyRange, RangeEnd};
 use bytes::Bytes;
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 /// The unread remainders of recent pages, newest first, each with its revision and its count.
@@ -31,11 +32,11 @@ impl CountCache {
         }
     }
 
-    /// Returns the start and the count of a cached remainder of `range` that starts at or before `unread`.
-    fn find(&self, range: &KeyRange, unread: &Bytes, at: i64) -> Option<(Bytes, i64)> {
-        let fits = |rest: &KeyRange| rest.end == range.end && (&range.start..=unread).contains(&&rest.start);
-        let (rest, _, count) = self.0.iter().find(|(rest, revision, _)| *revision == at && fits(rest))?;
-        Some((rest.start.clone(), *count))
+    /// Removes the cached remainder that starts closest before `rest`, and returns its start and its count.
+    fn take(&mut self, rest: &KeyRange, at: i64) -> Option<(Bytes, i64)> {
+        let fits = |(cached, revision, _): &(KeyRange, i64, i64)| *revision == at && cached.end == rest.end && cached.start <= rest.start;
+        let (index, _) = self.0.iter().enumerate().filter(|(_, entry)| fits(entry)).max_by_key(|(_, entry)| &entry.0.start)?;
+        self.0.remove(index).map(|(cached, _, count)| (cached.start, count))
     }
 }
 
@@ -54,11 +55,16 @@ impl StoreVersion {
         if caches != Caches::Use || at > self.revision() {
             return Ok(read + self.count_at(&rest, at)?);
         }
-        let cached = self.counts.lock().find(range, &rest.start, at);
+        let cached = self.counts.lock().take(&rest, at);
         let count = match cached {
             Some((start, count)) => {
                 paths::hit(Path::CountOfNextPage);
-                self.walk(&KeyRange { start: range.start.clone(), end: RangeEnd::Before(start) }, at)? + count
+                let between = |start, end| self.walk(&KeyRange { start, end: RangeEnd::Before(end) }, at);
+                match start.cmp(&range.start) {
+                    Ordering::Less => count - between(start, range.start.clone())?,
+                    Ordering::Equal => count,
+                    Ordering::Greater => count + between(range.start.clone(), start)?,
+                }
             }
             None => read + self.count_at(&rest, at)?,
         };
@@ -172,6 +178,17 @@ mod tests {
             }
         }
         assert_eq!(paths::hits(Path::CountOfNextPage) - before, 2 * 299);
+    }
+
+    #[test]
+    fn pages_that_other_members_serve_cause_no_recount() {
+        let store = store(3000);
+        let (at, before) = (store.revision(), paths::hits(Path::CountOfNextPage));
+        for first in (0..2990).step_by(30) {
+            assert_eq!(store.range(&page(format!("key-{first:05}").as_bytes(), 10, at)).unwrap().count, 3000 - first);
+        }
+        assert_eq!(paths::hits(Path::CountOfNextPage) - before, 99);
+        assert_eq!(store.with_rows(|rows| rows.counts.lock().0.len()), 1, "a list evicts no other list");
     }
 
     /// A transaction that reads between two of its writes leaves no count behind that lacks the second.
