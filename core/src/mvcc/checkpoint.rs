@@ -7,7 +7,7 @@
 use super::interval_counts::IntervalCounts;
 use super::memtable::{Memtable, Row};
 use super::old_versions::OldVersions;
-use super::read::corrupt;
+use super::corrupt;
 use super::{StoreVersion, row_usage};
 use crate::engine::schema::latest::Latest;
 use crate::engine::schema::{hist, log, sys};

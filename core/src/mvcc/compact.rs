@@ -180,7 +180,7 @@ impl StoreVersion {
         let Some(row) = self.base.get(ColumnFamilyId::Latest, user_key)? else {
             return Ok(true);
         };
-        let latest = Latest::decode(&row).ok_or_else(|| super::read::corrupt("latest", user_key))?;
+        let latest = Latest::decode(&row).ok_or_else(|| super::corrupt("latest", user_key))?;
         if latest.rev.main != next || !latest.tombstone || next > target {
             return Ok(true);
         }

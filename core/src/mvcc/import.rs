@@ -76,7 +76,7 @@ impl<'a> HistoryImport<'a> {
             return Ok(Some(*latest));
         }
         let row = if seen { self.base.get(ColumnFamilyId::Latest, key)? } else { None };
-        row.map(|row| Latest::decode(&row).ok_or_else(|| super::read::corrupt("latest", key))).transpose()
+        row.map(|row| Latest::decode(&row).ok_or_else(|| super::corrupt("latest", key))).transpose()
     }
 
     fn write(&mut self) -> Result<(), EngineError> {
@@ -102,7 +102,7 @@ impl<'a> HistoryImport<'a> {
         let mut live = 0;
         let mut cursor = self.base.cursor(ColumnFamilyId::Latest, &[], None)?;
         while let Some((key, row)) = cursor.row() {
-            let latest = Latest::decode(row).ok_or_else(|| super::read::corrupt("latest", key))?;
+            let latest = Latest::decode(row).ok_or_else(|| super::corrupt("latest", key))?;
             live += i64::from(!latest.tombstone);
             if leases.contains(&latest.lease) {
                 self.batch.put(ColumnFamilyId::Sys, sys::lease_key(latest.lease, key), Bytes::new());

@@ -123,6 +123,11 @@ enum Caches {
     Apply,
 }
 
+/// Returns the error for a row of `key` in `family` that does not parse.
+fn corrupt(family: &str, key: &[u8]) -> EngineError {
+    EngineError::Corrupt(format!("damaged {family} row of key {:?}", String::from_utf8_lossy(key)))
+}
+
 /// What a row of the history counts for in the quota, in bytes.
 pub(crate) fn row_usage(tombstone: bool, kv: usize) -> i64 {
     (17 + tombstone as usize + kv) as i64

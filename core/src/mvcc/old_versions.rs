@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::read::corrupt;
+use super::corrupt;
 use crate::engine::schema::hist::{self, Superseded};
 use crate::engine::{ColumnFamilyId, Cursor, Engine, EngineError};
 

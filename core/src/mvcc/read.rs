@@ -2,7 +2,7 @@
 
 use super::key_hash::Hashed;
 use super::old_versions::OldVersions;
-use super::{ReadError, ReadHold, StoreVersion, VersionRef};
+use super::{ReadError, ReadHold, StoreVersion, VersionRef, corrupt};
 use crate::engine::schema::{latest::Latest, log};
 use crate::engine::{ColumnFamilyId, EngineError};
 use crate::env::mutation::{self, Mutation};
@@ -13,10 +13,6 @@ use quorate_proto::RawKv;
 use quorate_proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-
-pub(super) fn corrupt(what: &str, key: &[u8]) -> EngineError {
-    EngineError::Corrupt(format!("damaged {what} row of key {:?}", String::from_utf8_lossy(key)))
-}
 
 impl StoreVersion {
     /// The newest version of `key` at or before `at`, a deletion included.

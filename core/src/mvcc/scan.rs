@@ -4,7 +4,7 @@
 //! sees the rows as they were when it was made; when a delta was dropped since (its rows are durable now), the cursor is made anew.
 
 use super::old_versions::OldVersions;
-use super::read::corrupt;
+use super::corrupt;
 use super::{StoreVersion, VersionRef};
 use crate::engine::schema::latest::Latest;
 use crate::engine::{ColumnFamilyId, Cursor, EngineError};
