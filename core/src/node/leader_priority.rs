@@ -84,7 +84,8 @@ impl LeaderPlacement {
             .retain(|_, follower| follower.report_age <= MAX_SILENT_ROUNDS * u32::from(follower.preference.has_stepped_down));
         for (id, follower) in &mut self.followers {
             follower.report_age += 1;
-            let keeps_up = follower.applied >= due && voters.iter().any(|(voter, matched)| voter == id && *matched >= due);
+            let has_stored = voters.iter().any(|(voter, matched)| voter == id && *matched >= due);
+            let keeps_up = follower.report_age == 1 && follower.applied >= due && has_stored;
             follower.settled_rounds = if keeps_up { follower.settled_rounds.saturating_add(1) } else { 0 };
         }
         if self.has_stepped_down(now) || self.followers.values().any(|follower| follower.preference.has_stepped_down) {
