@@ -135,6 +135,14 @@ async fn records_show_users_keys_and_results_but_no_secret() {
     assert_eq!(record["keys"][0], write);
     assert_eq!(record["keys"].as_array().unwrap().len() as u64 + record["omittedKeys"].as_u64().unwrap(), 801);
 
+    let long_put = |n: u8| op(pb::request_op::Request::RequestPut(put([vec![1; 1020], vec![n]].concat())));
+    let compare =
+        vec![pb::Compare { key: "absent".into(), result: pb::compare::CompareResult::Greater.into(), ..Default::default() }];
+    let failure = vec![op(pb::request_op::Request::RequestPut(put("executed")))];
+    root.txn(pb::TxnRequest { compare, success: (0..100).map(long_put).collect(), failure }).await.unwrap();
+    let record = find(&log, json!({"user": "root", "method": "Txn", "succeeded": false})).await;
+    assert!(record["keys"].as_array().unwrap().contains(&json!({"op": "put", "key": "executed", "branch": "failure"})));
+
     let response = http(&member, "POST /v3/auth/authenticate", "", &json!({"name": "root", "password": SECRET}).to_string()).await;
     let token = response.split("\"token\":\"").nth(1).unwrap().split('"').next().unwrap();
     http(&member, "POST /v3/kv/range", &format!("Authorization: {token}\r\n"), r#"{"key":"YQ==","range_end":"eg=="}"#).await;

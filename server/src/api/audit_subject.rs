@@ -27,13 +27,15 @@ pub(super) struct JsonObject {
     omitted_keys: usize,
     /// The length of `bytes` after the first entry of `keys`.
     first_key_end: usize,
+    /// The length of `bytes` from which entries are omitted.
+    limit: usize,
 }
 
 impl Default for JsonObject {
     fn default() -> Self {
         let mut bytes = Vec::with_capacity(512);
         bytes.push(b'{');
-        Self { bytes, is_truncated: false, keys: 0, omitted_keys: 0, first_key_end: 0 }
+        Self { bytes, is_truncated: false, keys: 0, omitted_keys: 0, first_key_end: 0, limit: MAX_RECORD_BYTES }
     }
 }
 
@@ -75,7 +77,7 @@ impl JsonObject {
     /// Adds an entry to the array `keys`. No other field may come between two entries.
     fn access(&mut self, operation: &str, key: &[u8], range_end: &[u8], branch: Option<&str>) -> &mut Self {
         self.keys += 1;
-        if self.bytes.len() >= MAX_RECORD_BYTES {
+        if self.bytes.len() >= self.limit {
             self.omitted_keys += 1;
             return self;
         }
@@ -131,6 +133,10 @@ fn add_txn<'a>(txn: &pb::TxnRequest, outer: Option<&str>, adds_writes: bool, out
         out.access("compare", &compare.key, &compare.range_end, outer);
     }
     for (name, operations) in [("success", &txn.success), ("failure", &txn.failure)] {
+        if outer.is_none() {
+            // Either branch may run, so the writes of the first leave room for those of the second.
+            out.limit = if adds_writes && name == "success" { MAX_RECORD_BYTES / 2 } else { MAX_RECORD_BYTES };
+        }
         let path = outer.map(|outer| format!("{outer}/{name}"));
         let branch = Some(path.as_deref().unwrap_or(name));
         for request in operations.iter().filter_map(|operation| operation.request.as_ref()) {
