@@ -154,7 +154,7 @@ pub(super) static FLAGS: &[Flag] = &[
     row("unix-clients-as-root", Group::Own, Kind::Bool, "false", Effect::Honoured, "Treat clients without credentials on a Unix socket as the user root"),
     row("cert-scope", Group::Own, Kind::Text, "", Effect::Honoured, "This cluster's domain NAME-peer.NAMESPACE.svc; certificates issued for another such domain are rejected"),
     row("memory-limit", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Memory budget from which all caches and buffers are sized; 0 uses the cgroup's limit or the host's memory"),
-    row("snapshot-rate", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Rate limit for snapshots sent to followers, in bytes per second; 0 means no limit"),
+    row("snapshot-rate", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Rate limit for snapshots sent to followers, in compressed bytes per second; 0 means no limit"),
     row("cluster-active-size", Group::Legacy, Kind::Ignored, "", LONG_IGNORED, "Nothing"),
     row("cluster-remove-delay", Group::Legacy, Kind::Ignored, "", LONG_IGNORED, "Nothing"),
     row("cluster-sync-interval", Group::Legacy, Kind::Ignored, "", LONG_IGNORED, "Nothing"),

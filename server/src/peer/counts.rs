@@ -92,7 +92,7 @@ impl Default for PeerCount {
 }
 
 impl PeerCount {
-    /// Bytes of raft messages, proposals and snapshot rows handed to the peer's connections.
+    /// Bytes of raft messages, proposals and snapshot rows handed to the peer's connections, after compression.
     pub fn sent_bytes(&self) -> u64 {
         self.sent_bytes.load(Ordering::Relaxed)
     }

@@ -62,11 +62,12 @@ pub struct FramedStream {
     limit: usize,
     encoder: Option<FrameEncoder>,
     decoder: Option<FrameDecoder>,
+    last_frame_bytes: usize,
 }
 
 impl FramedStream {
     pub(super) fn new(stream: Box<dyn PeerStream>) -> Self {
-        Self { stream, read: BytesMut::new(), written: BytesMut::new(), limit: MAX_GREETING, encoder: None, decoder: None }
+        Self { stream, read: BytesMut::new(), written: BytesMut::new(), limit: MAX_GREETING, encoder: None, decoder: None, last_frame_bytes: 0 }
     }
 
     /// Opens a line to the member at `url`; gives up after twice `silence`, at least two seconds.
@@ -132,6 +133,11 @@ impl FramedStream {
         }
     }
 
+    /// Returns the size of the last received message before decompression.
+    pub(super) fn last_frame_bytes(&self) -> usize {
+        self.last_frame_bytes
+    }
+
     /// The first message that is there whole.
     fn frame(&mut self) -> io::Result<Option<Bytes>> {
         let Some(head) = self.read.first_chunk::<HEAD>() else { return Ok(None) };
@@ -146,6 +152,7 @@ impl FramedStream {
             return Ok(None);
         }
         let frame = self.read.split_to(HEAD + size).split_off(HEAD).freeze();
+        self.last_frame_bytes = size;
         if !is_compressed {
             return Ok(Some(frame));
         }
@@ -162,11 +169,11 @@ impl FramedStream {
         Ok(self.stream.read_buf(&mut self.read).await? > 0)
     }
 
-    /// Sends what `encode` appends as one message.
+    /// Sends what `encode` appends as one message. Returns its size after compression.
     ///
     /// # Errors
     /// When the stream breaks.
-    pub async fn send_with(&mut self, encode: impl FnOnce(&mut BytesMut)) -> io::Result<()> {
+    pub async fn send_with(&mut self, encode: impl FnOnce(&mut BytesMut)) -> io::Result<usize> {
         self.written.put_u32_le(0);
         encode(&mut self.written);
         let mut size = u32::try_from(self.written.len() - HEAD).map_err(invalid)?;
@@ -184,7 +191,7 @@ impl FramedStream {
         if self.written.capacity() > KEPT {
             self.written = BytesMut::new();
         }
-        Ok(())
+        Ok((size & !COMPRESSED) as usize)
     }
 
     /// Sends a message.
@@ -192,7 +199,7 @@ impl FramedStream {
     /// # Errors
     /// When the stream breaks.
     pub async fn send(&mut self, message: &impl Message) -> io::Result<()> {
-        self.send_with(|out| message.encode(out).expect("the buffer grows")).await
+        self.send_with(|out| message.encode(out).expect("the buffer grows")).await.map(drop)
     }
 }
 

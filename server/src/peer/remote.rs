@@ -364,8 +364,8 @@ impl RemotePeer {
                     if kind == ChannelKind::Control {
                         self.stamp(sent);
                     }
-                    let write = line.send_with(|out| self.count.sent(encode(&messages, &proposals, out)));
-                    tokio::time::timeout(silence * STUCK, write).await.map_err(|_| io::ErrorKind::TimedOut)??;
+                    let write = line.send_with(|out| encode(&messages, &proposals, out));
+                    self.count.sent(tokio::time::timeout(silence * STUCK, write).await.map_err(|_| io::ErrorKind::TimedOut)??);
                 }
             }
         }
@@ -508,9 +508,8 @@ impl ReconnectBackoff {
     }
 }
 
-/// Appends an envelope with these messages and proposals, encoded where they stay; the bytes they took.
-fn encode(messages: &[Message], proposals: &[Bytes], out: &mut BytesMut) -> usize {
-    let before = out.len();
+/// Appends an envelope with these messages and proposals, without copying them first.
+fn encode(messages: &[Message], proposals: &[Bytes], out: &mut BytesMut) {
     for message in messages {
         encode_key(MESSAGES, WireType::LengthDelimited, out);
         message.encode_length_delimited(out).expect("the buffer grows");
@@ -520,7 +519,6 @@ fn encode(messages: &[Message], proposals: &[Bytes], out: &mut BytesMut) -> usiz
         encode_varint(proposal.len() as u64, out);
         out.extend_from_slice(proposal);
     }
-    out.len() - before
 }
 
 #[cfg(test)]

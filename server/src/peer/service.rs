@@ -181,6 +181,7 @@ impl Reader {
         let (mut received, mut told) = (1, None::<Instant>);
         while let Some(envelope) = line.next::<Envelope>().await? {
             received += 1;
+            self.count.received(line.last_frame_bytes());
             // Who says nothing asks whether we are there.
             let asks = envelope.messages.is_empty() && envelope.proposals.is_empty();
             if !envelope.messages.is_empty() && !self.deliver(envelope.messages) {
@@ -213,7 +214,6 @@ impl Reader {
     /// Hands messages to the node; false when this line is over. The check and the hand-over are one step, so that nothing of an
     /// older line comes after a newer one's first message.
     fn deliver(&self, messages: Vec<Bytes>) -> bool {
-        self.count.received(messages.iter().map(Bytes::len).sum());
         let mut decoded = match decode_raft_messages(messages) {
             Ok(decoded) => decoded,
             Err(e) => {
