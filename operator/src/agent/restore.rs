@@ -267,7 +267,8 @@ async fn read_full(
 ) -> Result<(), Error> {
     let object = &wanted.full;
     let mut digest = DigestTrailer::default();
-    let read = store.read(object, async |piece| {
+    let max_bytes = usize::try_from(wanted.size).ok().filter(|size| *size > 0).unwrap_or(usize::MAX);
+    let read = store.read_limited(object, max_bytes, async |piece| {
         digest.take(piece);
         take(piece).await
     });
@@ -346,16 +347,16 @@ async fn stream(
         .spawn()
         .map_err(program)?;
     let mut input = child.stdin.take().expect("it was asked for");
-    let mut is_heard = true;
+    let mut is_open = true;
     let fed = async {
         let mut held = Vec::new();
         let read = read_full(store, wanted, async |piece: &[u8]| {
             held.extend_from_slice(piece);
             let sure = held.len().saturating_sub(DIGEST);
-            let written = input.write_all(&held[..sure]).await;
-            is_heard = written.is_ok();
+            // If the server exits early, the rest is still read: only the digest shows whether the backup is at fault.
+            is_open = is_open && input.write_all(&held[..sure]).await.is_ok();
             held.drain(..sure);
-            written.map_err(io("the server's program"))
+            Ok(())
         });
         read.await?;
         let _ = input.write_all(&held).await;
@@ -364,11 +365,8 @@ async fn stream(
         Ok(())
     };
     let (fed, output) = tokio::join!(fed, child.wait_with_output());
-    match fed {
-        // What the program says is why it did not listen to the end.
-        Err(error) if is_heard => Err(Failed::Full(error)),
-        _ => outcome(&output.map_err(program)?).map_err(Failed::Else),
-    }
+    fed.map_err(Failed::Full)?;
+    outcome(&output.map_err(program)?).map_err(Failed::Else)
 }
 
 /// Has the server's program make a member of a snapshot, or of a data directory. Returns the revision, if that is told.

@@ -130,13 +130,8 @@ impl Store {
         Ok(())
     }
 
-    /// Passes an object's content to `take` in pieces.
-    pub async fn read(&self, name: &str, take: impl AsyncFnMut(&[u8]) -> Result<(), Error>) -> Result<(), Error> {
-        self.read_limited(name, usize::MAX, take).await
-    }
-
-    /// Works like [`Store::read`], but fails if the object decompresses to more than `max_bytes`.
-    async fn read_limited(
+    /// Passes an object's content to `take` in pieces. Fails if it decompresses to more than `max_bytes`.
+    pub async fn read_limited(
         &self,
         name: &str,
         max_bytes: usize,
@@ -149,7 +144,7 @@ impl Store {
             while let Some(content) = decompressor.next().map_err(damaged)? {
                 bytes = bytes.saturating_add(content.len());
                 if bytes > max_bytes && decompressor.is_compressed() {
-                    return Err(damaged(std::io::Error::other("its content is larger than the backup agent compresses")));
+                    return Err(damaged(std::io::Error::other(format!("its content exceeds {max_bytes} bytes"))));
                 }
                 take(&content).await?;
             }

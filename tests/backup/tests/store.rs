@@ -246,6 +246,10 @@ async fn what_proofs_and_restores_find() {
     // The newest full backup is damaged: the one before it and all the deltas lead to the same.
     let full = named("second");
     let good = place.read(&full).await;
+    // The server rejects this at its first bytes, long before the agent has sent it all.
+    place.write(&full, vec![7; 8 << 20]).await;
+    let words = restore(&place, FOLDER, &dir.join("after-garbage"), &[]).unwrap();
+    assert_eq!((words["revision"].as_i64(), words["full"].as_str()), (Some(last), Some(named("first").as_str())));
     place.write(&full, &good[..good.len() / 2]).await;
     assert_eq!(proof(&place, &second, "second", &dir.join("scratch"), &[]).unwrap_err().0, REFUTED);
     let words = look(&place, FOLDER, &[]).unwrap();
