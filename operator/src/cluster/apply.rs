@@ -205,8 +205,9 @@ pub async fn remove(
     kind: &str,
     name: &str,
 ) -> kube::Result<()> {
-    let key = format!("absent/{}/{kind}/{}/{name}", cluster.uid, cluster.namespace);
-    if applied.is_fresh(&key) {
+    // The key is that of `apply`, so each call invalidates the other's record. An empty hash means absent.
+    let key = format!("{}/{kind}/{}/{name}", cluster.uid, cluster.namespace);
+    if applied.get(&key).is_some_and(|known| known.hash.is_empty() && known.is_fresh()) {
         return Ok(());
     }
     let api = dynamic(client, cluster, version, kind);
@@ -326,6 +327,19 @@ mod tests {
     fn account(cluster: &ValidatedCluster) -> Value {
         let ticket = build::ticket(cluster, true, 0..3);
         build::surroundings(cluster, &ticket, 3).into_iter().find(|object| object["kind"] == "ServiceAccount").unwrap()
+    }
+
+    #[tokio::test]
+    async fn object_can_be_applied_and_removed_in_quick_succession() {
+        let (fake, cluster, applied) = (Fake::default(), cluster(), Applied::default());
+        let client = fake.client().await;
+        let api = dynamic(&client, &cluster, "v1", "ServiceAccount");
+        for _ in 0..2 {
+            apply(&client, &cluster, &applied, &account(&cluster)).await.unwrap();
+            assert!(api.get_opt("kv").await.unwrap().is_some());
+            remove(&client, &cluster, &applied, "v1", "ServiceAccount", "kv").await.unwrap();
+            assert!(api.get_opt("kv").await.unwrap().is_none());
+        }
     }
 
     /// What somebody else has under a name is left as it is, and named; what a deleted namesake has left is waited for; our own is

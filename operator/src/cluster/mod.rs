@@ -340,7 +340,8 @@ async fn observe_plan_act(
     write_status(context, api, object, &old, status).await?;
     let done = act::act(context, &cluster, &objects, &members, &survey, &plan).await;
     note_failure(context, &cluster, &plan, done);
-    let told = is_told_of_changes(&cluster, old_now.import.as_ref());
+    // The reconcile after the end of an import deletes the agent.
+    let told = [&old, &old_now].iter().all(|status| is_told_of_changes(&cluster, status.import.as_ref()));
     let rest = (settled && told && plan.step == Step::Nothing && asked.request.is_none()).then(|| RestingCluster {
         targets: objects.targets(&cluster),
         identity,

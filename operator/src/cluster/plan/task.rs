@@ -327,7 +327,7 @@ fn retire(observed: &ClusterView, set: &StatefulSetState, task: &ActiveTask) -> 
         return match observed.pod(slot).filter(|pod| !pod.terminating) {
             Some(pod) => {
                 let step = Step::DeletePod { slot, uid: pod.uid.clone(), evict: false };
-                let text = format!("delete pod {slot}, so that its old volume can be deleted");
+                let text = format!("delete pod {slot}, so that its old volume claim can be deleted");
                 with(observed, task, Decision::act(kind, Some(slot), StepId::DeletePod, step, text))
             }
             None => {
