@@ -8,7 +8,8 @@ import random
 import sys
 from typing import Any
 
-WORDS = "api auth billing cache cart catalog db edge export feed gateway index mail media order queue search sync user web".split()
+WORDS = ["api", "auth", "billing", "cache", "cart", "catalog", "db", "edge", "export", "feed"]
+WORDS += ["gateway", "index", "mail", "media", "order", "queue", "search", "sync", "user", "web"]
 Object = dict[str, Any]
 rng = random.Random(1)
 
