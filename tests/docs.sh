@@ -243,7 +243,7 @@ forwarded_port() {
   local tls="--listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379"
   tls+=" --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --client-cert-auth"
   serve forwarded docs/operations.md "--data-dir /var/lib/quorate$" "s#--data-dir .*#--data-dir forwarded $tls#" &&
-    within 30 shows OK run docs/kubernetes.md "put greeting" && stop forwarded
+    within 30 shows OK run docs/kubernetes.md "put greeting" s/:23790/:2379/ && stop forwarded
 }
 # Saves a snapshot of one member, and restores it to three members.
 backup_and_restore() {
