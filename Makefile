@@ -64,7 +64,9 @@ test: ## the tier that CI runs
 test-full: ## every suite, whole
 	@scripts/test.sh full
 
-bench: ship ## side by side with etcd
+bench: ship ## side by side with etcd: real pods on three members (root), then small values
+	@tests/setup.sh
+	@BIN=$(DIST) bench/headline.sh
 	@BIN=$(DIST) bench/run.sh
 
 dist: ship ## the image's root file system, in dist/

@@ -22,6 +22,4 @@ if command -v strace >/dev/null; then
   "$programs/quorate-bench" order "$programs/quorate" --data "$data" > "$data/order.txt" || { cat "$data/order.txt" >&2; exit 1; }
   head -n 1 "$data/order.txt"
 fi
-commit=$(git rev-parse --short HEAD 2>/dev/null || echo unknown)
-git diff --quiet HEAD -- server proto 2>/dev/null || commit+=" with changes"
-"$programs/quorate-bench" table --results "$results" --commit "$commit" ${page:+--into "$page"}
+"$programs/quorate-bench" table --results "$results" ${page:+--into "$page"}

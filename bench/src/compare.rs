@@ -6,8 +6,8 @@
 
 mod stages;
 
+use crate::Failure;
 use crate::member::Program;
-use crate::{Failure, certificates};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -62,7 +62,6 @@ struct Runner {
     options: Options,
     programs: [Program; 2],
     results: File,
-    tls: certificates::Certificates,
 }
 
 /// Runs all stages.
@@ -81,7 +80,6 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     let mut runner = Runner {
         programs: [program("etcd", &options.etcd), program("quorate", &options.quorate)],
         results: File::options().create(true).append(true).open(&options.results)?,
-        tls: certificates::make(&options.data.join("tls"))?,
         options,
     };
     runner.stages();

@@ -10,7 +10,6 @@
 //! fairness what others' puts take while somebody does something large
 //! memory   what limit was set, and what peak was seen
 //! size     what grows with the data, and what does not
-//! snapshot how fast a member under writes streams a snapshot, and in how much memory
 //! order    one put under strace: no answer is written before the sync that covers it
 //! ```
 //! Invariant: both servers get the same bytes from the same client code; only what /proc says of the server decides.
@@ -29,7 +28,6 @@ mod order;
 mod process;
 mod proxy;
 mod size;
-mod snapshot;
 mod summary;
 mod table;
 
@@ -71,8 +69,6 @@ enum BenchCommand {
     Memory(memory::Options),
     /// What grows with the data, and what does not?
     Size(size::Options),
-    /// A snapshot in etcd's format while others write: how fast, and in how much memory?
-    Snapshot(snapshot::Options),
 }
 
 fn main() -> ExitCode {
@@ -87,7 +83,6 @@ fn main() -> ExitCode {
         BenchCommand::Fairness(options) => fairness::run(&options),
         BenchCommand::Memory(options) => memory::run(&options),
         BenchCommand::Size(options) => size::run(&options),
-        BenchCommand::Snapshot(options) => snapshot::run(&options),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::Args;
 
-use self::phases::{PHASES, Workload};
+use self::phases::{PHASES, Suite, Workload};
 use crate::member::{Cluster, Program};
 use crate::summary::median;
 use crate::{Failure, certificates};
@@ -31,9 +31,11 @@ pub struct Options {
     /// Runs of each server
     #[arg(long, default_value_t = 5)]
     pairs: usize,
-    /// Also measure the less common request shapes
-    #[arg(long)]
-    all_shapes: bool,
+    #[arg(long, value_enum, default_value = "common")]
+    suite: Suite,
+    /// Use only the objects of the corpus that have at least this size
+    #[arg(long, default_value_t = 0)]
+    min_bytes: usize,
     /// An additional flag for the last server; may be repeated
     #[arg(long, allow_hyphen_values = true)]
     last_flag: Vec<String>,
@@ -52,7 +54,7 @@ const MAX_SETTLE_TIME: Duration = Duration::from_secs(120);
 type Figures = Vec<(String, f64)>;
 
 pub fn run(options: &Options) -> Result<(), Failure> {
-    let corpus = read_corpus(&options.corpus)?;
+    let corpus = read_corpus(&options.corpus, options.min_bytes)?;
     let mut runs = vec![Vec::new(); options.servers.len()];
     for _ in 0..options.pairs {
         for (at, path) in options.servers.iter().enumerate() {
@@ -80,14 +82,16 @@ fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-fn read_corpus(directory: &Path) -> Result<Vec<Bytes>, Failure> {
+fn read_corpus(directory: &Path, min_bytes: usize) -> Result<Vec<Bytes>, Failure> {
     let entries = std::fs::read_dir(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
     let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>, Failure>>()?;
-    if paths.is_empty() {
-        return Err(format!("{} has no objects; run bench/corpus.sh", directory.display()).into());
-    }
     paths.sort();
-    paths.iter().map(|path| Ok(std::fs::read(path)?.into())).collect()
+    let mut corpus = paths.iter().map(|path| Ok(std::fs::read(path)?.into())).collect::<Result<Vec<Bytes>, Failure>>()?;
+    corpus.retain(|object| object.len() >= min_bytes);
+    if corpus.is_empty() {
+        return Err(format!("{} has no object of {min_bytes} bytes or more; run bench/corpus.sh", directory.display()).into());
+    }
+    Ok(corpus)
 }
 
 fn measure(options: &Options, program: &Program, corpus: &[Bytes]) -> Result<Figures, Failure> {
@@ -99,7 +103,7 @@ fn measure(options: &Options, program: &Program, corpus: &[Bytes]) -> Result<Fig
     let mut workload = runtime.block_on(Workload::connect(&cluster.link(), corpus, options.objects))?;
     let mut figures = Figures::new();
     let mut cpu_before = wait_until_idle(&cluster)?;
-    for phase in PHASES.iter().filter(|phase| options.all_shapes || phase.is_common) {
+    for phase in PHASES.iter().filter(|phase| phase.suites.contains(&options.suite)) {
         if phase.name == phases::COMPACTION {
             figures.push(("Disk before compaction, MiB".into(), cluster.disk_bytes() as f64 / f64::from(1 << 20)));
         }

@@ -10,8 +10,6 @@ use std::path::Path;
 pub struct Usage {
     /// User and system time, in microseconds. The kernel counts run time exactly; only the split is sampled.
     pub cpu_us: f64,
-    /// Bytes handed to the disk layer.
-    pub write_bytes: u64,
     /// Bytes read that were not in the page cache.
     pub read_bytes: u64,
     pub switches: u64,
@@ -22,14 +20,11 @@ pub struct Usage {
 pub struct Memory {
     pub rss: u64,
     pub peak: u64,
-    /// The part of `rss` that is no file's.
-    pub anonymous: u64,
 }
 
 impl AddAssign for Usage {
     fn add_assign(&mut self, o: Self) {
         self.cpu_us += o.cpu_us;
-        self.write_bytes += o.write_bytes;
         self.read_bytes += o.read_bytes;
         self.switches += o.switches;
     }
@@ -40,7 +35,6 @@ impl Sub for Usage {
     fn sub(self, o: Self) -> Self {
         Self {
             cpu_us: self.cpu_us - o.cpu_us,
-            write_bytes: self.write_bytes.saturating_sub(o.write_bytes),
             read_bytes: self.read_bytes.saturating_sub(o.read_bytes),
             switches: self.switches.saturating_sub(o.switches),
         }
@@ -63,12 +57,7 @@ pub fn usage(pid: u32) -> Result<Usage, Failure> {
         let status = fs::read_to_string(task?.path().join("status")).unwrap_or_default();
         switches += field(&status, "voluntary_ctxt_switches:");
     }
-    Ok(Usage {
-        cpu_us: (ticks(11)? + ticks(12)?) * TICK_US,
-        write_bytes: field(&io, "write_bytes:"),
-        read_bytes: field(&io, "read_bytes:"),
-        switches,
-    })
+    Ok(Usage { cpu_us: (ticks(11)? + ticks(12)?) * TICK_US, read_bytes: field(&io, "read_bytes:"), switches })
 }
 
 /// The time of all processors since the machine started.
@@ -97,7 +86,7 @@ impl MachineTime {
 /// Reads a process's memory.
 pub fn memory(pid: u32) -> Result<Memory, Failure> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    Ok(Memory { rss: field(&status, "VmRSS:"), peak: field(&status, "VmHWM:"), anonymous: field(&status, "RssAnon:") })
+    Ok(Memory { rss: field(&status, "VmRSS:"), peak: field(&status, "VmHWM:") })
 }
 
 fn field(text: &str, name: &str) -> u64 {

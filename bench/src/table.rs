@@ -6,7 +6,6 @@ use crate::summary::median;
 use clap::Args;
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 
 #[derive(Args, Debug)]
 pub struct Options {
@@ -16,9 +15,6 @@ pub struct Options {
     /// Also put the table between the marks of this file
     #[arg(long)]
     pub into: Option<PathBuf>,
-    /// What Quorate was built from
-    #[arg(long, default_value = "unknown")]
-    pub commit: String,
 }
 
 /// A number's name in results, its heading, its digits after the point.
@@ -27,10 +23,8 @@ const COLUMNS: &[(&str, &str, usize)] = &[
     ("p50_us", "p50, us", 0),
     ("p99_us", "p99, us", 0),
     ("throughput", "op/s", 0),
-    ("write_bytes_op", "disk bytes/op", 0),
     ("wal_syncs_op", "log syncs/op", 3),
     ("sync_calls_op", "sync calls/op", 3),
-    ("switches_op", "switches/op", 2),
     ("rss_mib", "RSS, MiB", 1),
     ("peak_mib", "peak RSS, MiB", 1),
     ("disk_mib", "disk, MiB", 1),
@@ -47,7 +41,7 @@ const END: &str = "<!-- table: end -->";
 /// Prints the table, and writes it into a page.
 pub fn print(options: &Options) -> Result<(), Failure> {
     let runs = fs::read_to_string(&options.results)?.lines().map(serde_json::from_str).collect::<Result<Vec<Run>, _>>()?;
-    let table = format!("{}\n{}", setting(&options.commit, &runs), render(&runs));
+    let table = format!("{}\n{}", setting(&runs), render(&runs));
     println!("{table}");
     if let Some(path) = &options.into {
         let page = fs::read_to_string(path)?;
@@ -58,24 +52,16 @@ pub fn print(options: &Options) -> Result<(), Failure> {
     Ok(())
 }
 
-fn setting(commit: &str, runs: &[Run]) -> String {
+fn setting(runs: &[Run]) -> String {
     let steal = median(runs.iter().filter_map(|r| r.numbers.get("steal_percent").copied()).collect());
-    let steal = steal.map_or_else(String::new, |steal| format!(", steal time {steal:.0} % in the median run"));
+    let steal = steal.map_or_else(String::new, |steal| format!(", {steal:.0}% steal time in the median run"));
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let model = read("/proc/cpuinfo")
         .lines()
         .find_map(|l| l.strip_prefix("model name"))
         .map_or_else(String::new, |m| m.trim_start_matches([' ', '\t', ':']).to_owned());
-    let load = read("/proc/loadavg").split(' ').next().unwrap_or_default().to_owned();
-    let date = Command::new("date")
-        .arg("+%Y-%m-%d")
-        .output()
-        .map(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned())
-        .unwrap_or_default();
-    format!(
-        "{date}, commit {commit}, {cores} cores ({model}), load average at the end {load}{steal}. Each cell: etcd / quorate, and quorate's part of etcd's.\n"
-    )
+    format!("{cores} cores ({model}){steal}. Each cell shows etcd / Quorate = **Quorate divided by etcd**.\n")
 }
 
 fn render(runs: &[Run]) -> String {

@@ -1,4 +1,4 @@
-//! What is measured, stage by stage: an empty member, one member with load, the same over mutual TLS, three members, many keys.
+//! What is measured, stage by stage: an empty member, one member with load, three members, many keys.
 
 use super::{Run, Runner};
 use crate::Failure;
@@ -40,8 +40,6 @@ fn rows(members: usize) -> Vec<Row> {
     let mut rows = vec![
         row("put, 1 client, 256 B", Workload::Put, lone),
         row("put, 100 clients, 256 B", Workload::Put, |_| ()),
-        row("put, 100 clients, 256 B, fresh keys", Workload::Put, |p| p.fresh = true),
-        row("put, 100 clients, 1 KiB", Workload::Put, |p| p.value_size = 1024),
         row("put, 1000 clients, 256 B", Workload::Put, |p| (p.clients, p.connections, p.ops) = (1000, 100, 40_000)),
         row("get, linearizable", Workload::Get, |p| p.ops = 40_000),
         row("get, serializable", Workload::Get, |p| (p.serializable, p.ops) = (true, 40_000)),
@@ -103,8 +101,6 @@ fn measure(cluster: &Cluster, plan: &Plan) -> Result<BTreeMap<String, f64>, Fail
         ("cpu_us_op".to_owned(), used.cpu_us / ops),
         ("p50_us".to_owned(), report.p50_us.into()),
         ("p99_us".to_owned(), report.p99_us.into()),
-        ("write_bytes_op".to_owned(), used.write_bytes as f64 / ops),
-        ("switches_op".to_owned(), used.switches as f64 / ops),
         ("steal_percent".to_owned(), MachineTime::now().steal_since(began)),
         ("rss_mib".to_owned(), cluster.memory()?.rss as f64 / 1024.0),
         ("peak_mib".to_owned(), cluster.memory()?.peak as f64 / 1024.0),
@@ -119,9 +115,8 @@ impl Runner {
     /// All stages. A stage that fails leaves its error in the results, and the next one runs.
     pub(super) fn stages(&mut self) {
         self.empty();
-        self.loaded("one member", 1, false);
-        self.loaded("one member, mTLS", 1, true);
-        self.loaded("three members", 3, false);
+        self.loaded("one member", 1);
+        self.loaded("three members", 3);
         self.large();
         self.syncs();
     }
@@ -138,11 +133,11 @@ impl Runner {
         }
     }
 
-    fn cluster(&self, program: &Program, which: usize, size: usize, secure: bool) -> Result<Cluster, Failure> {
+    fn cluster(&self, program: &Program, which: usize, size: usize) -> Result<Cluster, Failure> {
         let dir = self.options.data.join(&program.name);
         // Left over from a run that was cut off.
         let _ = fs::remove_dir_all(&dir);
-        Cluster::start(program, &dir, size, self.options.port + 20 * which as u16, secure.then_some(&self.tls))
+        Cluster::start(program, &dir, size, self.options.port + 20 * which as u16, None)
     }
 
     fn empty(&mut self) {
@@ -155,7 +150,7 @@ impl Runner {
                 let program = self.programs[which].clone();
                 let result = (|| {
                     let began = Instant::now();
-                    let cluster = self.cluster(&program, which, 1, false)?;
+                    let cluster = self.cluster(&program, which, 1)?;
                     let start = began.elapsed();
                     std::thread::sleep(Duration::from_secs(1));
                     let before = cluster.usage()?;
@@ -179,7 +174,7 @@ impl Runner {
     }
 
     /// Both clusters run through the stage; only one of them has load at a time.
-    fn loaded(&mut self, stage: &str, size: usize, secure: bool) {
+    fn loaded(&mut self, stage: &str, size: usize) {
         let rows: Vec<Row> = rows(size).into_iter().filter(|r| self.wants(stage, r.name)).collect();
         if rows.is_empty() {
             return;
@@ -187,7 +182,7 @@ impl Runner {
         let mut clusters: Vec<Result<Cluster, Failure>> = Vec::new();
         for which in 0..2 {
             let program = self.programs[which].clone();
-            let started = self.cluster(&program, which, size, secure).and_then(|cluster| {
+            let started = self.cluster(&program, which, size).and_then(|cluster| {
                 let fill = Plan { clients: 4, connections: 2, ..member::plan(Workload::Fill, cluster.link()) };
                 load::run(&fill, &mut ())?;
                 Ok(cluster)
@@ -236,7 +231,7 @@ impl Runner {
             }
             let program = self.programs[which].clone();
             let filled = (|| {
-                let cluster = self.cluster(&program, which, 1, false)?;
+                let cluster = self.cluster(&program, which, 1)?;
                 let fill = Plan {
                     clients: 8,
                     connections: 4,
@@ -252,7 +247,6 @@ impl Runner {
                 let numbers = BTreeMap::from([
                     ("keys".to_owned(), keys as f64),
                     ("cpu_us_op".to_owned(), used.cpu_us / keys as f64),
-                    ("write_bytes_op".to_owned(), used.write_bytes as f64 / keys as f64),
                     ("rss_mib".to_owned(), memory.rss as f64 / 1024.0),
                     ("peak_mib".to_owned(), memory.peak as f64 / 1024.0),
                     ("disk_mib".to_owned(), cluster.disk_bytes() as f64 / 1048576.0),
@@ -315,7 +309,7 @@ impl Runner {
             for which in 0..2 {
                 let program = self.programs[which].clone();
                 let result = (|| {
-                    let cluster = self.cluster(&program, which, 1, false)?;
+                    let cluster = self.cluster(&program, which, 1)?;
                     let out = self.options.data.join("syncs.strace");
                     let pid = cluster.pids()[0];
                     let mut strace = Command::new("strace")

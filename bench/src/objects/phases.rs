@@ -26,10 +26,26 @@ const PUT_INTERVAL: Duration = Duration::from_millis(20);
 
 type Items = Result<u64, Failure>;
 
+/// A selection of phases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Suite {
+    /// What kube-apiserver does
+    Common,
+    /// Also the less common request shapes
+    Shapes,
+    /// No watches, because etcd loads all events that a lagging watch misses into memory
+    Large,
+}
+
+const ALL: &[Suite] = &[Suite::Common, Suite::Shapes, Suite::Large];
+const COMMON: &[Suite] = &[Suite::Common, Suite::Shapes];
+const SHAPES: &[Suite] = &[Suite::Shapes];
+const LARGE: &[Suite] = &[Suite::Large];
+
 pub struct Phase {
     pub name: &'static str,
     pub item: &'static str,
-    pub is_common: bool,
+    pub suites: &'static [Suite],
     pub run: for<'a> fn(&'a mut Workload) -> Pin<Box<dyn Future<Output = Items> + 'a>>,
 }
 
@@ -37,32 +53,33 @@ pub const LIST: &str = "List in pages of 500";
 pub const COMPACTION: &str = "Physical compaction";
 
 macro_rules! phases {
-    ($($is_common:literal, $name:expr, $item:literal, |$workload:ident| $run:expr;)*) => {
+    ($($suites:expr, $name:expr, $item:literal, |$workload:ident| $run:expr;)*) => {
         /// The phases in their order. Later ones depend on the history that earlier ones wrote.
-        pub const PHASES: &[Phase] = &[$(Phase { name: $name, item: $item, is_common: $is_common, run: |$workload| Box::pin($run) },)*];
+        pub const PHASES: &[Phase] = &[$(Phase { name: $name, item: $item, suites: $suites, run: |$workload| Box::pin($run) },)*];
     };
 }
 
 phases! {
-    true, "Create", "object", |w| w.create();
-    true, "Update, with a `prev_kv` watch", "object", |w| w.update();
-    true, "Get of a random key", "object", |w| w.get();
-    true, LIST, "object", |w| w.list(0, false);
-    true, "List at the revision before the updates", "object", |w| w.list(w.created, false);
-    true, "Watch from that revision", "event", |w| w.watch(PODS.into(), w.objects, false);
-    false, "List without values", "key", |w| w.list(0, true);
-    false, "List without values at the old revision", "key", |w| w.list(w.created, true);
-    false, "Count", "request", |w| w.repeat(pb::RangeRequest { count_only: true, ..all(PODS) });
-    false, "Count at the old revision", "request", |w| w.repeat(pb::RangeRequest { count_only: true, revision: w.created, ..all(PODS) });
-    false, "Newest 10 by sorting", "request", |w| w.repeat(pb::RangeRequest { sort_target: 3, sort_order: 2, limit: 10, ..all(PODS) });
-    false, "Newest 10 by a filter", "request", |w| w.repeat(pb::RangeRequest { min_mod_revision: w.created + w.objects as i64 - 9, ..all(PODS) });
-    false, "Watch of one namespace from the old revision", "event", |w| w.watch(format!("{PODS}0/"), w.objects.div_ceil(NAMESPACES), false);
-    false, "HashKV", "object", |w| w.hash();
-    true, COMPACTION, "object", |w| w.compact();
-    false, "Put to one hot key", "put", |w| w.put_hot_key();
-    false, "Get of an old version of that key", "get", |w| w.get_hot_key();
-    false, "Put, list and revoke keys of one lease", "key", |w| w.revoke_lease();
-    false, "First page of a range of tombstones", "request", |w| w.repeat(pb::RangeRequest { limit: PAGE, ..all("/leased/") });
+    ALL, "Create", "object", |w| w.create();
+    COMMON, "Update, with a `prev_kv` watch", "object", |w| w.update();
+    LARGE, "Update", "object", |w| w.write(1);
+    COMMON, "Get of a random key", "object", |w| w.get();
+    ALL, LIST, "object", |w| w.list(0, false);
+    COMMON, "List at the revision before the updates", "object", |w| w.list(w.created, false);
+    COMMON, "Watch from that revision", "event", |w| w.watch(PODS.into(), w.objects, false);
+    SHAPES, "List without values", "key", |w| w.list(0, true);
+    SHAPES, "List without values at the old revision", "key", |w| w.list(w.created, true);
+    SHAPES, "Count", "request", |w| w.repeat(pb::RangeRequest { count_only: true, ..all(PODS) });
+    SHAPES, "Count at the old revision", "request", |w| w.repeat(pb::RangeRequest { count_only: true, revision: w.created, ..all(PODS) });
+    SHAPES, "Newest 10 by sorting", "request", |w| w.repeat(pb::RangeRequest { sort_target: 3, sort_order: 2, limit: 10, ..all(PODS) });
+    SHAPES, "Newest 10 by a filter", "request", |w| w.repeat(pb::RangeRequest { min_mod_revision: w.created + w.objects as i64 - 9, ..all(PODS) });
+    SHAPES, "Watch of one namespace from the old revision", "event", |w| w.watch(format!("{PODS}0/"), w.objects.div_ceil(NAMESPACES), false);
+    SHAPES, "HashKV", "object", |w| w.hash();
+    ALL, COMPACTION, "object", |w| w.compact();
+    SHAPES, "Put to one hot key", "put", |w| w.put_hot_key();
+    SHAPES, "Get of an old version of that key", "get", |w| w.get_hot_key();
+    SHAPES, "Put, list and revoke keys of one lease", "key", |w| w.revoke_lease();
+    SHAPES, "First page of a range of tombstones", "request", |w| w.repeat(pb::RangeRequest { limit: PAGE, ..all("/leased/") });
 }
 
 fn all(prefix: &str) -> pb::RangeRequest {
