@@ -139,8 +139,8 @@ async fn records_show_users_keys_and_results_but_no_secret() {
     let compare =
         vec![pb::Compare { key: "absent".into(), result: pb::compare::CompareResult::Greater.into(), ..Default::default() }];
     let failure = vec![op(pb::request_op::Request::RequestPut(put("executed")))];
-    root.txn(pb::TxnRequest { compare, success: (0..100).map(long_put).collect(), failure }).await.unwrap();
-    let record = find(&log, json!({"user": "root", "method": "Txn", "succeeded": false})).await;
+    let response = root.txn(pb::TxnRequest { compare, success: (0..100).map(long_put).collect(), failure }).await.unwrap();
+    let record = find(&log, json!({"method": "Txn", "revision": response.header.unwrap().revision, "succeeded": false})).await;
     assert!(record["keys"].as_array().unwrap().contains(&json!({"op": "put", "key": "executed", "branch": "failure"})));
 
     let response = http(&member, "POST /v3/auth/authenticate", "", &json!({"name": "root", "password": SECRET}).to_string()).await;
