@@ -10,8 +10,6 @@ use quorate_proto::etcdserverpb::{
     CompactionRequest, RangeRequest, StatusRequest, kv_client::KvClient, maintenance_client::MaintenanceClient,
 };
 use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -247,18 +245,6 @@ impl Cluster {
     /// Bytes of all data on disk.
     pub fn disk_bytes(&self) -> u64 {
         (0..self.members.len()).map(|i| process::disk_bytes(&self.data(i))).sum()
-    }
-
-    /// A sample of the first member's metrics page; `None` over TLS or when there is no such line.
-    pub fn metric(&self, name: &str) -> Option<f64> {
-        if self.tls.is_some() {
-            return None;
-        }
-        let mut stream = TcpStream::connect(("127.0.0.1", self.first_port)).ok()?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: bench\r\n\r\n").ok()?;
-        let mut page = String::new();
-        stream.read_to_string(&mut page).ok()?;
-        page.lines().find_map(|l| l.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok())
     }
 }
 

@@ -23,7 +23,6 @@ const COLUMNS: &[(&str, &str, usize)] = &[
     ("p50_us", "p50, us", 0),
     ("p99_us", "p99, us", 0),
     ("throughput", "op/s", 0),
-    ("wal_syncs_op", "log syncs/op", 3),
     ("sync_calls_op", "sync calls/op", 3),
     ("rss_mib", "RSS, MiB", 1),
     ("peak_mib", "peak RSS, MiB", 1),

@@ -64,14 +64,10 @@ struct Meter<'a> {
     cluster: &'a Cluster,
     before: Usage,
     after: Usage,
-    syncs: [Option<f64>; 2],
 }
-
-const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_count";
 
 impl Probe for Meter<'_> {
     fn begin(&mut self) -> Result<(), Failure> {
-        self.syncs[0] = self.cluster.metric(SYNCS);
         self.before = self.cluster.usage()?;
         Ok(())
     }
@@ -79,14 +75,13 @@ impl Probe for Meter<'_> {
     fn end(&mut self) -> Result<(), Failure> {
         std::thread::sleep(SETTLE);
         self.after = self.cluster.usage()?;
-        self.syncs[1] = self.cluster.metric(SYNCS);
         Ok(())
     }
 }
 
 /// Runs a plan and bills the cluster for it.
 fn measure(cluster: &Cluster, plan: &Plan) -> Result<BTreeMap<String, f64>, Failure> {
-    let mut meter = Meter { cluster, before: Usage::default(), after: Usage::default(), syncs: [None; 2] };
+    let mut meter = Meter { cluster, before: Usage::default(), after: Usage::default() };
     let began = MachineTime::now();
     let report = load::run(plan, &mut meter)?;
     if report.ops == 0 || report.errors * 1000 > report.ops {
@@ -94,7 +89,7 @@ fn measure(cluster: &Cluster, plan: &Plan) -> Result<BTreeMap<String, f64>, Fail
     }
     let used = meter.after - meter.before;
     let ops = report.ops as f64;
-    let mut numbers = BTreeMap::from([
+    Ok(BTreeMap::from([
         ("ops".to_owned(), ops),
         ("errors".to_owned(), report.errors as f64),
         ("throughput".to_owned(), report.throughput),
@@ -102,13 +97,7 @@ fn measure(cluster: &Cluster, plan: &Plan) -> Result<BTreeMap<String, f64>, Fail
         ("p50_us".to_owned(), report.p50_us.into()),
         ("p99_us".to_owned(), report.p99_us.into()),
         ("steal_percent".to_owned(), MachineTime::now().steal_since(began)),
-        ("rss_mib".to_owned(), cluster.memory()?.rss as f64 / 1024.0),
-        ("peak_mib".to_owned(), cluster.memory()?.peak as f64 / 1024.0),
-    ]);
-    if let [Some(before), Some(after)] = meter.syncs {
-        numbers.insert("wal_syncs_op".to_owned(), (after - before) / ops);
-    }
-    Ok(numbers)
+    ]))
 }
 
 impl Runner {
