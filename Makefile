@@ -66,7 +66,7 @@ test-full: ## every suite, whole
 
 bench: ship ## side by side with etcd: real pods on three members (root), then small values
 	@tests/setup.sh
-	@BIN=$(DIST) bench/headline.sh
+	@BIN=$(DIST) bench/headline.sh --objects 30000
 	@BIN=$(DIST) bench/run.sh
 
 dist: ship ## the image's root file system, in dist/
