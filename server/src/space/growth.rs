@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_insight::grouping::Grouping;
 
-use super::{Change, row_bytes};
-use crate::mvcc::{ReadError, Store};
+use super::{live_bytes, read_replaced_bytes, row_bytes};
+use crate::mvcc::{Event, ReadError, Store};
 use crate::types::Revision;
 
 /// Revisions that one call of [`Growth::sample`] reads, and bytes of each.
@@ -101,13 +101,13 @@ impl Growth {
 
 /// Returns the keys that `revision` changed, each with its growth. `is_history_freed` subtracts the replaced versions.
 fn read_revision(store: &Store, revision: i64, is_history_freed: bool) -> Result<Vec<(bytes::Bytes, i64)>, ReadError> {
-    let page = store.history(Revision::new(revision, 0), revision, MAX_SAMPLE_BYTES)?.ok_or(ReadError::Compacted)?;
-    let growth = |row| {
-        let change = Change::decode(row)?;
-        let bytes = if is_history_freed { change.live_bytes - change.replaced_bytes(store, None)? } else { row_bytes(&row.kv) };
-        Ok((change.kv.key, bytes))
+    let page = store.events(Revision::new(revision, 0), revision, MAX_SAMPLE_BYTES)?;
+    let growth = |event: Event| {
+        let bytes =
+            if is_history_freed { live_bytes(&event) - read_replaced_bytes(store, &event, None)? } else { row_bytes(&event.kv.0) };
+        Ok((event.key, bytes))
     };
-    page.rows.iter().map(growth).collect()
+    page.events.into_iter().map(growth).collect()
 }
 
 fn resource_name(grouping: &Grouping, key: &[u8]) -> String {

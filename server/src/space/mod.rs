@@ -11,13 +11,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use prost::Message;
 use quorate_insight::usage::ROW;
-use quorate_proto::mvccpb::KeyValue;
 
 pub use self::growth::{Forecast, Growth};
 pub use self::prefix_usage::{PrefixQuotas, QuotaUsage};
-use crate::mvcc::{HistoryRow, ReadError, ReadHold, Store};
+use crate::mvcc::{Event, ReadError, ReadHold, Store};
 
 /// The interval for reloading the quota file and for sampling the growth.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -33,27 +31,17 @@ pub struct Space {
     pub file_error: Mutex<Option<String>>,
 }
 
-/// A row of the history.
-struct Change {
-    revision: i64,
-    kv: KeyValue,
-    /// The size of the row, or 0 for a deletion.
-    live_bytes: i64,
+/// Returns the size of the key after `event`, which is 0 after a deletion.
+fn live_bytes(event: &Event) -> i64 {
+    if event.delete { 0 } else { row_bytes(&event.kv.0) }
 }
 
-impl Change {
-    fn decode(row: &HistoryRow) -> Result<Self, ReadError> {
-        let kv = KeyValue::decode(row.kv.clone()).map_err(|error| ReadError::Corrupt(error.to_string()))?;
-        Ok(Self { revision: row.revision.main, kv, live_bytes: if row.tombstone { 0 } else { row_bytes(&row.kv) } })
+/// Reads the size of the version that `event` replaced. Returns `Compacted` if that version is gone.
+fn read_replaced_bytes(store: &Store, event: &Event, hold: Option<&ReadHold>) -> Result<i64, ReadError> {
+    if event.create {
+        return Ok(0);
     }
-
-    /// Returns the size of the version that this change replaced, or `Compacted` if it is gone.
-    fn replaced_bytes(&self, store: &Store, hold: Option<&ReadHold>) -> Result<i64, ReadError> {
-        if self.kv.version == 1 {
-            return Ok(0);
-        }
-        store.previous(&self.kv.key, self.revision, hold)?.map(|kv| row_bytes(&kv.0)).ok_or(ReadError::Compacted)
-    }
+    store.previous(&event.key, event.revision.main, hold)?.map(|kv| row_bytes(&kv.0)).ok_or(ReadError::Compacted)
 }
 
 /// Returns the size of an encoded KeyValue as `du` and the store's quota count it.

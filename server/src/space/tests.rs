@@ -3,9 +3,10 @@ use rand::{Rng, SeedableRng};
 
 use super::quota_file::Rules;
 use super::*;
-use crate::engine::MemEngine;
+use crate::engine::schema::log;
+use crate::engine::{Batch, ColumnFamilyId, MemEngine};
 use crate::mvcc::FlushPolicy;
-use crate::types::KeyRange;
+use crate::types::{KeyRange, Revision};
 
 fn store() -> Store {
     Store::open(Arc::new(MemEngine::new()), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap()
@@ -74,6 +75,36 @@ fn compactions_do_not_interrupt_the_count() {
         store.compact(store.revision()).unwrap();
         quotas.catch_up(&store);
         assert_eq!(quotas.all()[1].usage, du(&store, b"/z/"), "round {round}");
+    }
+}
+
+#[test]
+fn update_of_a_recently_written_key_is_counted_without_reading_its_previous_value() {
+    let (store, quotas) = (store(), PrefixQuotas::default());
+    quotas.set_rules(Rules::from([("/a/".into(), 1)]));
+    while quotas.count_next_page(&store) {}
+    put(&store, "/a/1", 5000);
+    quotas.catch_up(&store);
+    let (first, first_revision) = (quotas.all()[0].usage, Revision::new(store.revision(), 0));
+    store.freeze();
+    store.checkpoint(true).unwrap();
+    put(&store, "/a/1", 3000);
+    let mut batch = Batch::default();
+    batch.delete(ColumnFamilyId::Log, log::key(first_revision, false));
+    store.base().write(batch).unwrap();
+    quotas.catch_up(&store);
+    assert_eq!(quotas.all()[0].usage, first - 2000);
+}
+
+#[test]
+fn key_that_changed_while_it_had_no_quota_is_counted_with_its_new_size() {
+    let (store, quotas) = (store(), PrefixQuotas::default());
+    for (prefix, bytes) in [("/a/", 100), ("/b/", 2000), ("/a/", 300)] {
+        quotas.set_rules(Rules::from([(prefix.into(), 1)]));
+        while quotas.count_next_page(&store) {}
+        put(&store, "/a/1", bytes);
+        quotas.catch_up(&store);
+        assert_eq!(quotas.all()[0].usage, du(&store, prefix.as_bytes()));
     }
 }
 
