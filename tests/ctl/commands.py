@@ -18,15 +18,15 @@ import sys
 REASONS = {
     "etcdctl completion": "Prints Quorate's own scripts.",
     "etcdctl endpoint health": "Exits with code 7 if authentication fails, instead of reporting an unhealthy member.",
-    "etcdctl get": "A flag overrides its variable. Prompts go to stderr.",
-    "etcdctl lock": "Reports a lost lock immediately and exits with an error. `--stop-on-loss` also stops the command.",
+    "etcdctl get": "A flag overrides its environment variable. Prompts go to stderr.",
+    "etcdctl lock": "Reports a lost lock immediately and exits with an error. `--stop-on-loss` also stops the program that runs under the lock.",
     "etcdctl options": "Prints Quorate's own text.",
     "etcdctl txn": "Prompts go to stderr.",
     "etcdctl user add": "Prompts go to stderr.",
     "etcdutl completion": "Prints Quorate's own scripts.",
     "etcdutl defrag": "Works on Quorate's data only. Use etcd's etcdutl for etcd's data.",
     "etcdutl hashkv": "Also reads the data directory of a stopped Quorate or etcd member. Diagnoses a corrupt file.",
-    "etcdutl migrate": "Quorate's data needs no migration. For an older etcd, export a snapshot. Does not migrate etcd's data.",
+    "etcdutl migrate": "Changes nothing, because Quorate's data needs no migration. Use etcd's etcdutl for etcd's data.",
     "etcdutl snapshot restore": "Creates a Quorate member. Verifies the file before it writes anything.",
     "etcdutl snapshot status": "Also reads Quorate's snapshot format. Diagnoses a corrupt file.",
 }
