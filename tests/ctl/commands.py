@@ -98,10 +98,9 @@ def names(flags):
 
 
 def rows(program, ours, theirs, seen, faults):
-    """Yields a table of the commands that differ from etcd's, then the identical commands and the added ones."""
-    yield "| Command | Added flags | Difference | Other output |"
+    """Yields a table of the commands that differ from etcd's, then the added commands."""
+    yield "| Command | Added flags | Difference | Apart from that |"
     yield "|---|---|---|---|"
-    identical = []
     for path, flags in sorted(theirs.items()):
         name = " ".join((program, *path))
         if path not in ours:
@@ -124,11 +123,10 @@ def rows(program, ours, theirs, seen, faults):
         if ("better" in found) != bool(reason):
             faults.append(f"{name}: " + ("REASONS says a difference that no test shows" if reason else "a difference without a reason in REASONS"))
         if found == {"same"} and not more:
-            identical.append(" ".join(path))
             continue
         cells = [f"`{' '.join(path)}`", names(more), reason, "Identical" if "same" in found else "Differs"]
         yield "|" + "".join(f" {cell} |" if cell else " |" for cell in cells)
-    yield f"\nIdentical commands: {names(identical)}."
+    yield "\nAll other commands are identical."
     only = sorted(" ".join(path) for path in ours.keys() - theirs.keys())
     if only:
         yield f"\nAdded commands: {names(only)}."
