@@ -587,15 +587,16 @@ pub enum IpFamily {
     Ipv6,
 }
 
-/// Whom a Service leads to first.
+/// Routing preference of the Service. `PreferClose` and `PreferSameZone` prefer members in the
+/// client's zone, and `PreferSameNode` members on its node. Default: no preference.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::enum_variant_names)]
 pub enum TrafficDistribution {
     /// Members in the client's zone.
     PreferClose,
-    /// The same, by its newer name.
+    /// The newer name of `PreferClose`.
     PreferSameZone,
-    /// Those on the client's node, then those in its zone.
+    /// Members on the client's node, then members in its zone.
     PreferSameNode,
 }
 

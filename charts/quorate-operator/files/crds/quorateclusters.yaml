@@ -4535,7 +4535,9 @@ spec:
                     nullable: true
                     type: integer
                   trafficDistribution:
-                    description: Whom a Service leads to first.
+                    description: |-
+                      Routing preference of the Service. `PreferClose` and `PreferSameZone` prefer members in the
+                      client's zone, and `PreferSameNode` members on its node. Default: no preference.
                     enum:
                     - PreferClose
                     - PreferSameZone
