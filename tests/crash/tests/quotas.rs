@@ -3,6 +3,7 @@
 use crash_tests::client::Client;
 use crash_tests::group::{Group, offline, until};
 use quorate_proto::authpb::Permission;
+use quorate_proto::backup::{self, backup_client::BackupClient};
 use quorate_proto::etcdserverpb::{self as pb, auth_client::AuthClient, maintenance_client::MaintenanceClient};
 use quorate_proto::insight::{self, insight_client::InsightClient};
 use std::io::{Read, Write};
@@ -180,6 +181,23 @@ fn protection_flag_decides_between_compaction_and_the_alarm() {
     until("the end of the old alarm", || put(&client, "hot", 100_000).ok());
     (0..100).for_each(|_| put(&client, "hot", 100_000).unwrap());
     assert_eq!(alarms(), 0);
+}
+
+#[test]
+fn stalled_backup_does_not_fill_a_protected_store_and_gets_an_error_for_its_gap() {
+    let mut group = Group::new(1);
+    let list = format!("--initial-cluster={}", group.list(&[0]));
+    group.spawn(0, &[&list, "--quota-backend-bytes=4000000", "--quota-protection=on"], None);
+    group.ready(0);
+    let client = Client::new(&group.places[0].client);
+    let agent = || BackupClient::new(client.channel.clone());
+    let is_held = || client.call(agent().stored(backup::StoredRequest { holder: "agent".into(), revision: 1 })).unwrap().held;
+    assert!(is_held());
+    (0..100).for_each(|_| put(&client, "hot", 100_000).unwrap());
+    assert!(!is_held());
+    let request = backup::DeltasRequest { holder: "agent".into(), from_revision: 2, cluster: 0 };
+    let error = client.call(agent().deltas(request)).and_then(|mut stream| client.runtime.block_on(stream.message())).unwrap_err();
+    assert!(error.code() == Code::OutOfRange && error.message().contains("incomplete"), "{error:?}");
 }
 
 #[test]
