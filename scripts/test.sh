@@ -196,6 +196,7 @@ the_operator() {
   [ "$tier" = full ] || return 0
   stage kubeadm-lifecycle tests/kubernetes/kubeadm.sh "$target/debug" lifecycle
   stage kubeadm-migrate tests/kubernetes/kubeadm.sh "$target/debug" migrate
+  stage kubeadm-recover tests/kubernetes/kubeadm.sh "$target/debug" recover
 }
 
 # Most stages wait for timers and for each other's answers, so two run at a time.

@@ -4,8 +4,9 @@
 #   switch      one control plane: from etcd by a change of the image, and back
 #   lifecycle   init, join, upgrade and reset on the drop-in image
 #   migrate     three control planes: from etcd by a snapshot, kubeadm upgrade, and back
+#   recover     two control planes: one is lost, the other recovers the quorum, and the lost one joins again
 #
-# The switches run the commands of docs/kubeadm.md, and print how long the API server could not read.
+# The scenarios run the commands of docs/kubeadm.md, and print how long the API server could not read.
 # KEEP=1 keeps the run directory, which has the logs.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -14,7 +15,7 @@ repo=$here/../..
 . "$here/../lib.sh"
 # shellcheck source=tests/kubernetes/check.sh
 . "$here/check.sh"
-case $#:${2:-} in 2:switch | 2:lifecycle | 2:migrate) ;; *) die "usage: kubeadm.sh BIN switch|lifecycle|migrate" ;; esac
+case $#:${2:-} in 2:switch | 2:lifecycle | 2:migrate | 2:recover) ;; *) die "usage: kubeadm.sh BIN switch|lifecycle|migrate|recover" ;; esac
 bin=$(realpath "$1")
 
 if [ -z "${KUBEADM_NAMESPACE:-}" ]; then
@@ -204,9 +205,10 @@ upgrade_to_next_tag() {
   for i in "$@"; do manual "$i" 'Upgrade Quorate' 2 && within 120 runs "$i" "$repository/etcd:$tag.1" || return 1; done
   has before
 }
+init_on_quorate() { init "$(sed -n '/^etcd:/,/imageTag:/{s#registry.example.com#localhost#;p}' "$repo/docs/kubeadm.md")"; }
 lifecycle() {
   machines 1 2
-  check "kubeadm init" init "$(sed -n '/^etcd:/,/imageTag:/{s#registry.example.com#localhost#;p}' "$repo/docs/kubeadm.md")"
+  check "kubeadm init" init_on_quorate
   [ "$failed" = 0 ] || return
   check "the pod runs the drop-in image" within 120 runs 1 "$repository/etcd:$tag"
   check "kubeadm join" join 2
@@ -220,15 +222,16 @@ lifecycle() {
   measured "one control plane: kubeadm upgrade to a newer Quorate" upgrade_to_next_tag 1
 }
 
-# move_three SECTION FIRST: runs the section's five steps from FIRST on, each on the machines that it names.
-move_three() {
-  local i
-  for i in 1 2 3; do manual $i "$1" "$2" || return 1; done
-  rm -f manual/*.db
-  manual 3 "$1" $(($2 + 1)) || return 1
-  for i in 1 2 3; do manual $i "$1" $(($2 + 2)) || return 1; done
-  for i in 1 2 3; do manual $i "$1" $(($2 + 3)) || return 1; done
-  has before && manual 1 "$1" $(($2 + 4))
+on_three() { manual 1 "$@" && manual 2 "$@" && manual 3 "$@"; }
+switch_three() {
+  local section='Switch three control planes'
+  on_three "$section" 2 && manual 3 "$section" 3 && on_three "$section" 4 && on_three "$section" 5 &&
+    has before && manual 1 "$section" 6
+}
+back_three() {
+  local section='Switch three control planes back'
+  on_three "$one back" 1 && manual 3 "$section" 2 && on_three "$section" 3 && on_three "$one back" 3 &&
+    has before && manual 1 "$one back" 4
 }
 all_run() { runs 1 "$1" && runs 2 "$1" && runs 3 "$1"; }
 migrate() {
@@ -238,17 +241,38 @@ migrate() {
   check "kubeadm join" join 3
   [ "$failed" = 0 ] || return
   check "etcd is healthy" within 60 manual 1 'Switch three control planes' 1
-  measured "three control planes: to Quorate by a snapshot" move_three 'Switch three control planes' 2
+  measured "three control planes: to Quorate by a snapshot" switch_three
   check "all pods run the drop-in image" within 300 all_run "$repository/etcd:$tag"
   check "Kubernetes writes" write after
   check "kubeadm upgrade" upgrade 3
   check "it kept the drop-in image" within 120 all_run "$repository/etcd:$tag"
   measured "three control planes: kubeadm upgrade to a newer Quorate" upgrade_to_next_tag 1 2 3
-  measured "three control planes: back to etcd" move_three 'Switch three control planes back' 1
+  measured "three control planes: back to etcd" back_three
   check "all pods run etcd" within 300 all_run "$etcd_image"
   check "no write is lost" has before after
   check "kubeadm upgrade" upgrade 3
   check "it kept etcd" within 120 all_run "$etcd_image"
+}
+
+# reset I: runs `kubeadm reset`, and stops the kubelet as kubeadm does under systemd.
+reset() { on "$1" kubeadm reset --force --cri-socket unix:///run/containerd/containerd.sock && on "$1" sh -c 'kill $(pidof kubelet)'; }
+recover() {
+  local section='Recover from a lost quorum'
+  machines 1 2
+  check "kubeadm init" init_on_quorate
+  check "kubeadm join" join 2
+  [ "$failed" = 0 ] || return
+  check "two voters" has_voters 2
+  check "the second control plane fails" manual 2 "$one back" 1
+  check "the first one stops" manual 1 "$one back" 1
+  check "the first one recovers" manual 1 "$section" 2
+  check "no write is lost" has before
+  check "one voter" has_voters 1
+  check "the other Node is deleted" within 60 manual 1 "$section" 3
+  check "kubeadm reset" reset 2
+  check "kubeadm join" join 2
+  check "two voters" has_voters 2
+  check "Kubernetes writes" write after
 }
 
 check "images" images
