@@ -21,6 +21,8 @@ const SYSTEM_NAMESPACE_KEY: &[u8] = b"/registry/namespaces/kube-system";
 const START_PERCENT: u64 = 90;
 /// The usage from which a lagging backup may lose history.
 const URGENT_PERCENT: u64 = 95;
+/// How long a sweep may then be pending. Shorter than the time that a write waits for room.
+const MAX_SWEEP_DELAY: Duration = Duration::from_secs(1);
 /// The newest history is kept for up to this long, while it takes less than [`RECENT_PERCENT`] of the quota.
 /// A client needs it to read a list in pages and to start a watch after it.
 const RECENT_AGE: Duration = Duration::from_secs(15);
@@ -66,8 +68,8 @@ struct Planner {
     usage: u64,
     /// The sum of all increases of the usage.
     written: u64,
-    /// The value of `written` when no sweep was last pending.
-    written_before_sweep: u64,
+    /// When the pending sweep was first seen.
+    sweep_pending_since: Option<Instant>,
     /// The recent history starts at the first sample.
     recent: VecDeque<Sample>,
 }
@@ -75,17 +77,17 @@ struct Planner {
 impl Planner {
     fn new(quota: u64, usage: u64) -> Self {
         let one_percent = (quota / 100).max(1);
-        Self { one_percent, usage, written: 0, written_before_sweep: 0, recent: VecDeque::new() }
+        Self { one_percent, usage, written: 0, sweep_pending_since: None, recent: VecDeque::new() }
     }
 
     fn plan(&mut self, seen: Observation) -> Option<Action> {
         self.record(seen);
         let percent = seen.usage / self.one_percent;
         if seen.swept < seen.compacted {
-            let is_overtaken = self.written - self.written_before_sweep >= RECENT_PERCENT * self.one_percent;
-            return (percent >= URGENT_PERCENT && is_overtaken).then_some(Action::ReleaseBackupHolds(seen.compacted));
+            let is_overdue = seen.now - *self.sweep_pending_since.get_or_insert(seen.now) >= MAX_SWEEP_DELAY;
+            return (percent >= URGENT_PERCENT && is_overdue).then_some(Action::ReleaseBackupHolds(seen.compacted));
         }
-        self.written_before_sweep = self.written;
+        self.sweep_pending_since = None;
         // The size of a revision is unknown, so each step removes a part of the revisions.
         let (oldest, parts) = (seen.compacted.max(0), if percent < 100 { 4 } else { 2 });
         let target = self.recent.front()?.revision.min(oldest + (seen.revision - oldest + parts - 1) / parts);
@@ -210,5 +212,14 @@ mod tests {
             model.step(2, 100);
         }
         assert_eq!(model.seen.usage, 95_000);
+    }
+
+    #[test]
+    fn stalled_backup_is_released_although_a_full_store_admits_no_more_writes() {
+        let mut model = Model::new(10_000);
+        model.is_sweep_held = true;
+        model.step(40, 2400);
+        (0..30).for_each(|_| model.step(0, 0));
+        assert!(model.seen.usage < 90_000, "{}", model.seen.usage);
     }
 }

@@ -75,7 +75,8 @@ impl GcHolds {
         if inner.begun >= target {
             return true;
         }
-        let waits = inner.by_name.values().any(|hold| hold.revision < target && hold.counts(usage, now));
+        // A hold below `begun` has already lost rows, so waiting for it would protect nothing.
+        let waits = inner.by_name.values().any(|hold| (inner.begun..target).contains(&hold.revision) && hold.counts(usage, now));
         if !waits {
             inner.begun = target;
         }
@@ -98,6 +99,14 @@ mod tests {
         assert!(!holds.may_sweep_to(13, BYTES - 1, start) && holds.may_sweep_to(13, BYTES, start));
         assert!(holds.hold("agent", 13, 0, start) && !holds.may_sweep_to(20, 0, start + PATIENCE / 2));
         assert!(holds.may_sweep_to(20, 0, start + PATIENCE));
+    }
+
+    #[test]
+    fn released_hold_delays_no_later_sweep() {
+        let (holds, now) = (GcHolds::new(-1), Instant::now());
+        assert!(holds.hold("agent", 10, 0, now) && !holds.may_sweep_to(20, 0, now));
+        holds.swept(20);
+        assert!(holds.may_sweep_to(30, 0, now));
     }
 
     /// Nobody is told to have what a sweep may have removed, and names are bounded; names that fell asleep make room.

@@ -104,8 +104,6 @@ impl ApiContext {
         }
         let (limit, began) = (lowest.limit(quota), Instant::now());
         while store.quota_usage().saturating_add(cost) >= limit {
-            // A lagging backup must not block writes. The planner releases its hold only while the usage grows.
-            store.release_holds(store.compact_revision());
             if began.elapsed() >= MAX_WAIT && !self.is_full.swap(true, Ordering::Relaxed) {
                 tracing::warn!(usage = store.quota_usage(), quota, "the store is at its quota; rejecting writes that add data");
             }

@@ -185,19 +185,25 @@ fn protection_flag_decides_between_compaction_and_the_alarm() {
 
 #[test]
 fn stalled_backup_does_not_fill_a_protected_store_and_gets_an_error_for_its_gap() {
-    let mut group = Group::new(1);
-    let list = format!("--initial-cluster={}", group.list(&[0]));
-    group.spawn(0, &[&list, "--quota-backend-bytes=4000000", "--quota-protection=on"], None);
-    group.ready(0);
-    let client = Client::new(&group.places[0].client);
-    let agent = || BackupClient::new(client.channel.clone());
-    let is_held = || client.call(agent().stored(backup::StoredRequest { holder: "agent".into(), revision: 1 })).unwrap().held;
-    assert!(is_held());
-    (0..100).for_each(|_| put(&client, "hot", 100_000).unwrap());
-    assert!(!is_held());
-    let request = backup::DeltasRequest { holder: "agent".into(), from_revision: 2, cluster: 0 };
-    let error = client.call(agent().deltas(request)).and_then(|mut stream| client.runtime.block_on(stream.message())).unwrap_err();
-    assert!(error.code() == Code::OutOfRange && error.message().contains("incomplete"), "{error:?}");
+    // With three members, the backup holds the leader's history while a follower receives the writes.
+    for members in [1, 3] {
+        let mut group = Group::new(members);
+        let list = format!("--initial-cluster={}", group.list(&(0..members).collect::<Vec<_>>()));
+        (0..members).for_each(|at| group.spawn(at, &[&list, "--quota-backend-bytes=4000000", "--quota-protection=on"], None));
+        (0..members).for_each(|at| group.ready(at));
+        let leader = group.leader();
+        let (client, writer) =
+            (Client::new(&group.places[leader].client), Client::new(&group.places[(leader + 1) % members].client));
+        let agent = || BackupClient::new(client.channel.clone());
+        let is_held = || client.call(agent().stored(backup::StoredRequest { holder: "agent".into(), revision: 1 })).unwrap().held;
+        assert!(is_held());
+        (0..40).for_each(|_| until("room for a put", || put(&writer, "hot", 300_000).ok()));
+        assert!(!is_held());
+        let request = backup::DeltasRequest { holder: "agent".into(), from_revision: 2, cluster: 0 };
+        let error =
+            client.call(agent().deltas(request)).and_then(|mut stream| client.runtime.block_on(stream.message())).unwrap_err();
+        assert!(error.code() == Code::OutOfRange && error.message().contains("incomplete"), "{error:?}");
+    }
 }
 
 #[test]
