@@ -18,7 +18,7 @@ import sys
 REASONS = {
     "etcdctl completion": "Prints Quorate's own scripts.",
     "etcdctl endpoint health": "Exits with code 7 if authentication fails, instead of reporting an unhealthy member.",
-    "etcdctl get": "A flag overrides its environment variable. Prompts go to stderr.",
+    "etcdctl get": "As in all commands, a flag overrides its environment variable. Prompts go to stderr.",
     "etcdctl lock": "Reports a lost lock immediately and exits with an error. `--stop-on-loss` also stops the program that runs under the lock.",
     "etcdctl options": "Prints Quorate's own text.",
     "etcdctl txn": "Prompts go to stderr.",
