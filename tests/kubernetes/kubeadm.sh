@@ -255,7 +255,7 @@ migrate() {
 }
 
 # reset I: runs `kubeadm reset`, and stops the kubelet as kubeadm does under systemd.
-reset() { on "$1" kubeadm reset --force --cri-socket unix:///run/containerd/containerd.sock && on "$1" sh -c 'kill $(pidof kubelet)'; }
+reset() { on "$1" kubeadm reset --force --cri-socket unix:///run/containerd/containerd.sock && on "$1" sh -c "kill \$(pidof kubelet)"; }
 recover() {
   local section='Recover from a lost quorum'
   machines 1 2
