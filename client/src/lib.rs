@@ -68,6 +68,7 @@ mod roots;
 mod services;
 mod snapshot;
 mod tls;
+pub mod trust;
 mod watch;
 
 pub use address::{Address, Scheme};
@@ -79,6 +80,7 @@ pub use http_get::page;
 pub use keep_alive::KeepAlive;
 pub use keys::{FROM_KEY_END, prefix_end};
 pub use quorate_proto as proto;
+pub use roots::system as system_trust_store;
 pub use snapshot::SnapshotFormat;
 pub use tonic::{Code, Streaming};
 pub use watch::{WatchSender, WatchStream, Watcher};

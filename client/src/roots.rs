@@ -5,9 +5,10 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use rustls::RootCertStore;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
+
+use crate::trust::TrustStore;
 
 const FILES: &[&str] = &[
     "/etc/ssl/certs/ca-certificates.crt",
@@ -18,8 +19,8 @@ const FILES: &[&str] = &[
 ];
 
 /// All authorities that can be read. Broken files and certificates are passed over: one of them must not lock out all servers.
-pub(crate) fn system() -> RootCertStore {
-    let mut roots = RootCertStore::empty();
+pub fn system() -> TrustStore {
+    let mut roots = TrustStore::default();
     if let Some(file) = env::var_os("SSL_CERT_FILE") {
         add_file(&mut roots, Path::new(&file));
     } else if let Some(file) = FILES.iter().map(Path::new).find(|file| file.is_file()) {
@@ -34,8 +35,8 @@ pub(crate) fn system() -> RootCertStore {
     roots
 }
 
-fn add_file(roots: &mut RootCertStore, file: &Path) {
+fn add_file(roots: &mut TrustStore, file: &Path) {
     if let Ok(certificates) = CertificateDer::pem_file_iter(file) {
-        roots.add_parsable_certificates(certificates.flatten());
+        certificates.flatten().for_each(|certificate| drop(roots.add(certificate)));
     }
 }

@@ -5,19 +5,17 @@
 
 use std::sync::Arc;
 
+use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use x509_parser::certificate::X509Certificate;
-use x509_parser::prelude::FromDer;
 
 use crate::config::{Pem, TlsConfig};
 use crate::error::{Error, Result, system_text};
 use crate::roots;
+use crate::trust::TrustStore;
 
 /// Reads the PEM sources and makes the configuration. Errors name the source that could not be used.
 pub(crate) fn client_config(settings: &TlsConfig) -> Result<ClientConfig> {
@@ -28,14 +26,12 @@ pub(crate) fn client_config(settings: &TlsConfig) -> Result<ClientConfig> {
     let builder = if settings.insecure_skip_verify {
         builder.dangerous().with_custom_certificate_verifier(Arc::new(NoServerVerification(provider)))
     } else {
-        let (roots, pinned) = match &settings.authorities {
-            Some(pem) => (authorities(pem)?, certificates(pem)?),
-            None => (roots::system(), Vec::new()),
+        let trusted = match &settings.authorities {
+            Some(pem) => authorities(pem)?,
+            None => roots::system(),
         };
-        let by_authority = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
-            .build()
-            .map_err(|error| Error::Config(format!("authorities: {error}")))?;
-        builder.dangerous().with_custom_certificate_verifier(Arc::new(AnchorVerifier { by_authority, pinned }))
+        let verifier = trusted.into_server_verifier().map_err(|error| Error::Config(format!("authorities: {error}")))?;
+        builder.dangerous().with_custom_certificate_verifier(verifier)
     };
     let mut config = match &settings.identity {
         Some((chain, key)) => builder
@@ -49,8 +45,8 @@ pub(crate) fn client_config(settings: &TlsConfig) -> Result<ClientConfig> {
     Ok(config)
 }
 
-fn authorities(pem: &Pem) -> Result<RootCertStore> {
-    let mut roots = RootCertStore::empty();
+fn authorities(pem: &Pem) -> Result<TrustStore> {
+    let mut roots = TrustStore::default();
     for certificate in certificates(pem)? {
         roots.add(certificate).map_err(|error| Error::Config(format!("CA certificate in {pem:?}: {error}")))?;
     }
@@ -77,63 +73,6 @@ fn read(pem: &Pem) -> Result<Vec<u8>> {
             std::fs::read(path).map_err(|error| Error::Config(format!("open {}: {}", path.display(), system_text(&error))))
         }
         Pem::Text(text) => Ok(text.clone()),
-    }
-}
-
-/// Takes what the authorities signed, and a certificate that is itself among the authorities: many a small cluster has one
-/// certificate that signed itself, and rustls alone takes no authority for a server. Name and dates must fit all the same.
-#[derive(Debug)]
-struct AnchorVerifier {
-    by_authority: Arc<WebPkiServerVerifier>,
-    pinned: Vec<CertificateDer<'static>>,
-}
-
-impl ServerCertVerifier for AnchorVerifier {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let verified = self.by_authority.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
-        if verified.is_ok() || !self.pinned.iter().any(|pinned| pinned.as_ref() == end_entity.as_ref()) {
-            return verified;
-        }
-        let (_, certificate) =
-            X509Certificate::from_der(end_entity).map_err(|_| rustls::Error::from(CertificateError::BadEncoding))?;
-        let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-        if seconds < certificate.validity().not_before.timestamp() {
-            return Err(CertificateError::NotValidYet.into());
-        }
-        if seconds > certificate.validity().not_after.timestamp() {
-            return Err(CertificateError::Expired.into());
-        }
-        verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.by_authority.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.by_authority.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.by_authority.supported_verify_schemes()
     }
 }
 

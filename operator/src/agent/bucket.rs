@@ -11,13 +11,11 @@ use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::multipart::MultipartStore;
-use object_store::{Certificate, ClientOptions, ObjectStore, RetryConfig};
+use object_store::{ClientOptions, ObjectStore, RetryConfig};
 
 use super::Error;
+use super::store_tls::StoreConnector;
 use crate::crd::backup::{Addressing, Checksum};
-
-/// The environment's variable with authorities, as PEM, that vouch for the service beside those of the system.
-const AUTHORITIES: &str = "QUORATE_STORE_CA";
 
 /// Where backups are, as the pod's flags say. Credentials come from the environment.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -97,28 +95,12 @@ impl Asked {
     }
 
     /// How a service at this endpoint is spoken to.
-    ///
-    /// # Errors
-    /// When the authorities that the environment names are none.
-    fn speech(self, endpoint: Option<&String>) -> Result<ClientOptions, Error> {
+    fn speech(self, endpoint: Option<&String>) -> ClientOptions {
         let mut options = ClientOptions::new().with_allow_http(endpoint.is_some_and(|url| url.starts_with("http://")));
         if self == Self::Large {
             options = options.with_timeout_disabled();
         }
-        if let Some(pem) = std::env::var_os(AUTHORITIES).filter(|pem| !pem.is_empty()) {
-            for authority in authorities(pem.as_encoded_bytes())? {
-                options = options.with_root_certificate(authority);
-            }
-        }
-        Ok(options)
-    }
-}
-
-fn authorities(pem: &[u8]) -> Result<Vec<Certificate>, Error> {
-    match Certificate::from_pem_bundle(pem) {
-        Ok(found) if !found.is_empty() => Ok(found),
-        Ok(_) => Err(Error::Authorities("there is no certificate in it".into())),
-        Err(error) => Err(Error::Authorities(error.to_string())),
+        options
     }
 }
 
@@ -130,7 +112,8 @@ pub fn s3(flags: &StoreFlags, bucket: &str, asked: Asked) -> Result<AmazonS3Buil
     let own = flags.s3_endpoint.is_none();
     let mut builder = AmazonS3Builder::from_env()
         .with_retry(asked.retries())
-        .with_client_options(asked.speech(flags.s3_endpoint.as_ref())?)
+        .with_client_options(asked.speech(flags.s3_endpoint.as_ref()))
+        .with_http_connector(StoreConnector::from_env()?)
         .with_bucket_name(bucket)
         .with_region(&flags.region)
         // Many services do not know how to delete several objects at once.
@@ -168,7 +151,8 @@ fn host_of(endpoint: &str, bucket: &str) -> String {
 /// When the authorities that the environment names are none.
 pub fn gcs(flags: &StoreFlags, bucket: &str, asked: Asked) -> Result<GoogleCloudStorageBuilder, Error> {
     let builder = GoogleCloudStorageBuilder::from_env().with_retry(asked.retries()).with_bucket_name(bucket);
-    let builder = builder.with_client_options(asked.speech(flags.gcs_endpoint.as_ref())?);
+    let builder =
+        builder.with_client_options(asked.speech(flags.gcs_endpoint.as_ref())).with_http_connector(StoreConnector::from_env()?);
     Ok(match &flags.gcs_endpoint {
         Some(endpoint) => builder.with_base_url(endpoint),
         None => builder,
@@ -181,7 +165,8 @@ pub fn gcs(flags: &StoreFlags, bucket: &str, asked: Asked) -> Result<GoogleCloud
 /// When the authorities that the environment names are none.
 pub fn azure(flags: &StoreFlags, container: &str, asked: Asked) -> Result<MicrosoftAzureBuilder, Error> {
     let builder = MicrosoftAzureBuilder::from_env().with_retry(asked.retries()).with_container_name(container);
-    let builder = builder.with_client_options(asked.speech(flags.azure_endpoint.as_ref())?);
+    let builder =
+        builder.with_client_options(asked.speech(flags.azure_endpoint.as_ref())).with_http_connector(StoreConnector::from_env()?);
     let builder = match &flags.azure_account {
         Some(account) => builder.with_account(account),
         None => builder,
@@ -231,13 +216,5 @@ mod tests {
         assert_eq!(value(AmazonS3ConfigKey::Endpoint), "https://s3.cn-north-1.amazonaws.com.cn");
         assert_eq!(value(AmazonS3ConfigKey::StsEndpoint), "https://sts.cn-north-1.amazonaws.com.cn");
         assert_eq!(value(AmazonS3ConfigKey::Checksum).to_lowercase(), "sha256");
-    }
-
-    /// Authorities are read from PEM, several at once; what is none is refused.
-    #[test]
-    fn other_authorities() {
-        let one = || rcgen::generate_simple_self_signed(["s3.example".to_string()]).unwrap().cert.pem();
-        assert_eq!(authorities(format!("{}{}", one(), one()).as_bytes()).unwrap().len(), 2);
-        assert!(matches!(authorities(b"nonsense"), Err(Error::Authorities(_))));
     }
 }

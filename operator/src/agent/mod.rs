@@ -24,6 +24,7 @@ pub mod restore;
 #[cfg(test)]
 mod standin;
 pub mod store;
+mod store_tls;
 pub mod upload;
 pub mod verify;
 pub mod volume;

@@ -322,6 +322,15 @@ async fn one_certificate_for_all() {
     assert!(https(&target, &p.client).await.is_err());
 }
 
+#[tokio::test]
+async fn dialer_rejects_a_server_certificate_that_a_pinned_leaf_issued() {
+    let dir = tempfile::tempdir().expect("dir");
+    let pinned = Authority::with_constraints(dir.path(), "pinned", rcgen::IsCa::ExplicitNoCa);
+    let target = serve(Some(ServerTls::load(pinned.leaf("issued", "root", &["127.0.0.1"], 1)).expect("server")));
+    let error = https(&target, &TlsSettings { trusted_ca: Some(pinned.ca), ..Default::default() }).await.expect_err("rejected");
+    assert!(error.contains("EndEntityUsedAsCa"), "{error}");
+}
+
 /// A host and port named with and without TLS is one listener, which serves each connection as it greets.
 #[tokio::test]
 async fn one_port_with_and_without_tls() {

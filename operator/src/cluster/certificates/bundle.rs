@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use pem::{EncodeConfig, LineEnding, Pem};
+use quorate_client::trust::{Role, TrustStore};
 use rustls::pki_types::{CertificateDer, UnixTime};
-use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::cluster::view::Seconds;
@@ -111,19 +111,14 @@ impl Bundle {
     }
 }
 
-/// By any of the algorithms that members and clients know.
+/// Returns true if members and clients that trust `authority` accept `leaf`.
 fn signed(leaf: &Dated, between: &[Dated], authority: &Dated) -> bool {
-    let known = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
     let between: Vec<_> = between.iter().map(|other| other.der.clone()).collect();
-    // Its first moment: how long it lasts is told, not judged.
-    let at = UnixTime::since_unix_epoch(Duration::from_secs(leaf.from.max(0).unsigned_abs()));
-    let (Ok(leaf), Ok(anchor)) = (EndEntityCert::try_from(&leaf.der), anchor_from_trusted_cert(&authority.der)) else {
-        return false;
-    };
-    let anchors = [anchor];
-    [KeyUsage::client_auth(), KeyUsage::server_auth()]
-        .into_iter()
-        .any(|usage| leaf.verify_for_usage(known, &anchors, &between, at, usage, None, None).is_ok())
+    // The caller checks expiry, so this uses the first moment at which both are valid.
+    let at = UnixTime::since_unix_epoch(Duration::from_secs(leaf.from.max(authority.from).max(0).unsigned_abs()));
+    let mut trusted = TrustStore::default();
+    trusted.add(authority.der.clone()).is_ok()
+        && [Role::Client, Role::Server].into_iter().any(|role| trusted.verify(&leaf.der, &between, role, at).is_ok())
 }
 
 #[cfg(test)]
@@ -177,6 +172,17 @@ pub(crate) mod tests {
         assert_eq!(both.vouches(b"junk"), None);
         // One that signed itself, and is its own authority.
         assert_eq!(both.vouches(new.pem.as_bytes()).unwrap().until, 9000);
+    }
+
+    #[test]
+    fn pinned_leaf_vouches_only_for_itself() {
+        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+        params.is_ca = IsCa::ExplicitNoCa;
+        bounds(&mut params, 1000, 5000);
+        let pinned = Signer { pem: params.self_signed(&key).unwrap().pem(), issuer: Issuer::new(params, key) };
+        let bundle = Bundle::read(pinned.pem.as_bytes());
+        assert!(bundle.vouches(pinned.pem.as_bytes()).is_some());
+        assert_eq!(bundle.vouches(pinned.leaf(&["a"], 2000, 3000).0.as_bytes()), None);
     }
 
     /// Bundles come back as they were written, whatever stands between the certificates; what ended goes, and nothing is there twice.

@@ -11,13 +11,12 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
-use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::client::Resumption;
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 
-use super::anchors::Anchors;
 use super::server::CertificateReloader;
 use super::verify::{NoServerVerification, ServerRules};
 use super::{TlsError, TlsSettings, material};
@@ -64,10 +63,8 @@ fn build(settings: &TlsSettings) -> Result<ClientConfig, TlsError> {
         builder.dangerous().with_custom_certificate_verifier(Arc::new(NoServerVerification(provider)))
     } else {
         let roots = material::roots(settings.trusted_ca.as_deref())?;
-        let inner = WebPkiServerVerifier::builder_with_provider(roots.into(), provider)
-            .build()
-            .map_err(|e| TlsError::Rules(e.to_string()))?;
-        let rules = ServerRules { inner, anchors: Anchors::of(settings.trusted_ca.as_deref())?, names: settings.names() };
+        let inner = roots.into_server_verifier().map_err(|e| TlsError::Rules(e.to_string()))?;
+        let rules = ServerRules { inner, names: settings.names() };
         builder.dangerous().with_custom_certificate_verifier(Arc::new(rules))
     };
     let (cert, key) = match (&settings.client_cert, &settings.client_key) {

@@ -8,8 +8,9 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use quorate_client::trust::TrustStore;
+use rustls::SupportedProtocolVersion;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::{RootCertStore, SupportedProtocolVersion};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
@@ -117,7 +118,7 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 }
 
 /// The authorities of a bundle, or the system's when there is none.
-pub(super) fn roots(bundle: Option<&Path>) -> Result<RootCertStore, TlsError> {
+pub(super) fn roots(bundle: Option<&Path>) -> Result<TrustStore, TlsError> {
     let (path, strict) = match bundle {
         Some(path) => (path.to_owned(), true),
         None => {
@@ -126,7 +127,7 @@ pub(super) fn roots(bundle: Option<&Path>) -> Result<RootCertStore, TlsError> {
             (found.ok_or_else(|| TlsError::Rules("no trusted CA is configured, and the system has no CA bundle".into()))?, false)
         }
     };
-    let mut store = RootCertStore::empty();
+    let mut store = TrustStore::default();
     for cert in certificates(&path)? {
         // A system bundle may hold relics; a bundle somebody chose must be good throughout.
         if let Err(e) = store.add(cert)

@@ -3,7 +3,6 @@
 //! In: paths and rules ([`TlsSettings`]). Out: [`ServerTls`] and [`ClientTls`], which hand out the newest good rustls configuration and read the
 //! files again when they change. Invariant: a broken file never replaces a working configuration.
 
-mod anchors;
 mod client;
 mod lookup;
 mod material;

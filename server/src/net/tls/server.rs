@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use quorate_client::trust::TrustStore;
 use rustls::ServerConfig;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 
-use super::anchors::Anchors;
 use super::lookup::Lookup;
 use super::material::{self, FileFingerprint};
 use super::verify::ClientRules;
@@ -75,10 +75,10 @@ fn build(settings: &TlsSettings) -> Result<Loaded, TlsError> {
     let asks = settings.require_client_cert || settings.trusted_ca.is_some();
     let builder = if asks {
         let roots = material::roots(settings.trusted_ca.as_deref())?;
-        let inner = WebPkiClientVerifier::builder_with_provider(roots.into(), provider)
+        let inner = WebPkiClientVerifier::builder_with_provider(roots.unconstrained_anchors(), provider)
             .build()
             .map_err(|e| TlsError::Rules(e.to_string()))?;
-        builder.with_client_cert_verifier(rules(settings, inner)?)
+        builder.with_client_cert_verifier(rules(settings, roots, inner)?)
     } else {
         builder.with_no_client_auth()
     };
@@ -95,10 +95,10 @@ fn build(settings: &TlsSettings) -> Result<Loaded, TlsError> {
     Ok(Loaded { config: Arc::new(config), validity })
 }
 
-fn rules(settings: &TlsSettings, inner: Arc<dyn ClientCertVerifier>) -> Result<Arc<ClientRules>, TlsError> {
+fn rules(settings: &TlsSettings, trusted: TrustStore, inner: Arc<dyn ClientCertVerifier>) -> Result<Arc<ClientRules>, TlsError> {
     Ok(Arc::new(ClientRules {
         inner,
-        anchors: Anchors::of(settings.trusted_ca.as_deref())?,
+        trusted,
         revoked: settings.crl.as_deref().map(material::revoked).transpose()?.unwrap_or_default(),
         names: settings.names(),
     }))

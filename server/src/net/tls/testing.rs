@@ -31,8 +31,12 @@ pub(crate) struct Authority {
 
 impl Authority {
     pub(crate) fn new(dir: &Path, name: &str) -> Self {
+        Self::with_constraints(dir, name, IsCa::Ca(BasicConstraints::Unconstrained))
+    }
+
+    pub(crate) fn with_constraints(dir: &Path, name: &str, is_ca: IsCa) -> Self {
         let mut params = CertificateParams::new(vec![]).expect("params");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.is_ca = is_ca;
         params.distinguished_name.push(DnType::CommonName, name);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = KeyPair::generate().expect("key");

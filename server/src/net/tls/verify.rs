@@ -4,16 +4,14 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use quorate_client::trust::{Role, TrustStore};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
 use rustls::crypto::CryptoProvider;
-use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use super::anchors::Anchors;
 use super::lookup::Lookup;
 use super::material::serial;
 use crate::net::tls_errors::name_not_allowed;
@@ -27,11 +25,12 @@ fn refused(why: String) -> Error {
     Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(Refused(why)))))
 }
 
-/// The authority check of `inner`, then revocation, common name and host name.
+/// Checks a client's chain, then revocation, common name and host name.
 #[derive(Debug)]
 pub(super) struct ClientRules {
+    pub(super) trusted: TrustStore,
+    /// Checks handshake signatures, and supplies the usual error and alert for a rejected chain.
     pub(super) inner: Arc<dyn ClientCertVerifier>,
-    pub(super) anchors: Anchors,
     pub(super) revoked: HashSet<Vec<u8>>,
     pub(super) names: AllowedNames,
 }
@@ -85,7 +84,9 @@ impl ClientCertVerifier for ClientRules {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.inner.verify_client_cert(leaf, chain, now).map(drop).or_else(|e| self.anchors.vouch(leaf, now, e))?;
+        if let Err(error) = self.trusted.verify(leaf, chain, Role::Client, now) {
+            return self.inner.verify_client_cert(leaf, chain, now).and(Err(error));
+        }
         if !self.revoked.is_empty() {
             for cert in std::iter::once(leaf).chain(chain) {
                 let number = serial(parse(cert)?.raw_serial());
@@ -131,7 +132,6 @@ impl ClientCertVerifier for ClientRules {
 #[derive(Debug)]
 pub(super) struct ServerRules {
     pub(super) inner: Arc<dyn ServerCertVerifier>,
-    pub(super) anchors: Anchors,
     pub(super) names: AllowedNames,
 }
 
@@ -144,10 +144,7 @@ impl ServerCertVerifier for ServerRules {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.inner.verify_server_cert(leaf, chain, name, ocsp, now).map(drop).or_else(|e| {
-            self.anchors.vouch(leaf, now, e)?;
-            verify_server_name(&ParsedCertificate::try_from(leaf)?, name)
-        })?;
+        self.inner.verify_server_cert(leaf, chain, name, ocsp, now)?;
         self.names.check(leaf)?;
         Ok(ServerCertVerified::assertion())
     }

@@ -1,0 +1,190 @@
+//! Verifies certificate chains against trusted certificates, by the rules of Go's `crypto/x509`.
+//!
+//! webpki uses only the name, key and name constraints of a trust anchor, and ignores the key usage
+//! of every issuer. This module checks the remaining constraints (RFC 5280, sections 4.2.1.3 and
+//! 4.2.1.9). A trusted certificate is also accepted as a leaf by exact match, whether or not it is a CA.
+
+use std::sync::{Arc, LazyLock};
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
+use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
+
+static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(ring::default_provider()));
+
+/// The side of a TLS connection that presents a certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Client,
+    Server,
+}
+
+/// A set of trusted CAs and pinned leaf certificates.
+#[derive(Clone, Debug)]
+pub struct TrustStore {
+    anchors: Arc<RootCertStore>,
+    /// The certificate of each anchor, in the same order.
+    certificates: Vec<CertificateDer<'static>>,
+}
+
+impl Default for TrustStore {
+    fn default() -> Self {
+        Self { anchors: Arc::new(RootCertStore::empty()), certificates: Vec::new() }
+    }
+}
+
+impl TrustStore {
+    /// Trusts `certificate`. Fails if it is malformed.
+    pub fn add(&mut self, certificate: CertificateDer<'static>) -> Result<(), rustls::Error> {
+        Arc::make_mut(&mut self.anchors).add(certificate.clone())?;
+        self.certificates.push(certificate);
+        Ok(())
+    }
+
+    /// Returns the anchors without their constraints. A rustls verifier built from them accepts too
+    /// much, so it must not replace [`TrustStore::verify`].
+    pub fn unconstrained_anchors(&self) -> Arc<RootCertStore> {
+        self.anchors.clone()
+    }
+
+    /// Checks that `leaf` is pinned, or has a valid chain to a trusted CA. Does not check host names.
+    pub fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        role: Role,
+        now: UnixTime,
+    ) -> Result<(), rustls::Error> {
+        if self.certificates.iter().any(|trusted| trusted == leaf) {
+            return Ok(check_use(&parse(leaf)?, role, now)?);
+        }
+        let usage = if role == Role::Client { KeyUsage::client_auth() } else { KeyUsage::server_auth() };
+        // webpki tries the next path after a rejection, but cannot return the reason.
+        let rejection = std::cell::Cell::new(None);
+        let check_path = |path: &VerifiedPath<'_>| {
+            self.check_issuers(path, role, now).map_err(|error| {
+                rejection.set(Some(error));
+                webpki::Error::UnknownIssuer
+            })
+        };
+        let algorithms = PROVIDER.signature_verification_algorithms.all;
+        let verified = EndEntityCert::try_from(leaf).and_then(|leaf| {
+            leaf.verify_for_usage(algorithms, &self.anchors.roots, intermediates, now, usage, None, Some(&check_path)).map(drop)
+        });
+        verified.map_err(|error| rejection.take().unwrap_or_else(|| other(error)).into())
+    }
+
+    fn check_issuers(&self, path: &VerifiedPath<'_>, role: Role, now: UnixTime) -> Result<(), CertificateError> {
+        // Compares addresses, because a renewed CA has an equal anchor but other constraints.
+        let index = self.anchors.roots.iter().position(|anchor| std::ptr::eq(anchor, path.anchor()));
+        let root = &self.certificates[index.ok_or(CertificateError::UnknownIssuer)?];
+        let issuers = path.intermediate_certificates().map(|issuer| issuer.der()).chain([root.as_ref().into()]);
+        for (issuer, intermediates_below) in issuers.zip(0..) {
+            let issuer = parse(&issuer)?;
+            check_can_issue(&issuer, intermediates_below)
+                .and_then(|()| check_use(&issuer, role, now))
+                .map_err(|reason| other(format!("the issuer {} cannot sign this certificate: {reason}", issuer.subject())))?;
+        }
+        Ok(())
+    }
+
+    /// Returns a verifier of servers' chains and host names. Fails if the store is empty.
+    pub fn into_server_verifier(self) -> Result<Arc<dyn ServerCertVerifier>, VerifierBuilderError> {
+        let standard = WebPkiServerVerifier::builder_with_provider(self.anchors.clone(), PROVIDER.clone()).build()?;
+        Ok(Arc::new(ServerVerifier { trusted: self, standard }))
+    }
+}
+
+fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, CertificateError> {
+    X509Certificate::from_der(der).map(|(_, certificate)| certificate).map_err(|_| CertificateError::BadEncoding)
+}
+
+fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> CertificateError {
+    CertificateError::Other(OtherError(error.into().into()))
+}
+
+/// Checks the basic constraints and the key usage of `issuer`.
+fn check_can_issue(issuer: &X509Certificate<'_>, intermediates_below: u32) -> Result<(), CertificateError> {
+    let constraints = issuer.basic_constraints().map_err(other)?.map(|extension| extension.value);
+    // Only version 3 has extensions.
+    let is_ca = constraints.map_or(issuer.version() != X509Version::V3, |constraints| constraints.ca);
+    if !is_ca {
+        return Err(other(webpki::Error::EndEntityUsedAsCa));
+    }
+    if constraints.and_then(|constraints| constraints.path_len_constraint).is_some_and(|max| intermediates_below > max) {
+        return Err(other(webpki::Error::PathLenConstraintViolated));
+    }
+    if issuer.key_usage().map_err(other)?.is_some_and(|usage| usage.value.flags != 0 && !usage.value.key_cert_sign()) {
+        return Err(other("its key usage lacks keyCertSign"));
+    }
+    Ok(())
+}
+
+/// Checks the validity period, the critical extensions and the extended key usage of `certificate`.
+fn check_use(certificate: &X509Certificate<'_>, role: Role, now: UnixTime) -> Result<(), CertificateError> {
+    let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+    if now < certificate.validity().not_before.timestamp() {
+        return Err(CertificateError::NotValidYet);
+    }
+    if now > certificate.validity().not_after.timestamp() {
+        return Err(CertificateError::Expired);
+    }
+    if certificate.extensions().iter().any(|extension| extension.critical && extension.parsed_extension().unsupported()) {
+        return Err(CertificateError::UnhandledCriticalExtension);
+    }
+    let usage = certificate.extended_key_usage().map_err(other)?.map(|extension| extension.value);
+    let allows_role =
+        usage.is_none_or(|usage| usage.any || if role == Role::Client { usage.client_auth } else { usage.server_auth });
+    if allows_role { Ok(()) } else { Err(CertificateError::InvalidPurpose) }
+}
+
+#[derive(Debug)]
+struct ServerVerifier {
+    trusted: TrustStore,
+    /// Checks handshake signatures, and supplies the usual error and alert for a rejected chain.
+    standard: Arc<WebPkiServerVerifier>,
+}
+
+impl ServerCertVerifier for ServerVerifier {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        if let Err(error) = self.trusted.verify(leaf, intermediates, Role::Server, now) {
+            return self.standard.verify_server_cert(leaf, intermediates, name, ocsp, now).and(Err(error));
+        }
+        verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.standard.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.standard.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.standard.supported_verify_schemes()
+    }
+}
