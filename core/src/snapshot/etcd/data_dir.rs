@@ -8,7 +8,7 @@ use std::path::Path;
 use prost::Message;
 
 use super::log::{self, MemberChange, Metadata};
-use super::{SnapshotError, Source, save, schema};
+use super::{SnapshotError, Source, raft_snapshot, save, schema};
 use crate::mvcc::Store;
 
 /// Values of Raft's `ConfChangeType`.
@@ -80,12 +80,15 @@ pub fn write_etcd_member(dir: &Path, store: &Store, cluster_id: u64, term: u64, 
     let fail = |error| SnapshotError::Io { path: dir.to_path_buf(), error };
     let (snap, wal) = (dir.join("snap"), dir.join("wal"));
     [&snap, &wal].into_iter().try_for_each(fs::create_dir_all).map_err(fail)?;
-    let revision = save::save_unstarted(store, &snap.join("db"))?;
-    let context = serde_json::to_vec(member).expect("a member has only strings and numbers").into();
-    let change = MemberChange { kind: ADD_NODE, node: member.id, context };
-    let mut file = File::create_new(wal.join(log::FIRST_FILE)).map_err(fail)?;
-    file.write_all(&log::first_file(Metadata { node: member.id, cluster: cluster_id }, term, &change)).map_err(fail)?;
-    file.sync_all().map_err(fail)?;
+    let json = bytes::Bytes::from(serde_json::to_vec(member).expect("a member has only strings and numbers"));
+    let revision = save::save_database(store, &snap.join("db"), member.id, json.clone())?;
+    let change = MemberChange { kind: ADD_NODE, node: member.id, context: json };
+    let log = log::first_file(Metadata { node: member.id, cluster: cluster_id }, term, &change);
+    let (snapshot_name, snapshot) = raft_snapshot::file(member.id, &member.name, &member.peer_urls);
+    for (path, content) in [(snap.join(snapshot_name), snapshot), (wal.join(log::FIRST_FILE), log)] {
+        let mut file = File::create_new(path).map_err(fail)?;
+        file.write_all(&content).and_then(|()| file.sync_all()).map_err(fail)?;
+    }
     [&*snap, &wal, dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all()).map_err(fail)?;
     Ok(revision)
 }

@@ -9,7 +9,7 @@
 //!           a negative first number has the padding's length in bits 56 to 58; crc is one over the data of all records so far
 //! ```
 
-use super::SnapshotError;
+use super::{SnapshotError, raft_snapshot};
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -153,9 +153,9 @@ pub(super) fn tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
 /// The name of a log's first file.
 pub(super) const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";
 
-/// Returns a log at `term` whose only entry is the committed `change`, as after etcd's first start.
+/// Returns a log at `term` whose only entry is the committed `change`, covered by a Raft snapshot.
 pub(super) fn first_file(ids: Metadata, term: u64, change: &MemberChange) -> Vec<u8> {
-    let entry = Entry { kind: CHANGE, term: 1, index: 1, data: change.encode_to_vec().into() };
+    let entry = Entry { kind: CHANGE, term: raft_snapshot::TERM, index: raft_snapshot::INDEX, data: change.encode_to_vec().into() };
     // Index 0 and term 0, both encoded as etcd does.
     let no_snapshot = vec![0x08, 0, 0x10, 0];
     let records = [
@@ -163,7 +163,8 @@ pub(super) fn first_file(ids: Metadata, term: u64, change: &MemberChange) -> Vec
         (METADATA, ids.encode_to_vec()),
         (SNAPSHOT, no_snapshot),
         (ENTRY, entry.encode_to_vec()),
-        (STATE, State { term: term.max(1), commit: 1 }.encode_to_vec()),
+        (STATE, State { term: term.max(entry.term), commit: entry.index }.encode_to_vec()),
+        (SNAPSHOT, raft_snapshot::wal_record(ids.node)),
     ];
     let (mut file, mut crc) = (Vec::new(), 0);
     for (kind, data) in records {

@@ -3,7 +3,7 @@
 //! What the file adds to etcd's own is [`schema::ORIGIN`]: whose state it is, so that files of deltas can follow it.
 
 use super::schema::{self, Alarm, Lease};
-use super::{SnapshotError, users};
+use super::{SnapshotError, raft_snapshot, users};
 use crate::bolt::{Layout, Writer};
 use crate::engine::EngineError;
 use crate::engine::schema::{log, sys};
@@ -44,8 +44,8 @@ pub struct SaveOptions {
     pub origin: Option<SnapshotHeader>,
     /// Leaves users and roles behind.
     pub without_auth: bool,
-    /// The database goes into a data directory, where etcd must apply the whole WAL to it.
-    pub is_unstarted: bool,
+    /// The ID and JSON of the only member, if the database goes into a data directory.
+    pub member: Option<(u64, Bytes)>,
 }
 
 /// Writes a store, which nobody changes meanwhile, into a new file; durable on return, which says of which revision it is.
@@ -56,9 +56,9 @@ pub fn save(store: &Store, path: &Path, without_auth: bool) -> Result<i64, Snaps
     save_file(store, path, SaveOptions { without_auth, ..SaveOptions::default() })
 }
 
-/// Works like [`save`], but writes `member/snap/db` of an etcd that has applied no entry yet.
-pub(super) fn save_unstarted(store: &Store, path: &Path) -> Result<i64, SnapshotError> {
-    save_file(store, path, SaveOptions { is_unstarted: true, ..SaveOptions::default() })
+/// Works like [`save`], but writes `member/snap/db` of an etcd whose only member has this `id` and `json`.
+pub(super) fn save_database(store: &Store, path: &Path, id: u64, json: Bytes) -> Result<i64, SnapshotError> {
+    save_file(store, path, SaveOptions { member: Some((id, json)), ..SaveOptions::default() })
 }
 
 fn save_file(store: &Store, path: &Path, options: SaveOptions) -> Result<i64, SnapshotError> {
@@ -69,7 +69,7 @@ fn save_file(store: &Store, path: &Path, options: SaveOptions) -> Result<i64, Sn
     let file = File::options().write(true).create_new(true).open(path).map_err(fail)?;
     let out = Hashing { out: BufWriter::with_capacity(1 << 20, file), hash: Context::new(&SHA256) };
     let Hashing { mut out, hash } = write(&state, &options, out, layout, &fail)?.0;
-    if !options.is_unstarted {
+    if options.member.is_none() {
         out.write_all(hash.finish().as_ref()).map_err(fail)?;
     }
     let file = out.into_inner().map_err(|e| fail(e.into_error()))?;
@@ -108,6 +108,9 @@ pub(super) fn write<W: Write>(
     }
     out.bucket(schema::META).map_err(fail)?;
     for name in schema::OF_CLUSTER {
+        if let (schema::MEMBERS, Some((id, json))) = (name, &options.member) {
+            out.row(format!("{id:x}").as_bytes(), json).map_err(fail)?;
+        }
         out.bucket(name).map_err(fail)?;
     }
     let mut users = BTreeMap::new();
@@ -146,11 +149,13 @@ fn start(revision: i64) -> Bytes {
 }
 
 fn meta(compacted: i64, options: &SaveOptions) -> BTreeMap<&'static str, Vec<u8>> {
-    // `etcdutl snapshot restore` begins a log of its own and says here how far it goes.
-    let applied = u64::from(!options.is_unstarted).to_be_bytes();
+    // `etcdutl snapshot restore` replaces this position with that of its own Raft snapshot.
+    let [index, term] = [raft_snapshot::INDEX, raft_snapshot::TERM].map(|number| number.to_be_bytes().to_vec());
     let version = options.storage_version.clone().into_bytes();
-    let mut meta =
-        BTreeMap::from([(schema::INDEX, applied.to_vec()), (schema::TERM, applied.to_vec()), (schema::VERSION, version)]);
+    let mut meta = BTreeMap::from([(schema::INDEX, index), (schema::TERM, term), (schema::VERSION, version)]);
+    if let Some((id, _)) = options.member {
+        meta.insert(schema::CONF_STATE, serde_json::json!({"voters": [id]}).to_string().into_bytes());
+    }
     if compacted > 0 {
         meta.extend([schema::SCHEDULED, schema::FINISHED].map(|name| (name, start(compacted).to_vec())));
     }

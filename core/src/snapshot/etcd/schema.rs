@@ -23,6 +23,8 @@ pub const FINISHED: &str = "finishedCompactRev";
 /// The newest entry of the log that the data include, and its term; eight bytes, big endian.
 pub const INDEX: &str = "consistent_index";
 pub const TERM: &str = "term";
+/// Raft's configuration at that entry, as JSON.
+pub const CONF_STATE: &str = "confState";
 /// `3.7.0`: which version's rules the database follows.
 pub const VERSION: &str = "storageVersion";
 /// The newest version whose rules are known here, major and minor.

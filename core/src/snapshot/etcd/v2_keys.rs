@@ -9,30 +9,10 @@ use prost::Message;
 use serde_json::Value;
 
 use super::log;
+use super::raft_snapshot::{SnapFile, Snapshot};
 
 /// The directory of clients' keys in the v2 store. `/0` holds the membership.
 const KEYS: &str = "/1";
-
-#[derive(prost::Message)]
-struct SnapFile {
-    #[prost(message, optional, tag = "2")]
-    snapshot: Option<Snapshot>,
-}
-
-#[derive(prost::Message)]
-struct Snapshot {
-    /// The v2 store as JSON.
-    #[prost(bytes = "bytes", tag = "1")]
-    store: Bytes,
-    #[prost(message, optional, tag = "2")]
-    position: Option<Position>,
-}
-
-#[derive(prost::Message)]
-struct Position {
-    #[prost(uint64, tag = "2")]
-    index: u64,
-}
 
 #[derive(prost::Message)]
 struct Request {

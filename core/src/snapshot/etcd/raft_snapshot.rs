@@ -1,0 +1,84 @@
+//! Encodes the Raft snapshot with which a converted etcd member starts.
+//!
+//! The database holds data that no log entry created. etcd sends its database to a new member only
+//! if its log starts after a snapshot. Otherwise it replicates the log, and that member stays empty.
+
+use prost::Message;
+use serde_json::{Value, json};
+
+/// The position of the snapshot: the entry that adds the only member.
+pub(super) const INDEX: u64 = 1;
+pub(super) const TERM: u64 = 1;
+
+/// `raftpb.ConfState`.
+#[derive(prost::Message)]
+struct ConfState {
+    #[prost(uint64, repeated, packed = "false", tag = "1")]
+    voters: Vec<u64>,
+}
+
+/// `walpb.Snapshot`.
+#[derive(prost::Message)]
+struct WalSnapshot {
+    #[prost(uint64, tag = "1")]
+    index: u64,
+    #[prost(uint64, tag = "2")]
+    term: u64,
+    #[prost(message, optional, tag = "3")]
+    conf_state: Option<ConfState>,
+}
+
+/// `raftpb.SnapshotMetadata`.
+#[derive(prost::Message)]
+pub(super) struct Position {
+    #[prost(message, optional, tag = "1")]
+    conf_state: Option<ConfState>,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    #[prost(uint64, tag = "3")]
+    term: u64,
+}
+
+/// `raftpb.Snapshot`.
+#[derive(prost::Message)]
+pub(super) struct Snapshot {
+    /// The v2 store as JSON.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub store: bytes::Bytes,
+    #[prost(message, optional, tag = "2")]
+    pub position: Option<Position>,
+}
+
+/// `snappb.Snapshot`, the content of a `.snap` file.
+#[derive(prost::Message)]
+pub(super) struct SnapFile {
+    #[prost(uint32, tag = "1")]
+    crc: u32,
+    #[prost(message, optional, tag = "2")]
+    pub snapshot: Option<Snapshot>,
+}
+
+/// Returns the snapshot's WAL record for a cluster of `member_id` alone.
+pub(super) fn wal_record(member_id: u64) -> Vec<u8> {
+    WalSnapshot { index: INDEX, term: TERM, conf_state: Some(ConfState { voters: vec![member_id] }) }.encode_to_vec()
+}
+
+/// Returns the name and content of the `.snap` file. etcd 3.7 does not read it, but older versions
+/// need it, and 3.4 takes the membership from its v2 store.
+pub(super) fn file(member_id: u64, name: &str, peer_urls: &[String]) -> (String, Vec<u8>) {
+    let id = format!("{member_id:x}");
+    let directory = |path: &str, children: Value| json!({"Path": path, "Children": children});
+    let key = |name: &str, value: Value| json!({"Path": format!("/0/members/{id}/{name}"), "Value": value.to_string()});
+    let attributes = json!({
+        "attributes": key("attributes", json!({"name": name})),
+        "raftAttributes": key("raftAttributes", json!({"peerURLs": peer_urls})),
+    });
+    let members = directory("/0/members", json!({&id: directory(&format!("/0/members/{id}"), attributes)}));
+    let root = directory("/", json!({"0": directory("/0", json!({"members": members})), "1": directory("/1", json!({}))}));
+    let snapshot = Snapshot {
+        store: json!({"Root": root, "CurrentVersion": 2}).to_string().into(),
+        position: Some(Position { conf_state: Some(ConfState { voters: vec![member_id] }), index: INDEX, term: TERM }),
+    };
+    let file = SnapFile { crc: crc32c::crc32c(&snapshot.encode_to_vec()), snapshot: Some(snapshot) };
+    (format!("{TERM:016x}-{INDEX:016x}.snap"), file.encode_to_vec())
+}
