@@ -18,6 +18,8 @@ use std::time::Duration;
 pub struct LeaseClock {
     /// Whether this member writes and uses remaining-time records.
     checkpoints: bool,
+    /// Acts like a migration hold that is local to this process and never ends.
+    is_suspended: bool,
     leading: bool,
     /// The end of a migration hold in milliseconds since the Unix epoch, or 0. It is kept here so
     /// that a hold ends under the same lock that resets the deadlines.
@@ -94,7 +96,12 @@ impl LeaseClock {
 
     /// Stops being the leader's clock.
     pub fn follow(&mut self) {
-        *self = Self::new(self.checkpoints);
+        *self = Self { is_suspended: self.is_suspended, ..Self::new(self.checkpoints) };
+    }
+
+    /// Suspends expiry for the lifetime of this clock.
+    pub fn suspend(&mut self) {
+        self.is_suspended = true;
     }
 
     /// Sets the end of the migration hold; 0 releases it.
@@ -102,9 +109,9 @@ impl LeaseClock {
         self.hold_until_ms = until_ms;
     }
 
-    /// Returns true if a migration hold suspends expiry at `wall`, the time since the Unix epoch.
+    /// Returns true if expiry is suspended at `wall`, the time since the Unix epoch.
     pub fn is_held(&self, wall: Duration) -> bool {
-        (wall.as_millis() as i64) < self.hold_until_ms
+        self.is_suspended || (wall.as_millis() as i64) < self.hold_until_ms
     }
 
     pub fn leading(&self) -> bool {

@@ -108,6 +108,7 @@ pub struct NodeBuilder {
     store: Arc<Store>,
     wal: Wal,
     driver: RaftDriver,
+    lease_clock: LeaseClock,
 }
 
 impl NodeBuilder {
@@ -175,7 +176,13 @@ impl NodeBuilder {
         };
         let logger = slog::Logger::root(LogDrain, slog::o!());
         let driver = RaftDriver::new(&driver_settings, log, &logger).map_err(|e| StartError::Raft(e.to_string()))?;
-        Ok(Self { settings, identity, machine, store, wal, driver })
+        let lease_clock = LeaseClock::new(settings.lease_checkpoints);
+        Ok(Self { settings, identity, machine, store, wal, driver, lease_clock })
+    }
+
+    /// Keeps this member from expiring leases. The setting is neither stored nor replicated.
+    pub fn suspend_lease_expiry(&mut self) {
+        self.lease_clock.suspend();
     }
 
     pub fn identity(&self) -> Identity {
@@ -253,7 +260,7 @@ impl NodeBuilder {
             store: self.store.clone(),
             shared: self.machine.shared(),
             applied_wanted: AtomicBool::new(true),
-            clock: Mutex::new(LeaseClock::new(settings.lease_checkpoints)),
+            clock: Mutex::new(self.lease_clock),
             unapplied_leases: Mutex::default(),
             time,
             leader_changes: tokio::sync::watch::Sender::new(0),

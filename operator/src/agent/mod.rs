@@ -25,6 +25,7 @@ pub mod restore;
 mod standin;
 pub mod store;
 mod store_tls;
+mod temporary_server;
 pub mod upload;
 pub mod verify;
 pub mod volume;

@@ -7,22 +7,14 @@
 //! Invariant: an error that refutes the backup ([`Error::refutes`]) says something of what is in the store, and never of the way to it
 //! or of the room in which it was tried.
 
-use std::net::TcpListener;
 use std::path::Path;
-use std::process::Stdio;
-use std::time::Duration;
 
-use quorate_client::Client;
-use quorate_client::proto::etcdserverpb as pb;
 use serde::{Deserialize, Serialize};
 
-use super::full_backup::READ_ALL;
-use super::restore::{Member, WRONG_DATA, fetch_and_make, is_reachable};
+use super::restore::{Member, fetch_and_make, is_reachable};
 use super::store::Store;
-use super::{Error, Restored, Source, client, io};
-
-/// The longest a server may take to serve and to hash what it holds.
-const PATIENCE: Duration = Duration::from_secs(300 + READ_ALL.as_secs());
+use super::temporary_server::{Measured, TemporaryServer, loopback};
+use super::{Error, Restored, Source, io};
 
 /// What was recorded when the backup was taken.
 #[derive(Clone, Debug, clap::Args)]
@@ -64,6 +56,9 @@ pub struct Verified {
     /// A living member shows the same as the volume snapshot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_same: bool,
+    /// Why the volume snapshot's HashKV was not compared with a running member's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_compared: Option<String>,
 }
 
 /// Proves one.
@@ -92,7 +87,7 @@ pub async fn verify(
     }
     let folder = super::catalog::folder(object);
     let newest = Source { object: folder.to_string(), revision: None, time: None };
-    let (restored, found) = show(store, &newest, &[], &scratch.join("newest"), server, 0).await?;
+    let (restored, found) = show(store, &newest, &[], &scratch.join("newest"), server, -1).await?;
     if found.revision != restored.revision {
         return Err(Error::Refuted(format!(
             "the incremental files end at revision {}, but restoring them gave revision {}",
@@ -112,14 +107,6 @@ pub async fn verify(
         verified.led_from = Some(restored.full);
     }
     Ok(verified)
-}
-
-/// What a restored server shows.
-pub(super) struct Measured {
-    pub revision: i64,
-    pub hash: u32,
-    pub compacted: i64,
-    pub keys: i64,
 }
 
 impl Measured {
@@ -163,79 +150,10 @@ async fn show(
 ) -> Result<(Restored, Measured), Error> {
     tokio::fs::create_dir_all(folder).await.map_err(io(folder.display().to_string()))?;
     let data_dir = folder.join("data");
-    let (client_url, peer_url) = (loopback()?, loopback()?);
+    let peer_url = loopback()?;
     let member = Member { data_dir: &data_dir, name: "verify", peer_url: &peer_url, token: "verify", server };
     let restored = fetch_and_make(store, source, without, &member, &[]).await?;
-    let asked =
-        serve(folder, &data_dir, (&client_url, &peer_url), server, async |client: &Client| ask(client, compacted).await).await;
+    let asked = TemporaryServer::run(&member, folder, async |copy| copy.measure(compacted).await).await;
     let _ = tokio::fs::remove_dir_all(folder).await;
     Ok((restored, asked?))
-}
-
-/// Starts a server on a data directory of a cluster of one, for as long as it is asked. Its log lies in `folder`.
-pub(super) async fn serve<T>(
-    folder: &Path,
-    data_dir: &Path,
-    (client_url, peer_url): (&str, &str),
-    server: &Path,
-    ask: impl AsyncFnOnce(&Client) -> Result<T, Error>,
-) -> Result<T, Error> {
-    let log = std::fs::File::create(folder.join("log")).map_err(io("the server's log"))?;
-    let mut child = tokio::process::Command::new(server)
-        .arg(format!("--data-dir={}", data_dir.display()))
-        .arg("--name=verify")
-        .args([format!("--listen-client-urls={client_url}"), format!("--advertise-client-urls={client_url}")])
-        .args([format!("--listen-peer-urls={peer_url}"), format!("--initial-advertise-peer-urls={peer_url}")])
-        .arg(format!("--initial-cluster=verify={peer_url}"))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(log)
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(io(server.display().to_string()))?;
-    let client = client(&[client_url.to_string()], None)?;
-    let asked = tokio::select! {
-        asked = tokio::time::timeout(PATIENCE, ask(&client)) => {
-            asked.unwrap_or_else(|_| Err(Error::Refused("the restored member did not become ready in time".into())))
-        }
-        ended = child.wait() => {
-            let log = std::fs::read_to_string(folder.join("log")).unwrap_or_default();
-            let last = log.lines().next_back().unwrap_or_default();
-            let data = ended.as_ref().is_ok_and(|ended| ended.code() == Some(WRONG_DATA));
-            let said = format!("the restored member ended ({}): {last}", ended.map_or_else(|e| e.to_string(), |e| e.to_string()));
-            Err(if data { Error::Refuted(said) } else { Error::Refused(said) })
-        }
-    };
-    let _ = child.kill().await;
-    asked
-}
-
-/// Asks a restored server for all that it has, once it leads. What a later compaction took is no part of a hash: with `compacted` it
-/// forgets the same first.
-pub(super) async fn ask(client: &Client, compacted: i64) -> Result<Measured, Error> {
-    let everything = pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), count_only: true, ..Default::default() };
-    // A linearizable read waits until the server leads.
-    let range = loop {
-        match client.range(everything.clone()).await {
-            Ok(range) => break range,
-            Err(quorate_client::Error::Timeout) => continue,
-            Err(error) if error.code() == Some(quorate_client::Code::Unavailable) => continue,
-            Err(error) => return Err(error.into()),
-        }
-    };
-    let revision = range.header.unwrap_or_default().revision;
-    let client = &client.timeout(Some(READ_ALL));
-    let mut hash = client.hash_kv(pb::HashKvRequest { revision }).await?;
-    // The member may have been compacted between its snapshot and its hash.
-    if compacted > hash.compact_revision {
-        client.compact(pb::CompactionRequest { revision: compacted, physical: false }).await?;
-        hash = client.hash_kv(pb::HashKvRequest { revision }).await?;
-    }
-    Ok(Measured { revision, hash: hash.hash, compacted: hash.compact_revision, keys: range.count })
-}
-
-/// An address on the loopback that was free a moment ago; nothing else in the pod listens.
-pub(super) fn loopback() -> Result<String, Error> {
-    let address = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).map_err(io("loopback"))?;
-    Ok(format!("http://{address}"))
 }

@@ -10,7 +10,8 @@ use quorate_client::proto::etcdserverpb as pb;
 
 use super::full_backup::READ_ALL;
 use super::restore::{Member, run_restore};
-use super::verify::{Measured, Verified, ask, loopback, serve};
+use super::temporary_server::{Measured, TemporaryServer, loopback};
+use super::verify::Verified;
 use super::{Error, Restored, client, io};
 
 /// Makes the member; revisions are raised by `bump`.
@@ -63,12 +64,12 @@ async fn remove(folder: &Path) -> Result<(), Error> {
 /// # Errors
 /// What is wrong, or why it could not be found out.
 pub async fn verify(data_dir: &Path, least: i64, (endpoint, tls): (&str, Option<&Path>), server: &Path) -> Result<Verified, Error> {
-    let (client_url, peer_url) = (loopback()?, loopback()?);
+    let peer_url = loopback()?;
     let member = Member { data_dir, name: "verify", peer_url: &peer_url, token: "verify", server };
     make_over(&member, &[]).await?;
     let folder = data_dir.parent().unwrap_or(data_dir);
-    let (found, is_same) = serve(folder, data_dir, (&client_url, &peer_url), server, async |copy: &Client| {
-        let found = ask(copy, -1).await?;
+    let (found, not_compared) = TemporaryServer::run(&member, folder, async |copy| {
+        let found = copy.measure(-1).await?;
         if found.revision < least {
             let why = format!("the volume snapshot ends at revision {}, but {least} was acknowledged before it", found.revision);
             return Err(Error::Refuted(why));
@@ -76,32 +77,50 @@ pub async fn verify(data_dir: &Path, least: i64, (endpoint, tls): (&str, Option<
         compare(copy, found, &client(&[endpoint.to_string()], tls)?).await
     })
     .await?;
-    if is_same == Some(false) {
-        return Err(Error::Refuted(format!("the HashKV of revision {} differs from that of the running member", found.revision)));
-    }
     let Measured { revision, hash, compacted, keys } = found;
     Ok(Verified {
         hash,
         keys,
         revision: Some(revision),
         compacted: Some(compacted),
-        is_same: is_same.is_some(),
+        is_same: not_compared.is_none(),
+        not_compared,
         ..Verified::default()
     })
 }
 
-/// Whether a living member shows the same; none when it has forgotten that revision, or does not answer.
-async fn compare(copy: &Client, found: Measured, living: &Client) -> Result<(Measured, Option<bool>), Error> {
-    let asked = living.timeout(Some(READ_ALL)).hash_kv(pb::HashKvRequest { revision: found.revision }).await;
-    let Ok(shown) = asked else { return Ok((found, None)) };
-    // What was compacted is no part of a hash, so both must have forgotten the same.
-    let found = match shown.compact_revision > found.compacted {
-        true => ask(copy, shown.compact_revision).await?,
-        false => found,
+/// Fails if the HashKV of `copy` differs from that of the `running` member. Returns the last
+/// measurement of `copy`, and the reason if no comparison was possible.
+async fn compare(copy: &TemporaryServer, mut found: Measured, running: &Client) -> Result<(Measured, Option<String>), Error> {
+    let revision = found.revision;
+    let theirs = match hash_of_running(running, &found).await {
+        Ok(hash) => hash,
+        Err(error) => return Ok((found, Some(format!("the running member could not hash revision {revision}: {error}")))),
     };
-    let comparable = shown.compact_revision == found.compacted && shown.hash_revision == found.revision;
-    let is_same = comparable.then_some(shown.hash == found.hash);
-    Ok((found, is_same))
+    if theirs.compact_revision > found.compacted {
+        found = copy.measure(theirs.compact_revision).await?;
+    }
+    if theirs.compact_revision != found.compacted {
+        let (theirs, ours) = (theirs.compact_revision, found.compacted);
+        return Ok((found, Some(format!("the running member hashed from compaction revision {theirs}, the snapshot from {ours}"))));
+    }
+    if theirs.hash != found.hash {
+        return Err(Error::Refuted(format!("the HashKV of revision {revision} differs from that of the running member")));
+    }
+    Ok((found, None))
+}
+
+/// Returns the HashKV of `running` at the revision of `found`.
+async fn hash_of_running(running: &Client, found: &Measured) -> quorate_client::Result<pb::HashKvResponse> {
+    let running = running.timeout(Some(READ_ALL));
+    if found.compacted == found.revision {
+        // If a request names the revision of a compaction, the member may return the hash from before it.
+        let newest = running.hash_kv(pb::HashKvRequest { revision: 0 }).await?;
+        if newest.hash_revision == found.revision {
+            return Ok(newest);
+        }
+    }
+    running.hash_kv(pb::HashKvRequest { revision: found.revision }).await
 }
 
 #[cfg(test)]

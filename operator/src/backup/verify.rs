@@ -163,10 +163,11 @@ fn tell(proof: &VerificationState, status: &BackupStatus) -> (&'static str, &'st
                 } else {
                     "no running member had the same history to compare with"
                 };
+                let why = verified.not_compared.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
                 return (
                     "True",
                     Reason::Verified.as_str(),
-                    format!("a server read all of it: revision {revision}, {keys} keys; {same}"),
+                    format!("a server read all of it: revision {revision}, {keys} keys; {same}{why}"),
                 );
             }
             let further = chain.into_iter().chain(before).collect::<String>();

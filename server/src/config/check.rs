@@ -89,6 +89,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         snapshot_catchup_entries: or_default(s.uint("snapshot-catchup-entries")?, 5_000),
         heartbeat_interval,
         election_timeout,
+        suspends_lease_expiry: s.bool("suspend-lease-expiry")?,
         initial_election_tick_advance: s.bool("initial-election-tick-advance")?,
         pre_vote: s.bool("pre-vote")?,
         peer_read_timeout: floor(s, "raft-read-timeout", MIN_PEER_TIMEOUT, warnings)?,

@@ -152,6 +152,7 @@ pub(super) static FLAGS: &[Flag] = &[
     row("leader-priority-file", Group::Own, Kind::Text, "", Effect::Honoured, "Path to a file whose content overrides --leader-priority while the file exists; reloaded when it changes"),
     row("convert-etcd-data", Group::Own, Kind::Bool, "false", Effect::Honoured, "Convert a single-member etcd's data directory at startup, and keep etcd's files in member.etcd"),
     row("unix-clients-as-root", Group::Own, Kind::Bool, "false", Effect::Honoured, "Treat clients without credentials on a Unix socket as the user root"),
+    row("suspend-lease-expiry", Group::Own, Kind::Bool, "false", Effect::Honoured, "Expire no leases while this member leads; for a temporary server on a copy of the data"),
     row("cert-scope", Group::Own, Kind::Text, "", Effect::Honoured, "This cluster's domain NAME-peer.NAMESPACE.svc; certificates issued for another such domain are rejected"),
     row("memory-limit", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Memory budget from which all caches and buffers are sized; 0 uses the cgroup's limit or the host's memory"),
     row("snapshot-rate", Group::Own, Kind::Bytes, "0", Effect::Honoured, "Rate limit for snapshots sent to followers, in compressed bytes per second; 0 means no limit"),

@@ -33,6 +33,7 @@ pub struct Config {
 
     pub heartbeat_interval: Duration,
     pub election_timeout: Duration,
+    pub suspends_lease_expiry: bool,
     pub initial_election_tick_advance: bool,
     pub pre_vote: bool,
     /// At least 5 s.

@@ -44,12 +44,15 @@ pub(super) async fn open(
             "formed a new cluster of this member alone; the other members were removed"
         );
     }
-    let opened = NodeBuilder::open(settings, joined.as_ref().map(|joined| &joined.founding), RealFiles::shared())?;
+    let mut opened = NodeBuilder::open(settings, joined.as_ref().map(|joined| &joined.founding), RealFiles::shared())?;
     if opened.machine().shared().is_removed(opened.identity().member) {
         return Err(ExitError::new(removal::EXIT_CODE, removal::notice(&config.data_dir)));
     }
     if config.features.initial_corrupt_check && joined.is_none() {
         initial_corruption_check::compare(&opened, &sockets.dial, config.request_timeout()).await?;
+    }
+    if config.suspends_lease_expiry {
+        opened.suspend_lease_expiry();
     }
     Ok((opened, joined))
 }

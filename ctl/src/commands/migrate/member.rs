@@ -158,6 +158,9 @@ fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File)
     {
         command.env_remove(name);
     }
+    // No client can renew a lease here, and the migration's hold does not cover every moment.
+    // An older server ignores the variable, but would reject the flag.
+    command.env("QUORATE_SUSPEND_LEASE_EXPIRY", "true");
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
     #[expect(unsafe_code, reason = "system calls between fork and exec, which touch no memory")]
     // SAFETY: umask and prctl may be called there.

@@ -1,0 +1,131 @@
+//! Runs a server on restored data in order to measure that data.
+//!
+//! The server must not change the data by itself: it has no quota, inherits no settings, and its
+//! leases do not expire. It may be of an older release, so it gets only flags that every release has.
+
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use quorate_client::proto::etcdserverpb as pb;
+use quorate_client::{Client, Code};
+use tokio::process::Command;
+
+use super::full_backup::READ_ALL;
+use super::restore::{Member, WRONG_DATA};
+use super::{Error, client, io};
+
+/// Limits the startup and all measurements together.
+const MAX_LIFETIME: Duration = Duration::from_secs(300 + READ_ALL.as_secs());
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The state of a store at one revision.
+#[derive(Clone, Copy)]
+pub(super) struct Measured {
+    pub revision: i64,
+    pub hash: u32,
+    pub compacted: i64,
+    pub keys: i64,
+}
+
+/// A connection to the running server.
+pub(super) struct TemporaryServer {
+    client: Client,
+    /// The restored revision. Every measurement uses it, because an older server may expire leases.
+    revision: i64,
+}
+
+impl TemporaryServer {
+    /// Runs `member` until `inspect` returns. Writes the server's log into `log_dir`.
+    pub(super) async fn run<T>(
+        member: &Member<'_>,
+        log_dir: &Path,
+        inspect: impl AsyncFnOnce(&Self) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let (client_url, log_path) = (loopback()?, log_dir.join("log"));
+        let log = std::fs::File::create(&log_path).map_err(io("the server's log"))?;
+        let mut child = command(member, &client_url).stderr(log).spawn().map_err(io(member.server.display().to_string()))?;
+        let inspection = async { inspect(&Self::connect(client_url).await?).await };
+        let result = tokio::select! {
+            result = tokio::time::timeout(MAX_LIFETIME, inspection) => {
+                result.unwrap_or_else(|_| Err(Error::Refused("the restored member did not become ready in time".into())))
+            }
+            status = child.wait() => {
+                let log = std::fs::read_to_string(log_path).unwrap_or_default();
+                let is_wrong_data = status.as_ref().is_ok_and(|status| status.code() == Some(WRONG_DATA));
+                let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
+                let message = format!("the restored member ended ({status}): {}", log.lines().next_back().unwrap_or_default());
+                Err(if is_wrong_data { Error::Refuted(message) } else { Error::Refused(message) })
+            }
+        };
+        let _ = child.kill().await;
+        result
+    }
+
+    /// Waits until the server leads. The caller limits the wait.
+    async fn connect(url: String) -> Result<Self, Error> {
+        let client = client(&[url], None)?;
+        let revision = loop {
+            match client.range(pb::RangeRequest { key: vec![0].into(), count_only: true, ..Default::default() }).await {
+                Ok(response) => break response.header.unwrap_or_default().revision,
+                Err(error) if matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded)) => {
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        };
+        Ok(Self { client: client.timeout(Some(READ_ALL)), revision })
+    }
+
+    /// Counts and hashes the restored revision. HashKV depends on the compaction revision, so a
+    /// store that is compacted below `compacted` is first compacted to that revision.
+    pub(super) async fn measure(&self, compacted: i64) -> Result<Measured, Error> {
+        let (revision, all) = (self.revision, || vec![0].into());
+        let count = pb::RangeRequest { key: all(), range_end: all(), revision, count_only: true, ..Default::default() };
+        let keys = self.client.range(count).await?.count;
+        let mut hash = self.hash().await?;
+        if compacted > hash.compact_revision {
+            self.client.compact(pb::CompactionRequest { revision: compacted, physical: false }).await?;
+            hash = self.hash().await?;
+        }
+        Ok(Measured { revision, hash: hash.hash, compacted: hash.compact_revision, keys })
+    }
+
+    async fn hash(&self) -> quorate_client::Result<pb::HashKvResponse> {
+        // If a request names the revision of a compaction, the server may return the hash from before it.
+        let newest = self.client.hash_kv(pb::HashKvRequest { revision: 0 }).await?;
+        if newest.hash_revision == self.revision {
+            return Ok(newest);
+        }
+        self.client.hash_kv(pb::HashKvRequest { revision: self.revision }).await
+    }
+}
+
+fn command(Member { data_dir, name, peer_url, server, .. }: &Member<'_>, client_url: &str) -> Command {
+    let is_setting = |name: &str| name.starts_with("ETCD_") || name.starts_with("QUORATE_");
+    let mut command = Command::new(server);
+    command
+        .env_clear()
+        .envs(std::env::vars_os().filter(|(name, _)| !is_setting(&name.to_string_lossy())))
+        .args([format!("--data-dir={}", data_dir.display()), format!("--name={name}")])
+        .args([format!("--listen-client-urls={client_url}"), format!("--advertise-client-urls={client_url}")])
+        .args([format!("--listen-peer-urls={peer_url}"), format!("--initial-advertise-peer-urls={peer_url}")])
+        .arg(format!("--initial-cluster={name}={peer_url}"))
+        // Without a quota, the server neither compacts to protect it nor raises NOSPACE.
+        .arg("--quota-backend-bytes=-1")
+        .env("QUORATE_SUSPEND_LEASE_EXPIRY", "true")
+        // An older server ignores that variable, but extends every lease by the election timeout.
+        // This is the maximum. A single member elects itself without waiting for it.
+        .arg("--election-timeout=50000")
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .kill_on_drop(true);
+    command
+}
+
+/// Returns a loopback URL whose port was just free. No other process in the pod listens.
+pub(super) fn loopback() -> Result<String, Error> {
+    let address = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).map_err(io("loopback"))?;
+    Ok(format!("http://{address}"))
+}
