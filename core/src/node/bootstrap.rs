@@ -18,6 +18,12 @@ use raft::eraftpb::ConfState;
 use std::path::Path;
 use std::sync::Arc;
 
+/// The index of the Raft snapshot with which an empty cluster starts.
+pub(super) const EMPTY_INDEX: u64 = 1;
+/// The index with which a restored cluster starts. Raft assumes equal state at equal positions, so
+/// a listed member that starts empty must be behind the restored ones in order to get their data.
+pub(super) const RESTORED_INDEX: u64 = 2;
+
 /// How an empty folder becomes a member. The founding of a cluster is the same on each of its first members.
 #[derive(Clone, Debug, Default)]
 pub struct BootstrapPlan {
@@ -45,22 +51,22 @@ impl BootstrapPlan {
 
 /// What a founding member's log begins with. The cluster's log begins after a snapshot that every founding member makes for itself,
 /// so that one that starts empty later can only join by a real snapshot.
-pub(super) fn first_group(conf: &ConfState, term: u64) -> Group {
+pub(super) fn first_group(conf: &ConfState, term: u64, index: u64) -> Group {
     Group {
-        hard_state: Some(LogHardState { term: term.max(1), vote: 0, commit: 1 }),
-        snapshot: Some(SnapshotMark { index: 1, term: 1, conf: conf.encode_to_vec().into() }),
+        hard_state: Some(LogHardState { term: term.max(1), vote: 0, commit: index }),
+        snapshot: Some(SnapshotMark { index, term: 1, conf: conf.encode_to_vec().into() }),
         must_sync: true,
         ..Default::default()
     }
 }
 
 /// Writes the rows that a founding member begins with, durably.
-pub(super) fn found_rows(store: &Arc<Store>, founding: &BootstrapPlan, conf: &ConfState) -> Result<(), StartError> {
+pub(super) fn found_rows(store: &Arc<Store>, founding: &BootstrapPlan, conf: &ConfState, index: u64) -> Result<(), StartError> {
     let mut machine = StateMachine::open(store.clone())?;
     machine.put_configuration(&configuration(conf));
     // The members of a cluster that is joined are written down as well: this one must be able to answer them before it has their rows.
-    let begin = u64::from(!founding.joins);
-    machine.found(founding.members.clone(), begin, begin);
+    let (index, term) = if founding.joins { (0, 0) } else { (index, 1) };
+    machine.found(founding.members.clone(), index, term);
     machine.settle(true);
     store.checkpoint(true)?;
     Ok(())
@@ -78,16 +84,18 @@ pub(super) fn found_in_place(
     let identity = Identity { cluster: founding.cluster_id, member: founding.member_id };
     let mut wal = Wal::create_with(dir, identity, files, options)?;
     if !founding.joins {
-        wal.append(&[first_group(&conf, founding.term)])?;
+        wal.append(&[first_group(&conf, founding.term, EMPTY_INDEX)])?;
     }
     wal.close()?;
-    found_rows(store, founding, &conf)
+    found_rows(store, founding, &conf, EMPTY_INDEX)
 }
 
 /// Writes a founding member's files and gives the folder its name. `rows` may put rows into the folder it is told first.
+/// The log starts after a snapshot at `index`.
 pub(super) fn found(
     settings: &NodeSettings,
     founding: &BootstrapPlan,
+    index: u64,
     files: &Arc<dyn Files>,
     rows: impl FnOnce(&Path) -> Result<(), StartError>,
 ) -> Result<(), StartError> {
@@ -112,14 +120,15 @@ pub(super) fn found(
         }
         _ => Wal::create(&new.wal, identity, files.clone())?,
     };
+    // A failed restore must leave no snapshot in a separate WAL directory.
+    rows(&new.db())?;
     if !founding.joins {
-        wal.append(&[first_group(&conf, founding.term)])?;
+        wal.append(&[first_group(&conf, founding.term, index)])?;
     }
     wal.close()?;
-    rows(&new.db())?;
     failpoint::visit(Failpoint::FoundLog);
     let store = open_rows(&new.db(), settings)?;
-    found_rows(&store, founding, &conf)?;
+    found_rows(&store, founding, &conf, index)?;
     drop(store);
     write_identity(&new.dir, identity, &founding.stamp)?;
     let real = Paths::of(settings, "member");

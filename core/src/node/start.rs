@@ -4,7 +4,7 @@
 //! `member/identity` says whose data this is; `member/wal` is the log, `member/db` the durable rows.
 
 use super::apply::{self, Applier, ApplyTasks, Reconfigure, ask_loop};
-use super::bootstrap::{BootstrapPlan, found};
+use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, found};
 use super::checkpointer::Checkpointer;
 use super::corruption::CorruptionMonitor;
 use super::digest_report::LocalDigests;
@@ -119,7 +119,7 @@ impl NodeBuilder {
                 return Err(StartError::Raft("the data directory is empty, and no cluster to form or join was named".into()));
             };
             refuse_foreign(&settings)?;
-            found(&settings, founding, &files, |_| Ok(()))?;
+            found(&settings, founding, EMPTY_INDEX, &files, |_| Ok(()))?;
         }
         let identity = read_identity(&settings.data_dir)?.expect("found or made above");
         let paths = Paths::of(&settings, "member");
