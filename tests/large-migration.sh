@@ -48,4 +48,5 @@ echo "compactions during the copy: $(grep -c compacted during-copy.log)"
 count() { ctl "$1" get '' --prefix --keys-only --limit 1 -w json | jq -c '[.header.revision, .count]'; }
 check "the revisions and key counts are equal" test "$(count $from)" = "$(count $to)"
 check "the destination accepts writes" ctl $to put after migration
+check "an added member gets the same data" "$here/add-member.sh" "$bin/quoratectl" $to "$bin/quorate" http://127.0.0.3:{2379,2380} "$quota"
 verdict

@@ -14,6 +14,7 @@ if [ -z "${UTL_INSIDE:-}" ]; then
   UTL_INSIDE=1 exec unshare --net --pid --mount-proc --fork --kill-child "$0" "$(realpath "$1")" "$(realpath "$2")" "$(realpath "$3")"
 fi
 quorate=$1 ctl=$2 etcd=$3 work=$(mktemp -d)
+add_member=$(realpath "$(dirname "$0")/../add-member.sh")
 trap 'rm -rf "$work"' EXIT
 cd "$work" || exit 2
 ip link set lo up
@@ -197,6 +198,9 @@ right "quoratectl takes the format from its environment" is "$(ETCDCTL_WRITE_OUT
 right "quoratectl restores" "$ctl" snapshot restore saved.db --data-dir ctl.made --name m1 --initial-cluster m1=http://localhost:2380
 right "quoratectl defragments a data directory" "$ctl" defrag --data-dir ctl.made
 PATH=/usr/bin:/bin PROGRAM=alone better 1 "" "needs the program quorate" snapshot status saved.db
+
+serve "$quorate" ours.made
+right "an added member gets the same data" "$add_member" "$ctl" 127.0.0.1:2379 "$quorate" http://127.0.0.2:{2379,2380}
 
 echo "$passed passed, $failed failed"
 [ "$failed" = 0 ]

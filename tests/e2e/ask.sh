@@ -62,6 +62,13 @@ ctl() { local slot=$1; shift; lab node 1 exec "$BIN/quoratectl" --endpoints "htt
 members() { local slot; for slot in 0 1 2 3 4; do ctl "$slot" --command-timeout 3s member list -w json 2>/dev/null && return; done; return 1; }
 voters() { members | jq '[.members[] | select((.isLearner // false) | not)] | length'; }
 member_id() { members | jq -r --arg name "$1" '.members[] | select(.name == $name) | .ID'; }
+# The operator restores or recovers one member and adds the others empty. Scales to three and compares their hashes.
+added_members_agree() { change '{"replicas":3}' && within 240 settled 3 && within 30 hashes_match; }
+hashes_match() {
+  local slot
+  for slot in 0 1 2; do ctl "$slot" endpoint hashkv -w json; done |
+    jq -se 'map(.[0].HashKV.hash) | length == 3 and all(. != null) and (unique | length) == 1'
+}
 # The leader's pod, by what the members say.
 leader() {
   local slot

@@ -39,7 +39,7 @@ quorum_recovered() {
     still 10 is hurt-2 ready_or_not || { shown quoratecluster hurt; return 1; }
   sed "s/CONFIRM/$(id_of)/" <<<'{"apiVersion": "quorate.io/v1alpha1", "kind": "QuorateTask", "metadata": {"name": "recover"}, "spec": {"clusterRef": {"name": "hurt"}, "type": "RecoverQuorum", "confirm": "CONFIRM"}}' | k apply -f - &&
     within 240 is Succeeded phase_of quoratetask recover && within 240 settled 3 && is 100 keys_held || { shown quoratetask recover; return 1; }
-  [ "$(revision_at 2)" -ge "$before" ] && k get quoratetask recover -o json | jq -e '.status.survivor == "hurt-2" and (.status.mayBeLost | length) > 0' && fill 101 120 && is 120 keys_held &&
+  [ "$(revision_at 2)" -ge "$before" ] && k get quoratetask recover -o json | jq -e '.status.survivor == "hurt-2" and (.status.mayBeLost | length) > 0' && fill 101 120 && is 120 keys_held && added_members_agree &&
     k delete quoratetask astray recover && drop && echo "member $member"
 }
 level() { local want; want=$(revision_at 0) && is "$want" revision_at 1 && is "$want" revision_at 2; }
@@ -52,7 +52,7 @@ restored_in_place() {
   local CLUSTER=undo KEYS service secret before kept volume
   store_here && own replicas=3 && take_keys && fill 1 60 && backed_up undo-before && fill 61 100 && is 100 keys_held || return 1
   service=$(uid_of service undo-client) && secret=$(uid_of secret undo-client-tls) && before=$(revision_at 0) || return 1
-  restore_of undo-before back && within 300 is Succeeded phase_of quoraterestore back && within 60 settled 3 && is 60 keys_held || { shown quoraterestore back; return 1; }
+  restore_of undo-before back && within 300 is Succeeded phase_of quoraterestore back && within 60 settled 3 && is 60 keys_held && added_members_agree || { shown quoraterestore back; return 1; }
   is "$service" uid_of service undo-client && is "$secret" uid_of secret undo-client-tls && [ "$(revision_at 0)" -gt "$before" ] && is Succeeded phase_of quoratebackup back-safety || { shown quoraterestore back; return 1; }
   kept=$(k get quoraterestore back -o json | jq -r '[.status.keptVolumes[].volume] | join(" ")') && [ "$(wc -w <<<"$kept")" = 3 ] || return 1
   for volume in $kept; do is Released lab exec kubectl get pv "$volume" -o 'jsonpath={.status.phase}' || return 1; done
@@ -114,13 +114,13 @@ killed_while_recovering() {
   own replicas=3 && take_keys && fill 1 100 && within 10 level && k delete pvc data-hurt-0 data-hurt-1 --wait=false && k delete pod hurt-0 hurt-1 --grace-period=0 --force &&
     within 120 is False condition QuorumHealthy || { shown quoratecluster hurt; return 1; }
   sed "s/CONFIRM/$(id_of)/" <<<'{"apiVersion": "quorate.io/v1alpha1", "kind": "QuorateTask", "metadata": {"name": "recover"}, "spec": {"clusterRef": {"name": "hurt"}, "type": "RecoverQuorum", "confirm": "CONFIRM"}}' | k apply -f - &&
-    killed_at_each_stage quoratetask recover 2 && within 240 settled 3 && is 100 keys_held && fill 101 120 && is 120 keys_held || { shown quoratetask recover; return 1; }
+    killed_at_each_stage quoratetask recover 2 && within 240 settled 3 && is 100 keys_held && fill 101 120 && is 120 keys_held && added_members_agree || { shown quoratetask recover; return 1; }
   k get quoratetask recover -o json | jq -e '.status.survivor == "hurt-2"' && k delete quoratetask recover && drop
 }
 killed_while_restoring() {
   local CLUSTER=undo KEYS kept
   store_here && own replicas=3 && take_keys && fill 1 60 && backed_up undo-before && fill 61 100 && restore_of undo-before back || return 1
-  killed_at_each_stage quoraterestore back 3 && within 240 settled 3 && is 60 keys_held || { shown quoraterestore back; return 1; }
+  killed_at_each_stage quoraterestore back 3 && within 240 settled 3 && is 60 keys_held && added_members_agree || { shown quoraterestore back; return 1; }
   # Each old volume is kept once, and the safety backup holds what was replaced.
   kept=$(k get quoraterestore back -o json | jq -r '[.status.keptVolumes[].volume] | unique | join(" ")') && [ "$(wc -w <<<"$kept")" = 3 ] && is 100 safety_keys back-safety || { shown quoraterestore back; return 1; }
   k delete quoraterestore back && lab exec kubectl delete pv $kept --wait=false && killed_while_going_back && drop && k delete quoratebackup undo-before back-safety

@@ -75,7 +75,7 @@ restore_is_rehearsed_before_members_stop() {
     own 'replicas=1,resources.requests.memory=300Mi' && take_keys && fill 1 5 && backed_up five && fill 6 9 && before=$(pod_uids) || return 1
   k apply -f - <<<"$policy" && restore_of five denied && within 90 is Failed phase_of quoraterestore denied && is Failed verdict_on quoraterestore denied &&
     is "$before" pod_uids && is 9 keys_held && k delete limitrange small || return 1
-  restore_of five allowed && within 240 is Succeeded phase_of quoraterestore allowed && is Current verdict_on quoraterestore allowed && is 5 keys_held &&
+  restore_of five allowed && within 240 is Succeeded phase_of quoraterestore allowed && is Current verdict_on quoraterestore allowed && is 5 keys_held && added_members_agree &&
     drop && k delete quoraterestores denied allowed && k delete quoratebackups five allowed-safety && k delete quoratebackupstore here
 }
 
@@ -110,7 +110,7 @@ claim_template_survives_a_restore() {
   # The pod keeps an owner while its StatefulSet is replaced.
   k get pod lone-0 -o 'jsonpath={.metadata.ownerReferences[*].kind}' | grep -w QuorateCluster || return 1
   restore_of lone lone && within 90 is Running phase_of quoraterestore lone && change '{"storage":{"labels":{"a":"b"}}}' &&
-    within 240 is Succeeded phase_of quoraterestore lone && is node-local classes && is 5 keys_held && drop || return 1
+    within 240 is Succeeded phase_of quoraterestore lone && is node-local classes && is 5 keys_held && added_members_agree && drop || return 1
   # A corrected mistake must not keep authentication off.
   CLUSTER=guarded
   resource_of QuorateCluster guarded '{replicas: 1, auth: {enabled: true}, storage: {storageClassName: shraed, whenDeleted: Delete}, bootstrap: {restore: {backupRef: {name: lone}}}}' &&

@@ -26,7 +26,7 @@ older_release_upgraded() {
     (CLUSTER=issued KEYS=$work/keys-issued && within 60 is Steady rotation && within 60 settled 3 && is 10 keys_held && take_keys && is 10 keys_held && drop)
     cert_manager_down $? || return 1
   fi
-  (CLUSTER=again && own replicas=3,bootstrap.restore.backupRef.name=elder-before && take_keys && is 50 keys_held && drop) && drop && k delete quoratebackup elder-before
+  (CLUSTER=again && own replicas=3,bootstrap.restore.backupRef.name=elder-before && take_keys && is 50 keys_held && added_members_agree && drop) && drop && k delete quoratebackup elder-before
   result=$?
   helm uninstall quorate-operator -n quorate-system --wait --timeout 60s && return $result
 }

@@ -227,7 +227,7 @@ backed_up_and_restored() {
   store_here && cp "$HISTORY" "$work/history-before" && k apply -f "$here/objects/backup.yaml" && within 120 is Succeeded k get quoratebackup first -o 'jsonpath={.status.phase}' || { k get quoratebackup,jobs,pods -o wide; k get quoratebackup first -o json | jq -c .status; return 1; }
   local CLUSTER=again KEYS=$work/keys-again HISTORY=$work/history-before
   mkdir -p "$KEYS" && helm install "$CLUSTER" "$here/../../charts/quorate-cluster" -n demo --set storage.size=1Gi,storage.whenDeleted=Delete,replicas=3,bootstrap.restore.backupRef.name=first &&
-    k wait --for=condition=Ready "quoratecluster/$CLUSTER" --timeout=240s && take_keys && judged 0 1 && helm uninstall "$CLUSTER" -n demo --wait --timeout 90s && within 90 no_pods
+    k wait --for=condition=Ready "quoratecluster/$CLUSTER" --timeout=240s && take_keys && judged 0 1 && added_members_agree && helm uninstall "$CLUSTER" -n demo --wait --timeout 90s && within 90 no_pods
 }
 # A schedule makes one each minute, and lets go of the older one, object and all.
 scheduled() {
@@ -250,7 +250,7 @@ flowed_and_restored() {
   full=$(full_of_flowing) && cp "$HISTORY" "$work/history-before" && asked=$(date +%s) && within 60 covered_since "$asked" && revision=$(k get quoratebackupschedule flowing -o 'jsonpath={.status.incremental.revision}') || return 1
   local CLUSTER=again KEYS=$work/keys-again HISTORY=$work/history-before
   mkdir -p "$KEYS" && helm install "$CLUSTER" "$here/../../charts/quorate-cluster" -n demo --set "storage.size=1Gi,storage.whenDeleted=Delete,replicas=3,bootstrap.restore.backupRef.name=$full,bootstrap.restore.revision=$revision" &&
-    k wait --for=condition=Ready "quoratecluster/$CLUSTER" --timeout=240s && take_keys && judged 0 1 && helm uninstall "$CLUSTER" -n demo --wait --timeout 90s && within 90 no_pods || return 1
+    k wait --for=condition=Ready "quoratecluster/$CLUSTER" --timeout=240s && take_keys && judged 0 1 && added_members_agree && helm uninstall "$CLUSTER" -n demo --wait --timeout 90s && within 90 no_pods || return 1
   k delete quoratebackupschedule flowing && within 60 gone deployment flowing-deltas && k delete pod s3 --now
 }
 told_by_backup() { k get quoratebackup "$1" -o json | jq -r '.status.conditions[]? | select(.type == "Complete") | .message' | grep -E -- "$2"; }

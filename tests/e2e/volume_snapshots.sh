@@ -11,14 +11,14 @@ volumes_snapshotted() {
     { k get volumesnapshots,jobs,pods -o wide; k get quoratebackup disk -o json | jq -c .status; return 1; }
   local CLUSTER=again KEYS=$work/keys-again HISTORY=$work/history-before
   mkdir -p "$KEYS" && helm install "$CLUSTER" "$here/../../charts/quorate-cluster" -n demo --set storage.size=1Gi,storage.whenDeleted=Delete,replicas=3,bootstrap.restore.backupRef.name=disk &&
-    k wait --for=condition=Ready "quoratecluster/$CLUSTER" --timeout=240s && take_keys && judged 0 1 && drop || { shown quoratecluster again; return 1; }
+    k wait --for=condition=Ready "quoratecluster/$CLUSTER" --timeout=240s && take_keys && judged 0 1 && added_members_agree && drop || { shown quoratecluster again; return 1; }
   k delete quoratebackup/disk && k delete volumesnapshots --all --timeout=30s
 }
 # A schedule keeps no more than it should, and a cluster goes back to what it took, in place.
 back_to_a_volume_snapshot() {
   local CLUSTER=again KEYS
   lab exec kubectl apply -k "$("$here/../kubernetes/build.sh" --snapshots)" && within 30 lab exec kubectl get volumesnapshots -A && k apply -f "$here/objects/snapshots.yaml" &&
-    own replicas=1 && take_keys && fill 1 20 && scheduled_to_disks && fill 21 40 && restore_of "$(newest_of disks)" back && within 240 is Succeeded phase_of quoraterestore back && is 20 keys_held || { shown quoraterestore back; return 1; }
+    own replicas=1 && take_keys && fill 1 20 && scheduled_to_disks && fill 21 40 && restore_of "$(newest_of disks)" back && within 240 is Succeeded phase_of quoraterestore back && is 20 keys_held && added_members_agree || { shown quoraterestore back; return 1; }
   is disks k get quoratebackup back-safety -o 'jsonpath={.spec.storeRef.name}' && drop && k delete quoraterestore/back quoratebackup/disk quoratebackup/back-safety quoratebackupschedule/disks &&
     k delete volumesnapshots --all --timeout=30s
 }

@@ -142,6 +142,12 @@ store() {
   quoratectl --endpoints https://10.90.0.11:2379 --cacert "$pki/etcd/ca.crt" --cert "$pki/etcd/healthcheck-client.crt" \
     --key "$pki/etcd/healthcheck-client.key" "$@"
 }
+# added_member_agrees PROGRAM: the new member runs on machine 1 with that machine's peer certificate.
+added_member_agrees() {
+  on 1 env {ETCDCTL_CACERT,ETCD_TRUSTED_CA_FILE,ETCD_PEER_TRUSTED_CA_FILE}="$pki/etcd/ca.crt" \
+    {ETCDCTL_CERT,ETCD_CERT_FILE,ETCD_PEER_CERT_FILE}="$pki/etcd/peer.crt" {ETCDCTL_KEY,ETCD_KEY_FILE,ETCD_PEER_KEY_FILE}="$pki/etcd/peer.key" \
+    "$repo/tests/add-member.sh" quoratectl https://10.90.0.11:2379 "$1" https://10.90.0.11:{2479,2480}
+}
 ids() { store member list -w json --hex | jq -c '[.header.cluster_id, .members[].ID]'; }
 has_ids() { [ "$(ids)" = "$1" ]; }
 has_voters() { [ "$(store member list | grep -c 'started.*false$')/$(store member list | wc -l)" = "$1/$1" ]; }
@@ -194,6 +200,7 @@ switch() {
   measured "one control plane: back to etcd" back_one
   check "the pod runs etcd" within 120 runs 1 "$etcd_image"
   check "the IDs are still unchanged" has_ids "$before"
+  check "an added member gets the same data" added_member_agrees "$ETCD_DIR/etcd"
 }
 
 # upgrade I: kubeadm regenerates the manifests of machine I from the ClusterConfiguration.
@@ -252,6 +259,7 @@ migrate() {
   check "no write is lost" has before after
   check "kubeadm upgrade" upgrade 3
   check "it kept etcd" within 120 all_run "$etcd_image"
+  check "an added member gets the same data" added_member_agrees "$ETCD_DIR/etcd"
 }
 
 # reset I: runs `kubeadm reset`, and stops the kubelet as kubeadm does under systemd.
@@ -273,6 +281,7 @@ recover() {
   check "kubeadm join" join 2
   check "two voters" has_voters 2
   check "Kubernetes writes" write after
+  check "an added member gets the same data" added_member_agrees quorate
 }
 
 check "images" images

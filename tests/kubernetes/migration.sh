@@ -42,6 +42,14 @@ hashes() {
     jq -c '[.[].HashKV.hash] | unique'
 }
 one_hash() { hashes && [ "$(hashes | jq length)" = 1 ]; }
+# added_member_agrees PROGRAM
+added_member_agrees() {
+  local keys=$LAB_RUN/keys settings=()
+  [ "$LAB_TLS" != 1 ] || settings=("ETCDCTL_CACERT=$keys/ca.crt" "ETCDCTL_CERT=$keys/to-store.crt" "ETCDCTL_KEY=$keys/to-store.key"
+    ETCD_{,PEER_}"TRUSTED_CA_FILE=$keys/ca.crt" ETCD_{,PEER_}"CERT_FILE=$keys/store.crt" ETCD_{,PEER_}"KEY_FILE=$keys/store.key")
+  lab exec env REMOVE_MEMBER=1 "${settings[@]}" "$here/../add-member.sh" "$etcd/etcdctl" "$scheme://127.0.0.1:2379" \
+    "$1" "$scheme"://127.0.0.1:{2479,2480}
+}
 
 fill() {
   local i
@@ -66,6 +74,7 @@ check "the API server is ready again" within 60 k get --raw /readyz
 check "every object is there, in the version it had" unchanged
 echo "       the store was away for $((SECONDS - began)) s"
 check "the members agree" one_hash
+check "an added member gets the same data" added_member_agrees "$quorate"
 check "300 more objects" within 20 fill second
 check "a watch from before tells of them" within 20 watched second
 
@@ -79,6 +88,7 @@ check "etcd starts" each start
 check "the API server is ready again" within 60 k get --raw /readyz
 check "every object is there, in the version it had" unchanged
 echo "       the store was away for $((SECONDS - began)) s"
+check "an added member gets the same data" added_member_agrees "$etcd/etcd"
 check "300 more objects" within 20 fill third
 check "the watch tells of them" within 20 watched third
 if verdict; then lab down && rm -rf --one-file-system "$LAB_RUN"; else echo "logs: $LAB_RUN/log" && exit 1; fi

@@ -1,6 +1,7 @@
 //! Snapshot files: saved from a running member, looked at, restored into a new cluster.
 
 use crate::harness::{CLUSTER, Cluster, Tuning, must, put, value};
+use crate::restored::assert_added_member_agrees;
 use quorate::env::files::RealFiles;
 use quorate::node::{BootstrapPlan, NodeBuilder, restore};
 use quorate::snapshot::{RestoreOptions, export, status};
@@ -64,6 +65,7 @@ async fn saved_and_restored() {
     let opened = NodeBuilder::open(settings, None, RealFiles::shared()).expect("it opens");
     assert_eq!((opened.store().revision(), opened.store().compact_revision()), (revision + 1000, revision + 1000));
     drop(opened);
+    assert_added_member_agrees(&file, &RestoreOptions::default()).await;
 
     let mut bytes = std::fs::read(&file).expect("the file");
     let middle = bytes.len() / 2;

@@ -6,5 +6,6 @@ mod integrity;
 mod leases;
 mod members;
 mod replication;
+mod restored;
 mod snapshots;
 mod users;

@@ -1,6 +1,7 @@
 //! A follower that is too far behind gets a snapshot while the cluster serves.
 
 use crate::harness::{Cluster, Tuning, eventually, must, put, value};
+use crate::restored::assert_added_member_agrees;
 use quorate::env::files::RealFiles;
 use quorate::node::{BootstrapPlan, NodeHandle, open_still, restore, survey};
 use quorate::snapshot::RestoreOptions;
@@ -148,6 +149,7 @@ async fn a_copied_data_directory_is_restored() {
     let found = survey(&settings(), &RealFiles::shared()).expect("it is a member");
     assert_eq!((found.identity.cluster, found.members.len(), found.members[0].id), (0xc9, 1, 9));
     drop(found);
+    assert_added_member_agrees(source, &options).await;
 
     assert_eq!(files(), before, "the source is as it was");
     cluster.run(at);

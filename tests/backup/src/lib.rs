@@ -73,6 +73,7 @@ impl Drop for Process {
 /// A cluster of one.
 pub struct Server {
     _process: Process,
+    peer: String,
     /// Its client URL.
     pub endpoint: String,
     /// A client of it.
@@ -99,7 +100,22 @@ impl Server {
         while client.range(pb::RangeRequest { key: "a".into(), ..Default::default() }).await.is_err() {
             assert!(began.elapsed() < PATIENCE, "the server does not serve");
         }
-        Self { _process: process, endpoint, client }
+        Self { _process: process, peer, endpoint, client }
+    }
+
+    /// Adds an empty member, and asserts that it gets the same HashKV.
+    pub async fn assert_added_member_agrees(self) {
+        // The restore recorded a peer URL on which this server does not listen.
+        let id = self.client.member_list(pb::MemberListRequest::default()).await.expect("a list").members[0].id;
+        self.client.member_update(pb::MemberUpdateRequest { id, peer_urls: vec![self.peer.clone()] }).await.expect("an update");
+        let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../add-member.sh"))
+            .arg(server().with_file_name("quoratectl"))
+            .arg(&self.endpoint)
+            .arg(server())
+            .args([loopback(), loopback()])
+            .output()
+            .expect("add-member.sh runs");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
     /// Writes one key; returns the revision.

@@ -131,6 +131,7 @@ async fn whole_life(place: &Place, dir: &Path) {
         assert_eq!((words["revision"].as_i64(), words["full"].as_str()), (Some(*revision), Some(named("first").as_str())));
         let again = Server::start(&dir).await;
         assert!(again.all(0).await == source.all(*revision).await, "the state at revision {revision}");
+        again.assert_added_member_agrees().await;
     }
     let newest = dir.join("newest");
     assert_eq!(restore(place, FOLDER, &newest, &[]).unwrap()["revision"].as_i64(), Some(last + 1));
@@ -138,6 +139,7 @@ async fn whole_life(place: &Place, dir: &Path) {
     assert!(again.all(0).await == source.all(0).await);
     let left = again.client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: lease, keys: true }).await.unwrap();
     assert_eq!((left.granted_ttl, left.keys), (5000, vec!["held".into()]));
+    again.assert_added_member_agrees().await;
     let time = states[14].1;
     let words = restore(place, &named("first"), &dir.join("time"), &[&format!("--time={time}")]).unwrap();
     let reached = words["revision"].as_i64().unwrap();
@@ -264,7 +266,9 @@ async fn what_proofs_and_restores_find() {
     std::fs::write(target.with_extension("snapshot"), "of a try that was not heard").unwrap();
     restore(&place, FOLDER, &target, &[]).unwrap();
     assert!(!target.with_extension("snapshot").exists());
-    assert!(Server::start(&target).await.all(0).await == source.all(0).await);
+    let again = Server::start(&target).await;
+    assert!(again.all(0).await == source.all(0).await);
+    again.assert_added_member_agrees().await;
     assert!(restore(&place, &named("second"), &dir.join("named"), &[]).is_err(), "the one that was asked for is damaged");
     place.write(&full, good).await;
 
@@ -340,7 +344,9 @@ async fn a_cluster_that_was_put_back() {
         follower.until(|page| page["revision"].as_i64() == Some(last)).await;
         let restored = dir.join(format!("{earlier}-restored"));
         assert_eq!(restore(&place, FOLDER, &restored, &[]).unwrap()["revision"].as_i64(), Some(last), "{earlier}");
-        assert!(Server::start(&restored).await.all(0).await == source.all(0).await, "{earlier}");
+        let again = Server::start(&restored).await;
+        assert!(again.all(0).await == source.all(0).await, "{earlier}");
+        again.assert_added_member_agrees().await;
         follower.stop();
     }
 }

@@ -89,7 +89,7 @@ fn data_of_both_releases_opens() {
     for release in ["2790dfe", "d2b5dd8"] {
         opens(&format!("{release}-killed"), |_| Vec::new());
         opens(&format!("{release}-stamped"), ticket);
-        restores(&format!("{release}-snapshot"));
+        restores(&format!("{release}-snapshot")).assert_added_member_agrees(0);
     }
 }
 
@@ -102,7 +102,7 @@ fn log_with_an_overtaken_deletion_replays_to_the_same_state() {
 /// See [`restores`].
 #[test]
 fn a_snapshot_of_level_1() {
-    restores("level-1-snapshot");
+    restores("level-1-snapshot").assert_added_member_agrees(0);
 }
 
 /// See [`restores`]; its users still have their passwords.
@@ -116,6 +116,7 @@ fn a_snapshot_of_level_3() {
         auth.authenticate(asked("reads")).await.expect("the password is right");
         auth.authenticate(asked("writes")).await.expect_err("the password is wrong");
     });
+    group.assert_added_member_agrees_as(0, Some("root:rules"));
 }
 
 /// A saved snapshot: its checksum is right, and what is restored from it has the saved data.

@@ -214,6 +214,9 @@ fn there_and_back() {
     start(&mut group, 2);
     assert_eq!(describe(&group, 2), before);
     wait(async { fill(&mut client(&group, 2), 3).await });
+    group.assert_added_member_agrees(2);
+    start(&mut group, 1);
+    group.assert_added_member_agrees(1);
 }
 
 /// The data directory of an etcd that was killed has everything that was acknowledged: its log goes further than its database.
@@ -247,6 +250,8 @@ fn a_killed_etcd() {
     let other = group.scratch.path().join("other");
     let refused = offline(&["snapshot", "restore", text(group.dir(0)), "--data-dir", text(&other)]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("a running etcd"), "{refused:?}");
+    group.assert_added_member_agrees(1);
+    group.assert_added_member_agrees(2);
 }
 
 /// A snapshot taken while clients write and a compaction's sweep is under way is one state: the real etcd serves it with the hash that its
@@ -300,6 +305,9 @@ fn a_snapshot_under_writes() {
         assert_eq!(hash(&group, 1, 0), there);
         assert!(group.stop(1).success(), "{}", group.log(1));
     }
+    start(&mut group, 1);
+    group.assert_added_member_agrees(1);
+    group.assert_added_member_agrees(2);
 }
 
 /// Many keys: trees of several levels, hashes at old revisions.
@@ -345,6 +353,8 @@ fn many_keys() {
     run("etcdutl", &flags.iter().map(String::as_str).collect::<Vec<_>>());
     start(&mut group, 2);
     assert_eq!(hashes(&group, 2), there);
+    group.assert_added_member_agrees(1);
+    group.assert_added_member_agrees(2);
 }
 
 /// Makes the snapshot that the server's own tests read, and what etcd says of it.

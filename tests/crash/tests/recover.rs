@@ -132,6 +132,7 @@ fn the_third_member_goes_on() {
             assert_eq!(members(&group.places[at].client).await.len(), 3);
         }
     });
+    group.assert_added_member_agrees(2);
 }
 
 /// The leader appends a write that it cannot commit, and its successor assigns the same revision to
@@ -176,6 +177,7 @@ fn recovery_from_a_deposed_leader_keeps_its_uncommitted_write() {
     let shared = last_shared_revision(&told, &found, revision);
     assert_eq!(shared, revision - 1);
     assert_eq!(check(&told, &found, shared), before);
+    group.assert_added_member_agrees(leader);
 }
 
 /// A member that is down while the others go on: its cluster is not lost, and is not recovered from its disk by mistake.
@@ -234,6 +236,7 @@ fn a_recovery_cut_short_goes_on_by_force() {
             assert!(group.log(0).contains("interrupted"), "{}", group.log(0));
         }
     }
+    group.assert_added_member_agrees(0);
 }
 
 /// Whoever reads the help may have enough of it: that is no failure, and nothing is said about it.
@@ -351,4 +354,5 @@ fn the_ticket_names_the_member_that_goes_on() {
     group.ready(0);
     let found = runtime().block_on(written(&group.places[0].client, true));
     check(&told, &found, i64::MAX);
+    group.assert_added_member_agrees(2);
 }

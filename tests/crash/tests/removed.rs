@@ -39,4 +39,5 @@ fn a_member_left_behind_by_a_recovery() {
     group.spawn(0, &[], None);
     group.ready(0);
     stays_away(&mut group, 1, "the cluster was lost and recovered without this member");
+    group.assert_added_member_agrees(0);
 }

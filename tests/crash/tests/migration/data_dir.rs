@@ -1,8 +1,8 @@
 //! A running etcd becomes the data directory of a member: `quoratectl migrate --to-data-dir`.
 
 use super::live::{is_closed, moved, refused, state};
-use super::{client, etcd, fill, pb, start, text, wait};
-use crash_tests::group::{Group, Writer, written};
+use super::{client, etcd, fill, pb, quorate, start, text, wait};
+use crash_tests::group::{Group, Writer, until, written};
 use crash_tests::server::program;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -69,6 +69,30 @@ fn into_a_directory() {
     assert!(group.stop(1).success(), "{}", group.log(1));
     let output = waiting.wait_with_output().expect("quoratectl ends");
     assert!(String::from_utf8_lossy(&output.stdout).contains("already handed over"), "{output:?}");
+    start(&mut group, 1);
+    group.assert_added_member_agrees(1);
+}
+
+#[test]
+fn temporary_member_expires_no_lease() {
+    let mut group = Group::new(2);
+    (0..2).for_each(|at| start(&mut group, at));
+    wait(async {
+        let mut client = client(&group, 1);
+        client.lease(7, 2).await;
+        client.put("leased", Vec::new(), 7).await;
+    });
+    group.kill(1);
+    let hash = || quorate(&["etcdutl", "hashkv", text(group.dir(1))]);
+    let before = hash();
+    let command = migrate(&group, 1, &["--cutover"]).stderr(Stdio::piped()).spawn().expect("quoratectl runs");
+    until("the member listens", || group.dir(1).join(".migrate.sock").exists().then_some(()));
+    // Pauses only the command, so its member runs for longer than the lease lasts.
+    let pause = Command::new("sh").args(["-c", "kill -STOP $0; sleep 5; kill -CONT $0", &command.id().to_string()]).status();
+    let output = command.wait_with_output().expect("quoratectl ends");
+    assert!(pause.expect("sh runs").success());
+    assert!(String::from_utf8_lossy(&output.stderr).contains("not a copy of the source"), "{output:?}");
+    assert_eq!(hash(), before);
 }
 
 /// A directory that is another's stays as it is, and so does the etcd that was to be moved.

@@ -93,6 +93,7 @@ fn there_and_back(etcd: &Path) {
     serve(&mut group, program(), &[CONVERT]);
     assert_eq!(state(&group).0.2, last);
     assert!(files(&group.dir(0).join("member.etcd")) == original && group.dir(0).join("member.etcd.2/snap/db").exists());
+    group.assert_added_member_agrees(0);
 }
 
 #[test]
@@ -105,6 +106,23 @@ fn etcd_3_7_is_converted_and_converted_back() {
 #[ignore = "needs a real etcd"]
 fn etcd_3_4_is_converted_and_converted_back() {
     there_and_back(&old_etcd());
+}
+
+#[test]
+#[ignore = "needs a real etcd"]
+fn member_added_after_convert_to_etcd_receives_the_data() {
+    // Quorate can also start on the result, if no etcd has run on it.
+    for successor in [etcd("etcd"), old_etcd(), program()] {
+        let mut group = Group::new(1);
+        serve(&mut group, program(), &[]);
+        wait(async { fill(&mut client(&group, 0), 1).await });
+        let expected = state(&group).0;
+        group.stop(0);
+        quorate(&["convert-to-etcd", "--data-dir", text(group.dir(0))]);
+        serve(&mut group, successor, &[]);
+        assert_eq!(state(&group).0, expected);
+        group.assert_added_member_agrees(0);
+    }
 }
 
 #[test]
@@ -143,7 +161,8 @@ fn conversion_survives_a_kill_at_every_step() {
     assert_eq!(names, ["member", "member.etcd", "member.quorate"]);
     serve(&mut group, etcd("etcd"), &[]);
     assert_eq!(described(&group), converted);
-    group.stop(0);
+    group.assert_added_member_agrees(0);
+    group.kill(0);
     fs::remove_dir_all(group.dir(0).join("member")).expect("removed");
     fs::rename(group.dir(0).join("member.etcd"), group.dir(0).join("member")).expect("renamed");
     serve(&mut group, etcd("etcd"), &[]);
@@ -196,6 +215,7 @@ fn write_that_etcd_denied_is_not_taken_from_its_wal() {
     group.kill(0);
     serve(&mut group, program(), &[CONVERT]);
     assert_eq!(ctl(&group, 0, &["--user=root:pw", "get", "", "--prefix", "--keys-only"]).trim(), "allowed");
+    group.assert_added_member_agrees_as(0, Some("root:pw"));
 }
 
 #[test]
@@ -213,6 +233,7 @@ fn v2_keys_are_reported() {
         assert!(String::from_utf8_lossy(&exported.stderr).contains("1 keys, such as \"/network/config\""), "{exported:?}");
         serve(&mut group, program(), &[CONVERT]);
         assert!(group.log(0).contains("/network/config"), "{}", group.log(0));
+        group.assert_added_member_agrees(0);
     }
 }
 
@@ -249,6 +270,7 @@ fn transaction_that_only_etcd_3_4_permits_is_not_dropped() {
     group.stop(0);
     serve(&mut group, program(), &[CONVERT]);
     assert_eq!(ctl(&group, 0, &["--user=root:pw", "get", "k"]), "k\nnew\n");
+    group.assert_added_member_agrees_as(0, Some("root:pw"));
 }
 
 #[test]
@@ -271,4 +293,5 @@ fn closed_source_of_a_migration_stays_closed() {
     let archive = group.scratch.path().join("data.tar");
     assert!(Command::new("tar").args(["-cSf", text(&archive), "-C", text(group.dir(0)), "."]).status().unwrap().success());
     assert!(String::from_utf8_lossy(&offline(&["snapshot", "status", text(&archive)]).stderr).contains("pass that directory"));
+    group.assert_added_member_agrees(1);
 }

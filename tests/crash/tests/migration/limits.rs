@@ -86,6 +86,7 @@ fn revisions_beyond_the_destination_s_limits_are_replayed() {
     cut_over(&group, &THREE, &[]);
     let expected = state(&group, 0);
     THREE.iter().for_each(|at| assert_eq!(state(&group, *at), expected, "{at}"));
+    group.assert_added_member_agrees(1);
 }
 
 #[test]
@@ -122,6 +123,7 @@ fn source_may_be_compacted_during_the_copy() {
     });
     moved(&output.expect("quoratectl runs"));
     assert_eq!(state(&group, 1), state(&group, 0));
+    group.assert_added_member_agrees(1);
 }
 
 #[test]
@@ -161,6 +163,8 @@ fn full_source_is_checked_first_and_leaves_a_writable_destination() {
     assert!(String::from_utf8_lossy(&restored.stderr).contains("NOSPACE"), "{restored:?}");
     super::start(&mut group, 2);
     until("the alarm is cleared", || (!is_closed(&group, 2)).then_some(()));
+    group.assert_added_member_agrees(1);
+    group.assert_added_member_agrees(2);
 }
 
 #[test]
@@ -187,4 +191,5 @@ fn etcd_3_4_hands_over_with_its_users_and_reports_its_v2_keys() {
     ctl(&group, 1, &[ROOT, "role", "grant-permission", "app", "write", "other"]);
     assert!(cut_over(&group, &[1], &[ROOT]).contains("v2 store"));
     assert_eq!(ctl(&group, 1, &[ROOT, "get", "still"]), "still\nopen\n");
+    group.assert_added_member_agrees_as(1, Some("root:pw"));
 }

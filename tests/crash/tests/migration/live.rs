@@ -135,6 +135,7 @@ fn live_there_and_back() {
     assert!(told.iter().all(|(number, revision)| there.get(number) == Some(revision)), "{told:?}\n{there:?}");
     assert!(is_closed(&group, 2));
     assert_eq!(state(&group, 4), state(&group, 1));
+    group.assert_added_member_agrees(4);
 }
 
 pub fn kill(mut child: Child) {
@@ -220,6 +221,7 @@ fn live_killed_and_begun_again() {
     assert!(is_closed(&group, 0) && keys(1) > 1);
     let output = migrate(&group, &[0], &THREE, &["--cutover"]).output().expect("quoratectl runs");
     assert!(String::from_utf8_lossy(&output.stdout).contains("already handed over"), "{output:?}");
+    group.assert_added_member_agrees(1);
 }
 
 /// Users and roles come along, with their passwords; who may not read everything is told so, and so is who names a destination with data of its own.
@@ -248,4 +250,5 @@ fn live_users_and_refusals() {
     let there = group.places[2].client.as_str();
     let users = run("etcdctl", &["--endpoints", there, "--user", "root:secret", "user", "list"]);
     assert_eq!(users.lines().collect::<Vec<_>>(), ["guest", "root"]);
+    group.assert_added_member_agrees_as(2, Some("root:secret"));
 }

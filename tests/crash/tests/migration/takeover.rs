@@ -57,6 +57,7 @@ fn the_source_is_gone() {
         "{output:?}"
     );
     assert!(is_closed(&group, 0) && !is_closed(&group, 1));
+    group.assert_added_member_agrees(1);
 }
 
 /// The compaction by which a watch from a revision is ended.
