@@ -132,8 +132,8 @@ unary! { AuthClient {
 unary! { LockClient {
     /// Waits for a lock that the server keeps. Mind the time limit: it includes the wait.
     server_lock => lock(lock::LockRequest) -> lock::LockResponse, Writes;
-    /// Gives such a lock back.
-    server_unlock => unlock(lock::UnlockRequest) -> lock::UnlockResponse, Reads;
+    /// Releases such a lock. Not retried, because a late attempt could release the session's next lock.
+    server_unlock => unlock(lock::UnlockRequest) -> lock::UnlockResponse, Writes;
 } }
 
 unary! { ElectionClient {

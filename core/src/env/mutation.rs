@@ -82,11 +82,13 @@ pub enum Mutation {
     CompactionCancelsWatch = 40,
     /// A sweep does not wait for responses and watch events in transit.
     SweepIgnoresReaders = 41,
+    /// A write is reported as withdrawn if no leader is known at its arrival and at its timeout.
+    SentWriteRetried = 42,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 38] = [
+    pub const ALL: [Mutation; 39] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -125,6 +127,7 @@ impl Mutation {
         Mutation::RenewBeforeApply,
         Mutation::CompactionCancelsWatch,
         Mutation::SweepIgnoresReaders,
+        Mutation::SentWriteRetried,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

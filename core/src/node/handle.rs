@@ -5,6 +5,7 @@ mod leases;
 use super::digest_report::LocalDigests;
 use super::inbox::{ECHO, LoopEvent, PROPOSAL, READ, READ_REQUEST};
 use super::observer::NodeObserver;
+use super::proposal_claim::{self, WithdrawClaim};
 use super::timeline::{Phase, Timeline};
 use super::wait::{PendingResponse, WaitError, WaitTable};
 use crate::env::clock::Clock;
@@ -28,8 +29,8 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU32, AtomicU64, 
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
-/// Why a request got no answer from the machine. All but `TooManyRequests`, `TooLarge` and the leadership ones leave open whether a
-/// write happened.
+/// Why a request got no result from the state machine. After `TimedOut`, `TimedOutLeaderFailure` and
+/// `Stopped`, a write may have been applied or may be applied later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     #[error("no leader")]
@@ -40,6 +41,9 @@ pub enum ProposeError {
     TimedOut,
     #[error("request timed out, possibly due to previous leader failure")]
     TimedOutLeaderFailure,
+    /// The write timed out before a leader was known, and can never be applied.
+    #[error("request timed out without a leader")]
+    Withdrawn,
     #[error("too many requests")]
     TooManyRequests,
     #[error("server stopped")]
@@ -246,7 +250,7 @@ impl NodeHandle {
     }
 
     async fn answer_to(&self, proposal: Proposal, phases: &mut Option<Vec<Phase>>) -> Result<ApplyResponse, ProposeError> {
-        let (mut ticket, mut weight) = self.enqueue(proposal, phases.is_some())?;
+        let (mut ticket, claim, mut weight) = self.enqueue(proposal, phases.is_some())?;
         // Should this end here, since the client did not wait.
         weight.failed = true;
         let answer = ticket.answer().await;
@@ -257,16 +261,23 @@ impl NodeHandle {
         match answer {
             Ok(Reply::Applied(answer)) => Ok(answer),
             Ok(_) | Err(WaitError::Stopped) => Err(ProposeError::Stopped),
-            Err(WaitError::Late) => Err(self.timed_out()),
+            Err(WaitError::Late) => Err(self.expire_proposal(claim)),
         }
     }
 
-    /// Hands a proposal to the loop: the place where its answer arrives, and what counts it among those pending.
+    /// Withdraws a proposal that timed out, if that is still possible, and returns its error.
+    pub(super) fn expire_proposal(&self, claim: Option<WithdrawClaim>) -> ProposeError {
+        let assumes_unsent = mutation::is(Mutation::SentWriteRetried) && !self.has_leader();
+        if claim.is_some_and(|claim| claim.take() || assumes_unsent) { ProposeError::Withdrawn } else { self.timed_out() }
+    }
+
+    /// Passes a proposal to the loop. Returns its pending response, a claim if it has to wait for a
+    /// leader, and the guard that counts it as pending.
     pub(super) fn enqueue(
         &self,
         mut proposal: Proposal,
         is_followed: bool,
-    ) -> Result<(PendingResponse<Reply>, PendingGuard<'_>), ProposeError> {
+    ) -> Result<(PendingResponse<Reply>, Option<WithdrawClaim>, PendingGuard<'_>), ProposeError> {
         if let Some(Command { op: Some(Op::LeaseGrant(grant)) }) = &mut proposal.command {
             // The floor depends on the member's settings, so it is laid here and not where every member must agree.
             grant.ttl = grant.ttl.max(self.0.limits.min_lease_ttl);
@@ -276,8 +287,9 @@ impl NodeHandle {
         (proposal.origin, proposal.sequence) = (self.0.member_id, ticket.sequence);
         let bytes = Bytes::from(proposal.encode_to_vec());
         let weight = PendingGuard::new(&self.0, bytes.len() as i64, is_followed.then_some(ticket.sequence));
-        self.0.inbox.try_send_as(LoopEvent::Propose(bytes), PROPOSAL).map_err(refused)?;
-        Ok((ticket, weight))
+        let (send_claim, withdraw_claim) = (!self.has_leader()).then(proposal_claim::new).unzip();
+        self.0.inbox.try_send_as(LoopEvent::Propose(bytes, send_claim), PROPOSAL).map_err(refused)?;
+        Ok((ticket, withdraw_claim, weight))
     }
 
     /// Changes the member list through raft's configuration and waits until it is applied here. Only the leader can.
@@ -401,6 +413,11 @@ impl NodeHandle {
         answered.await.map_err(|_| ProposeError::Stopped)
     }
 
+    /// Returns how long a proposal or a linearizable read may take. It grows with the election timeout.
+    pub fn request_timeout(&self) -> Duration {
+        self.0.limits.timeout
+    }
+
     pub fn has_leader(&self) -> bool {
         self.0.gauges.leader.load(Ordering::Acquire) != 0
     }
@@ -453,7 +470,7 @@ impl NodeHandle {
 
     /// Proposals of this member's clients that the leader we sent them to did not take: they wait for the next leader.
     pub fn proposals_again(&self, proposals: Vec<Bytes>) -> Result<(), ProposeError> {
-        proposals.into_iter().try_for_each(|p| self.send(LoopEvent::Propose(p)))
+        proposals.into_iter().try_for_each(|p| self.send(LoopEvent::Propose(p, None)))
     }
 
     pub fn report_unreachable(&self, id: MemberId) {

@@ -1,6 +1,7 @@
 //! Inbox: what the node's threads are told, by each other and from outside. The loop takes [`LoopEvent`]s, the thread that applies
 //! [`ApplyTask`]s, the checkpointer [`CheckpointTask`]s.
 
+use super::proposal_claim::SendClaim;
 use crate::queue::{Sender, WakeClass};
 use crate::snapshot::{PinnedSnapshot, SnapshotError};
 use crate::state::AppliedPosition;
@@ -22,8 +23,8 @@ pub(super) const READ_REQUEST: WakeClass = WakeClass::patient(4);
 pub(super) const ECHO: WakeClass = WakeClass::patient(5);
 
 pub(super) enum LoopEvent {
-    /// An encoded proposal.
-    Propose(Bytes),
+    /// An encoded proposal, with a claim if its request can still withdraw it.
+    Propose(Bytes, Option<SendClaim>),
     /// One that a client of this follower made.
     Forwarded(MemberId, Bytes),
     ChangeMembers(MemberChange),

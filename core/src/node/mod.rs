@@ -33,6 +33,7 @@ mod member_rows;
 mod neighbours;
 mod observer;
 mod open;
+mod proposal_claim;
 mod raft_loop;
 mod read_index;
 mod recover;

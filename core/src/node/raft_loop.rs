@@ -304,9 +304,7 @@ impl RaftLoop {
 
     pub fn take(&mut self, input: LoopEvent) {
         match input {
-            LoopEvent::Propose(bytes) => {
-                self.waiting.push(self.driver.time(), bytes);
-            }
+            LoopEvent::Propose(bytes, claim) => self.waiting.push_with_claim(self.driver.time(), bytes, claim),
             LoopEvent::Forwarded(from, bytes) => {
                 if !self.forwarders.contains(&from) {
                     self.forwarders.push(from);

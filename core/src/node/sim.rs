@@ -12,6 +12,7 @@ use super::corruption::CorruptionSettings;
 use super::handle::{NodeHandle, ProposeError, Reply};
 use super::hasher::HashWorker;
 use super::inbox::{ApplyTask, LoopEvent};
+use super::proposal_claim::WithdrawClaim;
 use super::raft_loop::{Log, PeerSink, RaftLoop};
 use super::settings::NodeSettings;
 use super::start::{NodeBuilder, NodeEnv, NodeParts};
@@ -186,7 +187,7 @@ pub struct SteppedNode {
 }
 
 /// A request that waits for its answer. Dropping it gives the answer up.
-pub struct Waiting(PendingResponse<Reply>);
+pub struct Waiting(PendingResponse<Reply>, Option<WithdrawClaim>);
 
 /// The answer to a request.
 #[derive(Clone, Debug)]
@@ -382,7 +383,13 @@ impl SteppedNode {
     /// # Errors
     /// When it is refused at once.
     pub fn propose(&self, command: Command) -> Result<Waiting, ProposeError> {
-        Ok(Waiting(self.handle.enqueue(Proposal { command: Some(command), ..Default::default() }, false)?.0))
+        let (ticket, claim, _) = self.handle.enqueue(Proposal { command: Some(command), ..Default::default() }, false)?;
+        Ok(Waiting(ticket, claim))
+    }
+
+    /// Ends `request` as its timeout does, and returns the error.
+    pub fn expire(&self, request: Waiting) -> ProposeError {
+        self.handle.expire_proposal(request.1)
     }
 
     /// Asks for the moment from which the member's store shows everything acknowledged so far; `None` when that is now.
@@ -395,7 +402,7 @@ impl SteppedNode {
         }
         let ticket = self.handle.0.ports.open(self.handle.0.limits.timeout);
         self.handle.send(LoopEvent::Read(ticket.sequence))?;
-        Ok(Some(Waiting(ticket)))
+        Ok(Some(Waiting(ticket, None)))
     }
 
     /// Asks the leader to hand over to another voter.
@@ -405,7 +412,7 @@ impl SteppedNode {
     pub fn transfer(&self, to: MemberId) -> Result<Waiting, ProposeError> {
         let ticket = self.handle.0.ports.open(self.handle.0.limits.timeout);
         self.handle.send(LoopEvent::Transfer { to, sequence: ticket.sequence })?;
-        Ok(Waiting(ticket))
+        Ok(Waiting(ticket, None))
     }
 
     /// Asks for a change of the members, of the leader alone.
@@ -416,7 +423,7 @@ impl SteppedNode {
         let ticket = self.handle.0.ports.open(self.handle.0.limits.timeout);
         (change.origin, change.sequence) = (self.handle.0.member_id, ticket.sequence);
         self.handle.send(LoopEvent::ChangeMembers(change))?;
-        Ok(Waiting(ticket))
+        Ok(Waiting(ticket, None))
     }
 
     // === snapshots ===

@@ -24,7 +24,7 @@ use super::{
     counters::Method,
     decode,
     listeners::Listeners,
-    status::{ApiError, apply_status, proposal_status, read_status},
+    status::{ApiError, apply_status, propose_status, read_status},
     stream::{GeneratorStream, Yielder, generate},
     trace::add_phases,
 };
@@ -301,7 +301,12 @@ impl ApiContext {
         self.led()?;
         let node = &self.context.node;
         let led = node.has_leader();
-        node.read_barrier().await.map_err(|error| proposal_status(error, led || node.has_leader()))
+        node.read_barrier().await.map_err(|error| match error {
+            ProposeError::TimedOut | ProposeError::TimedOutLeaderFailure if !led && !node.has_leader() => {
+                ApiError::Withdrawn.into()
+            }
+            error => propose_status(error),
+        })
     }
 
     /// Proposes `op` for the caller, within the request limit, and waits for its outcome, given with the answer's header.
@@ -317,7 +322,7 @@ impl ApiContext {
     pub async fn propose_of_any_size(&self, caller: &Caller, op: entry::command::Op) -> Result<(ApplyResult, i64), Status> {
         let who = self.identity(caller).await?;
         let response = self.propose_large(entry::Command { op: Some(op) }, who.user.to_string(), who.revision, &mut None).await?;
-        let ApplyResponse { revision, result, .. } = response.map_err(|error| proposal_status(error, true))?;
+        let ApplyResponse { revision, result, .. } = response.map_err(propose_status)?;
         Ok((result.map_err(apply_status)?, revision))
     }
 
@@ -339,7 +344,6 @@ impl ApiContext {
         let command = decode::command(op, self.limits.max_request_bytes)?;
         self.led()?;
         let node = &self.context.node;
-        let led = node.has_leader();
         let mut phases = span.as_ref().map(|_| Vec::new());
         let answer = if command.encoded_len() <= MAX_SMALL_WRITE_BYTES {
             node.propose_noting(command, user, auth_revision, &mut phases).await
@@ -349,7 +353,7 @@ impl ApiContext {
         if let Some((span, phases)) = span.zip(phases) {
             add_phases(&span, &phases);
         }
-        answer.map_err(|error| proposal_status(error, led || node.has_leader()))
+        answer.map_err(propose_status)
     }
 
     /// Proposes `command` when the earlier large writes leave room for its copies.

@@ -4,6 +4,9 @@
 //! [`ProposeError`]) and this module's own [`ApiError`]s. Out: [`tonic::Status`].
 //! Two rows leave with code `Unknown` although etcd documents another: etcd's own server sends them so, and its clients mend them by text.
 //! Errors etcd has no name for become `Unknown` with their own text, as they do there.
+//!
+//! clientv3 retries a write after `Canceled`, `DeadlineExceeded`, a learner's rejection and a stale
+//! token. A write that may still be applied must get none of these.
 
 use tonic::{Code, Status};
 
@@ -94,6 +97,7 @@ refusals! {
     BadLeaderTransferee => FailedPrecondition, "etcdserver: bad leader transferee";
     Canceled => Cancelled, "etcdserver: request canceled";
     DeadlineExceeded => DeadlineExceeded, "etcdserver: context deadline exceeded";
+    Withdrawn => DeadlineExceeded, "context deadline exceeded";
 
     // Downgrade.
     DowngradeVersionFormat => InvalidArgument, "etcdserver: wrong downgrade target version format";
@@ -203,6 +207,7 @@ impl From<ProposeError> for ApiError {
             ProposeError::LeaderChanged => ApiError::LeaderChanged,
             ProposeError::TimedOut => ApiError::TimedOut,
             ProposeError::TimedOutLeaderFailure => ApiError::TimedOutLeaderFailure,
+            ProposeError::Withdrawn => ApiError::Withdrawn,
             ProposeError::TooManyRequests => ApiError::TooManyRequests,
             ProposeError::Stopped => ApiError::Stopped,
             ProposeError::NotLeader => ApiError::NotLeader,
@@ -218,35 +223,19 @@ pub fn propose_status(error: ProposeError) -> Status {
     ApiError::from(error).into()
 }
 
-/// As [`propose_status`], for a request that may have had nobody to take it: where no leader was known when it came and none when its
-/// time was up, it was never proposed, and etcd says that the time is up and nothing else.
-pub fn proposal_status(error: ProposeError, led: bool) -> Status {
-    match error {
-        ProposeError::TimedOut | ProposeError::TimedOutLeaderFailure if !led => {
-            Status::deadline_exceeded("context deadline exceeded")
-        }
-        error => propose_status(error),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::HashSet;
 
     use super::*;
 
-    /// A write that no leader could take runs out of time; one that a leader had is said to have timed out.
     #[test]
-    fn nobody_to_take_it() {
-        let shown = |error, led| {
-            let status = proposal_status(error, led);
-            (status.code(), status.message().to_owned())
-        };
-        let late = (Code::DeadlineExceeded, "context deadline exceeded".to_owned());
-        assert_eq!(shown(ProposeError::TimedOut, false), late);
-        assert_eq!(shown(ProposeError::TimedOutLeaderFailure, false), late);
-        assert_eq!(shown(ProposeError::TimedOut, true), (Code::Unavailable, "etcdserver: request timed out".to_owned()));
-        assert_eq!(shown(ProposeError::TooManyRequests, false).1, "etcdserver: too many requests");
+    fn only_a_withdrawn_write_gets_the_code_that_clientv3_retries() {
+        let withdrawn = propose_status(ProposeError::Withdrawn);
+        assert_eq!((withdrawn.code(), withdrawn.message()), (Code::DeadlineExceeded, "context deadline exceeded"));
+        for unknown_outcome in [ProposeError::TimedOut, ProposeError::TimedOutLeaderFailure, ProposeError::Stopped] {
+            assert_eq!(propose_status(unknown_outcome).code(), Code::Unavailable);
+        }
     }
 
     /// The texts clients know, by code: what etcd 3.7 documents, except that `too many requests` and the reconfiguration refusal go out as

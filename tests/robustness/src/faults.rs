@@ -14,6 +14,7 @@ pub enum Fault {
     Cut,
     CutLeader,
     CutOneWay,
+    Flap,
     Unplug,
     Loss,
     FullDisk,
@@ -34,7 +35,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Fault; 20] = [
+    pub const ALL: [Fault; 21] = [
         Fault::Kill,
         Fault::KillLeader,
         Fault::KillAll,
@@ -44,6 +45,7 @@ impl Fault {
         Fault::Cut,
         Fault::CutLeader,
         Fault::CutOneWay,
+        Fault::Flap,
         Fault::Unplug,
         Fault::Loss,
         Fault::FullDisk,
@@ -69,6 +71,7 @@ impl Fault {
             Fault::Cut => "a follower cut off from the members, not from clients",
             Fault::CutLeader => "the leader cut off from the members, not from clients",
             Fault::CutOneWay => "a member hears another one no more, but is heard",
+            Fault::Flap => "a follower's link flaps while writes wait for a leader",
             Fault::Unplug => "a member's cable pulled, for clients too",
             Fault::Loss => "packets between members lost (5 to 20 of 100)",
             Fault::FullDisk => "a member's disk full",

@@ -2,7 +2,7 @@
 
 use crate::key_groups::{PointRead, collapse_response, expand};
 use crate::member::endpoint;
-use crate::requests::ask_as;
+use crate::requests::send_with_retries;
 use crate::sandbox::MEMBERS;
 use crate::traffic::Shared;
 use quorate_proto::entry::command::Op;
@@ -31,7 +31,7 @@ impl GroupClient {
         let book = &self.shared.book;
         let client = self.shared.all.only(&endpoint(self.member)).expect("the client has every member's endpoint");
         let (number, op) = book.begin(self.number, make);
-        let response = ask_as(&client.timeout(Some(timeout)), &expand(&op, point_read), self.shared.stale).await;
+        let response = send_with_retries(&client, &expand(&op, point_read), self.shared.stale, timeout).await;
         let response = collapse_response(&op, point_read, response).unwrap_or_else(|error| {
             book.violation(format!("operation {number} {op:?} at member {}: {error}", self.member + 1));
             Response::Nothing

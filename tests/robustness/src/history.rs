@@ -277,6 +277,23 @@ mod tests {
         assert_eq!(book.lost(0, NEVER), 1);
     }
 
+    #[test]
+    fn write_that_is_applied_twice_is_a_violation_with_or_without_a_response() {
+        for is_acknowledged in [true, false] {
+            let book = Book::new();
+            let write = put(&book);
+            publish(&book, &pair(write, 2, 1));
+            publish(&book, &pair(write, 3, 2));
+            if is_acknowledged {
+                acknowledge(&book, write, 3)
+            } else {
+                book.end(write, Response::Nothing)
+            }
+            book.check();
+            assert!(book.violations()[0].contains("another effect of operation 0"), "{:?}", book.violations());
+        }
+    }
+
     /// A read of an older state, asked after a newer one had been shown, is found.
     #[test]
     fn a_stale_read() {

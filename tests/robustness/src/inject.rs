@@ -5,7 +5,7 @@
 use crate::cluster::Cluster;
 use crate::faults::Fault;
 use crate::member::{Signal, client, endpoint, leader, peer, status};
-use crate::requests::ask;
+use crate::requests::{ask, send_with_retries};
 use crate::sandbox::MEMBERS;
 use crate::traffic::value;
 use quorate_client::{Code, Error};
@@ -84,6 +84,7 @@ impl Cluster {
                 sleep(seconds(chance, 2, 8)).await;
                 self.ground.mend()
             }
+            Fault::Flap => self.flap(self.follower(chance).await).await,
             Fault::Unplug => {
                 let at = chance.below(MEMBERS as u64) as usize;
                 self.ground.cable(at, false)?;
@@ -251,6 +252,26 @@ impl Cluster {
         }
         sleep(time).await;
         self.ground.mend()
+    }
+
+    /// Sends a put to member `at` while it has no leader, lets it forward the put, and isolates it again
+    /// until the put has timed out. Its frozen disk keeps it from applying the put in between.
+    async fn flap(&mut self, at: usize) -> Result<(), String> {
+        let (client, shared) = (self.all().only(&endpoint(at)).ok_or("the member has no endpoint")?, self.shared.clone());
+        let write = async move {
+            sleep(Duration::from_millis(2500)).await;
+            let put = |name: &str| Op::Put(Put { key: "flap".into(), value: value(name, 10), ..Default::default() });
+            let (number, op) = shared.book.begin(usize::MAX, put);
+            shared.book.end(number, send_with_retries(&client, &op, false, Duration::from_secs(20)).await);
+        };
+        self.ground.freeze(at)?;
+        let flap = async {
+            self.cut(at, Duration::from_millis(2700)).await?;
+            sleep(Duration::from_millis(2500)).await;
+            self.cut(at, Duration::from_secs(5)).await?;
+            self.ground.thaw(at)
+        };
+        tokio::join!(write, flap).1
     }
 
     /// A member that could not write its rows goes on by itself once there is space again.

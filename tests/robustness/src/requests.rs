@@ -10,6 +10,8 @@ use quorate_proto::entry::command::Op;
 use quorate_proto::entry::{self, CompareTarget, op};
 use quorate_proto::etcdserverpb as pb;
 use sim::ops::Response;
+use sim::retries::{BACKOFF, clientv3_retries_write};
+use std::time::{Duration, Instant};
 
 fn range(q: &entry::Range) -> pb::RangeRequest {
     pb::RangeRequest {
@@ -109,14 +111,30 @@ fn done(header: Option<&pb::ResponseHeader>, outcome: ApplyResult) -> Response {
     Response::Answer(ApplyResponse { revision: revision(header), term: 0, result: Ok(outcome) })
 }
 
-/// Sends an operation and says how it ended.
+/// Sends an operation once and returns its outcome.
 pub async fn ask(client: &Client, op: &Op) -> Response {
-    ask_as(client, op, false).await
+    attempt(client, op, false).await.unwrap_or_else(|error| failed(op, &error))
 }
 
-/// The same, with reads sent as serializable when they are to be `stale`: the check must then find some that are.
-pub async fn ask_as(client: &Client, op: &Op, stale: bool) -> Response {
-    let asked = match op {
+/// Sends an operation, and retries it as clientv3 does until `timeout`. With `stale`, reads are sent as
+/// serializable, which the check must then detect.
+pub async fn send_with_retries(client: &Client, op: &Op, stale: bool, timeout: Duration) -> Response {
+    let (began, backoff) = (Instant::now(), Duration::from_micros(BACKOFF));
+    loop {
+        let error = match attempt(&client.timeout(Some(timeout.saturating_sub(began.elapsed()))), op, stale).await {
+            Ok(response) => return response,
+            Err(error) => error,
+        };
+        let is_retried = error.code().is_some_and(|code| clientv3_retries_write(code, error.message().unwrap_or_default()));
+        if !is_retried || began.elapsed() + backoff >= timeout {
+            return failed(op, &error);
+        }
+        tokio::time::sleep(backoff).await;
+    }
+}
+
+async fn attempt(client: &Client, op: &Op, stale: bool) -> Result<Response, Error> {
+    match op {
         Op::Put(p) => client.put(put(p)).await.map(|a| done(a.header.as_ref(), ApplyResult::Put { prev: a.prev_kv, stored: None })),
         Op::DeleteRange(d) => client.delete_range(delete(d)).await.map(|a| {
             let header = a.header;
@@ -142,9 +160,8 @@ pub async fn ask_as(client: &Client, op: &Op, stale: bool) -> Response {
             .range(pb::RangeRequest { serializable: q.serializable || stale, ..range(q) })
             .await
             .map(|a| Response::Read(Ok(read(a)))),
-        other => return Response::Refused(format!("the clients here do not ask {other:?}")),
-    };
-    asked.unwrap_or_else(|e| failed(op, &e))
+        other => Ok(Response::Refused(format!("the clients here do not ask {other:?}"))),
+    }
 }
 
 /// What an error says about the operation.

@@ -1,11 +1,11 @@
 //! Clients in two shapes. Those of etcd ask a little of everything, of one member until it fails them. Those of Kubernetes create,
 //! update and delete by the revision they know, and list in pages at one revision, through a client that finds its own way.
 //!
-//! A client asks one thing at a time; what got no answer in time has an unknown outcome and is never asked again.
+//! A client asks one thing at a time; it retries as clientv3 does. A request without a response has an unknown outcome.
 
 use crate::history::Book;
 use crate::member::endpoint;
-use crate::requests::ask_as;
+use crate::requests::send_with_retries;
 use crate::sandbox::MEMBERS;
 use crate::watch_clients::WAYS;
 use bytes::Bytes;
@@ -115,7 +115,7 @@ impl Plain {
             let can_compact = shared.can_compact.load(Ordering::Relaxed);
             let (number, op) = shared.book.begin(self.number, |name| self.choose(name, head, can_compact));
             let limit = Duration::from_millis(self.chance.between(1500, 4000));
-            let told = ask_as(&clients[self.member].timeout(Some(limit)), &op, shared.stale).await;
+            let told = send_with_retries(&clients[self.member], &op, shared.stale, limit).await;
             self.learn(&op, &told);
             let failed = matches!(told, Response::Nothing | Response::Refused(_));
             shared.book.end(number, told);
@@ -231,10 +231,12 @@ impl Kube {
     }
 
     pub async fn run(mut self, shared: Arc<Shared>) {
-        let Ok(client) = crate::member::client(Duration::from_secs(4)) else { return };
+        // Some deadlines outlast the members' request timeout, as kube-apiserver's do.
+        let timeout = Duration::from_secs(if self.number.is_multiple_of(3) { 10 } else { 4 });
+        let Ok(client) = crate::member::client(timeout) else { return };
         while !shared.stop.load(Ordering::Relaxed) {
             let (number, op) = shared.book.begin(self.number, |name| self.choose(name));
-            let told = ask_as(&client, &op, shared.stale).await;
+            let told = send_with_retries(&client, &op, shared.stale, timeout).await;
             self.learn(&op, &told);
             let refused = matches!(told, Response::Refused(_));
             shared.book.end(number, told);

@@ -1,6 +1,7 @@
 //! Clients of the store: each asks one thing at a time, of one member, and moves on to another when that one does not answer.
 //!
-//! A request that gets no answer in time, or whose connection breaks, has an unknown outcome; its client never asks it again.
+//! A request that gets no answer in time, or whose connection breaks, has an unknown outcome. [`crate::retries`] decides
+//! which requests are sent again.
 
 use crate::Time;
 use crate::damage::QUIET;
@@ -48,6 +49,11 @@ impl Client {
         self.at
     }
 
+    /// Records that the current request is sent again, to member `at`.
+    pub fn move_request(&mut self, at: usize) {
+        (self.member, self.at) = (at, at);
+    }
+
     pub fn waits_at(&self, operation: usize, at: usize) -> bool {
         self.current == Some(operation) && self.at == at
     }
@@ -86,7 +92,8 @@ impl Simulation {
         let at = self.asks(client, operation);
         let delay = self.chance.between(50, 600);
         self.after(delay, Event::Request { at, operation });
-        let limit = self.chance.between(SECOND, 3 * SECOND);
+        // Some deadlines outlast the member's request timeout, as kube-apiserver's do.
+        let limit = self.chance.between(SECOND, 3 * SECOND) + if self.chance.chance(20) { 5 * SECOND } else { 0 };
         self.after(limit, Event::Timeout { operation });
     }
 
@@ -256,7 +263,11 @@ impl Simulation {
                 op => running.node.propose(Command { op: Some(op) }).map(Some),
             };
             match asked {
-                Ok(Some(waiting)) => running.asked.push(ClientRequest { operation, waiting }),
+                Ok(Some(waiting)) => {
+                    running.asked.push(ClientRequest { operation, waiting });
+                    let timeout = running.node.handle().request_timeout();
+                    self.after(timeout.as_micros() as Time, Event::Expire { at, operation });
+                }
                 Ok(None) => fresh = true,
                 Err(e) => refused = Some(e.to_string()),
             }
@@ -315,7 +326,7 @@ impl Simulation {
             return;
         }
         let Some(told) = self.continue_transit(operation, told) else { return };
-        let refused = matches!(told, Response::Refused(_));
+        let failed = matches!(told, Response::Refused(_) | Response::Nothing);
         let revision = match &told {
             Response::Answer(answer) => answer.revision,
             Response::Read(Ok(result)) => result.revision,
@@ -336,11 +347,11 @@ impl Simulation {
         if self.settings.trace {
             self.note(&format!("client {client} {:?} -> {told:?}", self.operations[operation].op));
         } else {
-            self.note(&format!("{operation}: {revision} {refused}"));
+            self.note(&format!("{operation}: {revision} {failed}"));
         }
         self.check_told(client, operation, &told);
         self.finish(operation, told);
-        if refused || self.chance.chance(5) {
+        if failed || self.chance.chance(5) {
             self.clients[client].member = self.endpoint();
         }
     }

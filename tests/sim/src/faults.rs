@@ -63,7 +63,8 @@ impl Simulation {
                 let life = self.members[target].life;
                 self.after(pause, Event::Resume { at: target, life });
             }
-            6..=12 => self.network_fault(kind, target, lasts),
+            6..=11 => self.network_fault(kind, target, lasts),
+            12 => self.flap(at),
             13 | 14 => self.slow_or_full_disk(kind, target, lasts),
             15 if may_lose => self.failing_disk(target, lasts),
             16 => {
@@ -147,6 +148,27 @@ impl Simulation {
             }
         }
         self.heal_after(lasts);
+    }
+
+    /// Makes member `at` lose its leader, find it for just long enough to forward its waiting proposals,
+    /// and lose it again until they have timed out.
+    pub fn flap(&mut self, at: usize) {
+        self.tell(format!("the link to member {at} flaps"));
+        self.set_inbound_cut(at, true);
+        self.after(3 * SECOND, Event::Flap { at });
+        self.heal_after(9 * SECOND);
+    }
+
+    pub fn reconnect_briefly(&mut self, at: usize) {
+        // A cut after the fault's end would never heal.
+        if self.net.is_cut(at, at) {
+            self.set_inbound_cut(at, false);
+            self.flapping = Some(at);
+        }
+    }
+
+    pub fn set_inbound_cut(&mut self, at: usize, is_cut: bool) {
+        (0..self.members.len()).for_each(|from| self.net.set_cut(from, at, is_cut));
     }
 
     fn slow_or_full_disk(&mut self, kind: u64, target: usize, lasts: u64) {
@@ -286,6 +308,7 @@ impl Simulation {
         }
         self.note("healed");
         self.split = false;
+        self.flapping = None;
         self.net.heal();
         for member in &mut self.members {
             member.slow_disk = 1;

@@ -30,6 +30,7 @@ pub mod operator;
 pub mod ops;
 pub mod paged_reads;
 pub mod raft_invariants;
+pub mod retries;
 pub mod rng;
 pub mod scheduler;
 pub mod session_guarantees;

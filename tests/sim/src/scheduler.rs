@@ -192,6 +192,9 @@ impl Simulation {
         for message in messages {
             self.send(at, life, message);
         }
+        if !forwards.is_empty() && self.flapping.take_if(|flapping| *flapping == at).is_some() {
+            self.set_inbound_cut(at, true);
+        }
         for (leader, proposals) in forwards {
             if let Some(to) = self.index_of(leader) {
                 let delay = self.delay(at, to);

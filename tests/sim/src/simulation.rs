@@ -111,6 +111,15 @@ pub enum Event {
     Timeout {
         operation: usize,
     },
+    /// The member's request timeout passes.
+    Expire {
+        at: usize,
+        operation: usize,
+    },
+    /// An isolated member is reconnected until it forwards a proposal.
+    Flap {
+        at: usize,
+    },
     KeepAlive {
         client: usize,
         lease: i64,
@@ -254,6 +263,10 @@ pub struct Simulation {
     pub heals: u32,
     /// The network is split: two sides may each take their leader for the only one.
     pub split: bool,
+    /// The member that stops receiving messages when it next forwards a proposal.
+    pub flapping: Option<usize>,
+    /// The number of requests that clients sent again.
+    pub retries: u32,
     pub snapshots: u32,
     pub rebuilt: u32,
     /// Machines that joined.
@@ -305,6 +318,8 @@ impl Simulation {
             calm: false,
             heals: 0,
             split: false,
+            flapping: None,
+            retries: 0,
             snapshots: 0,
             rebuilt: 0,
             joined: 0,
@@ -359,7 +374,7 @@ impl Simulation {
             Event::Tick { at, .. } | Event::Step { at, .. } | Event::Request { at, .. } => Some(*at),
             Event::Depart { at, .. } | Event::Change { at, .. } => Some(*at),
             Event::GiveBack { at, .. } | Event::KeepAlive { at, .. } | Event::Report { at, .. } => Some(*at),
-            Event::Renew { at, .. } => Some(*at),
+            Event::Renew { at, .. } | Event::Expire { at, .. } => Some(*at),
             Event::Pump { from, .. } | Event::Connect { from, .. } => Some(*from),
             Event::Forward { to, .. } | Event::Late { to, .. } | Event::Arrive { to, .. } => Some(*to),
             _ => None,
@@ -403,6 +418,8 @@ impl Simulation {
             Event::Response { operation } => self.response(operation),
             Event::Timeout { operation } => self.timeout(operation),
             Event::KeepAlive { client, lease, at, hops } => self.keep_alive(client, lease, at, hops),
+            Event::Expire { at, operation } => self.expire_request(at, operation),
+            Event::Flap { at } => self.reconnect_briefly(at),
             Event::Page { operation } => self.page(operation),
             Event::Renew { client, lease, at, life, hops, over } => {
                 self.renew(client, lease, (at, life), hops, over);

@@ -5,6 +5,7 @@
 //! which those of the next gather.
 
 use super::*;
+use crate::node::proposal_claim::SendClaim;
 
 /// Proposal bytes put into one entry, but for a proposal that is larger by itself.
 const MAX_ENTRY: usize = 512 << 10;
@@ -22,21 +23,35 @@ const MAX_WAITING_BYTES: usize = 256 << 20;
 /// Encoded proposals that wait to be put into an entry or sent to the leader, each with the time it came, the oldest first.
 #[derive(Default)]
 pub(super) struct Proposals {
-    queue: VecDeque<(Duration, Bytes)>,
+    queue: VecDeque<(Duration, Bytes, Option<SendClaim>)>,
     bytes: usize,
+    has_claims: bool,
 }
 
 impl Proposals {
     pub(super) fn push(&mut self, now: Duration, proposal: Bytes) {
+        self.push_with_claim(now, proposal, None);
+    }
+
+    pub(super) fn push_with_claim(&mut self, now: Duration, proposal: Bytes, claim: Option<SendClaim>) {
         if self.queue.len() < MAX_WAITING && self.bytes + proposal.len() <= MAX_WAITING_BYTES {
             self.bytes += proposal.len();
-            self.queue.push_back((now, proposal));
+            self.has_claims |= claim.is_some();
+            self.queue.push_back((now, proposal, claim));
+        }
+    }
+
+    /// Drops the withdrawn proposals. The others cannot be withdrawn afterward, so they may be sent.
+    fn take_claims(&mut self) {
+        if std::mem::take(&mut self.has_claims) {
+            self.queue.retain_mut(|(.., claim)| claim.take().is_none_or(SendClaim::take));
+            self.bytes = self.iter().map(Bytes::len).sum();
         }
     }
 
     /// Drops those whose clients have been told by now that they timed out.
     pub(super) fn forget(&mut self, now: Duration, timeout: Duration) {
-        let late = self.queue.iter().take_while(|(came, _)| now.saturating_sub(*came) >= timeout).count();
+        let late = self.queue.iter().take_while(|(came, ..)| now.saturating_sub(*came) >= timeout).count();
         drop(self.take(late));
     }
 
@@ -49,13 +64,13 @@ impl Proposals {
     }
 
     fn iter(&self) -> impl Iterator<Item = &Bytes> {
-        self.queue.iter().map(|(_, proposal)| proposal)
+        self.queue.iter().map(|(_, proposal, _)| proposal)
     }
 
     /// The oldest `count`, which leave.
     fn take(&mut self, count: usize) -> impl Iterator<Item = Bytes> {
         self.bytes -= self.iter().take(count).map(Bytes::len).sum::<usize>();
-        self.queue.drain(..count).map(|(_, proposal)| proposal)
+        self.queue.drain(..count).map(|(_, proposal, _)| proposal)
     }
 }
 
@@ -99,10 +114,11 @@ impl RaftLoop {
                 own.into_iter().for_each(|p| self.waiting.push(self.driver.time(), p));
             }
         }
+        if self.driver.leader() == 0 {
+            return;
+        }
+        self.waiting.take_claims();
         while !self.own.is_empty() || !self.waiting.is_empty() {
-            if self.driver.leader() == 0 {
-                return;
-            }
             if !self.driver.is_leader() {
                 let leader = self.driver.leader();
                 let all = self.waiting.len();
@@ -306,5 +322,20 @@ mod tests {
         assert_eq!(waiting.len(), 256);
         waiting.forget(Duration::from_secs(7), Duration::from_secs(7));
         assert_eq!((waiting.len(), waiting.bytes), (6, 6 << 20));
+    }
+
+    #[test]
+    fn proposal_is_either_sent_or_withdrawn() {
+        let mut waiting = Proposals::default();
+        let [timed_out, canceled, sent] = ["timed out", "canceled", "sent"].map(|name| {
+            let (send_claim, withdraw_claim) = crate::node::proposal_claim::new();
+            waiting.push_with_claim(Duration::ZERO, name.into(), Some(send_claim));
+            withdraw_claim
+        });
+        assert!(timed_out.take());
+        drop(canceled);
+        waiting.take_claims();
+        assert!(!sent.take());
+        assert!(waiting.iter().eq(["sent"]) && waiting.bytes == 4);
     }
 }

@@ -21,7 +21,7 @@ use quorate_proto::methods::ENDLESS;
 use tokio::runtime::Handle;
 use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Status};
+use tonic::{Code, Request, Status};
 use tower::{Service, ServiceExt};
 
 use crate::net::{Address, ClientTls, Http2, MemoryAccount, TlsDialer, TlsSettings};
@@ -291,7 +291,10 @@ fn unread(e: &(dyn Error + 'static), limit: usize) -> Status {
 /// Returns the status for a response that failed or exceeded `limit`.
 fn unreceived(error: Box<dyn Error + Send + Sync>, limit: usize) -> Status {
     if !error.is::<LengthLimitError>() {
-        return Status::from_error(error);
+        // tonic maps a reset stream to `Cancelled`, after which clientv3 would repeat an executed write.
+        let status = Status::from_error(error);
+        let is_retried = matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded);
+        return if is_retried { Status::unavailable(status.message()) } else { status };
     }
     Status::resource_exhausted(format!(
         "the request was executed, but its response is larger than {limit} bytes; request fewer keys, or raise the proxy's --memory-limit"
@@ -350,5 +353,17 @@ impl Service<http::Request<axum::body::Body>> for PassThrough {
     fn call(&mut self, request: http::Request<axum::body::Body>) -> Self::Future {
         let sent = self.0.clone().send(request.map(Body::new));
         Box::pin(async move { Ok(sent.await.unwrap_or_else(Status::into_http)) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interrupted_response_gets_no_code_that_clientv3_retries_for_a_write() {
+        for status in [Status::cancelled("stream reset"), Status::deadline_exceeded("timeout")] {
+            assert_eq!(unreceived(status.into(), 0).code(), Code::Unavailable);
+        }
     }
 }
