@@ -6,6 +6,9 @@ set -euo pipefail
 scripts=$(dirname "$0")
 quick=
 if [ "${1:-}" = --quick ]; then quick=1; shift; fi
+# On the first cargo call, rustup installs the components in rust-toolchain.toml. Concurrent
+# installations fail, so that call must finish before the two builds start.
+(cd "$scripts/.." && cargo --version >/dev/null)
 # Both at once.
 exec {jemalloc}< <("$scripts/jemalloc.sh")
 if [ -n "$quick" ] && ! "$scripts/rocksdb.sh" --built >/dev/null && ROCKSDB_LIB_DIR=$("$scripts/rocksdb-prebuilt.sh"); then
