@@ -1,4 +1,3 @@
-# syntax=docker/dockerfile:1
 # The image of all three programs: server, command line, operator.
 #
 #   docker build -t quorate .                                     compiles everything (RocksDB's C++ included: tens of minutes)
@@ -7,7 +6,9 @@
 #   docker build --target etcd -t REPOSITORY/etcd:$(scripts/etcd-tag.sh) .      the drop-in for etcd's image; `make image` packs it too
 #
 # The last stage holds what the programs need and nothing else: no shell, no package manager. scripts/pack-image.py reads that
-# stage too, and refuses instructions that it does not know, so the tests run what this file describes.
+# stage too; tests/image/run.sh compares its images with BuildKit's.
+#
+# Docker 20.10 needs DOCKER_BUILDKIT=1. --build-context needs Docker 23 or newer.
 
 FROM rust:1.95.0-bookworm AS build
 ARG TARGETPLATFORM
@@ -16,10 +17,14 @@ RUN apt-get update \
  && apt-get install -y --no-install-recommends clang libclang-dev cmake ca-certificates \
  && rm -rf /var/lib/apt/lists/*
 COPY . .
-RUN --mount=type=cache,target=/usr/local/cargo/registry \
-    --mount=type=cache,target=/src/target,id=quorate-target-$TARGETPLATFORM \
+# Cargo's caches are locked, because its own locks cover neither the registry mount nor dist.sh.
+# Cargo detects changes by modification time, and the cache may come from a newer checkout, so the
+# sources are touched first.
+RUN --mount=type=cache,target=/usr/local/cargo/registry,id=quorate-registry-$TARGETPLATFORM,sharing=locked \
+    --mount=type=cache,target=/src/target,id=quorate-target-$TARGETPLATFORM,sharing=locked \
     --mount=type=cache,target=/cache,id=quorate-rocksdb \
-    QUORATE_CACHE=/cache scripts/libraries.sh cargo build --profile dist --locked -p quorate -p quoratectl -p quorate-operator --bins \
+    find . -path ./target -prune -o -type f -exec touch {} + \
+ && QUORATE_CACHE=/cache scripts/libraries.sh cargo build --profile dist --locked -p quorate -p quoratectl -p quorate-operator --bins \
  && scripts/dist.sh target/dist /dist
 
 # A folder of the caller's takes this stage's place: --build-context dist=FOLDER.
@@ -38,7 +43,9 @@ CMD ["/usr/local/bin/etcd"]
 
 FROM scratch
 COPY --from=dist / /
-COPY --from=dist --chown=65532:65532 /var/lib/quorate /var/lib/quorate
+# --chown applies to the copied entries, but not to an existing destination. The only entry here is
+# the data directory, /var/lib/quorate.
+COPY --from=dist --chown=65532:65532 /var/lib /var/lib
 LABEL org.opencontainers.image.title="Quorate" org.opencontainers.image.description="A replicated key-value store that speaks etcd's v3 API" org.opencontainers.image.licenses="Apache-2.0"
 ENV PATH=/usr/bin SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 USER 65532:65532

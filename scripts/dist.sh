@@ -9,6 +9,8 @@
 set -euo pipefail
 [ $# = 2 ] || { echo "usage: dist.sh BIN OUT" >&2; exit 2; }
 bin=$1 out=$2
+# Root owns the files in the image, and the image's user must be able to read them.
+umask 022
 die() { echo "dist.sh: $*" >&2; exit 1; }
 programs=(quorate quoratectl quorate-operator)
 for program in "${programs[@]}"; do [ -x "$bin/$program" ] || die "$bin/$program is missing: build it first"; done

@@ -2,11 +2,11 @@
 """pack-image.py [--target=STAGE] NAME:TAG DIST... OUT.tar     builds a stage of the Dockerfile, by default the last, without a container engine.
 
 In: the repository's Dockerfile and DIST, the folder that stands for its stage `dist`; one for each architecture. Out: an OCI
-image archive, which `ctr images import`, `docker load` and `skopeo` read. Each COPY is a layer. The same folder gives the same bytes: times are
+image archive, which `ctr images import` and `skopeo` read. Each COPY is a layer. The same folder gives the same bytes: times are
 the epoch, owners are as the Dockerfile says.
 
-Invariant: an instruction or option that is not understood is an error, so the image never differs from what a container
-engine would make of the same lines.
+An unsupported instruction or option is an error. tests/image/run.sh checks that BuildKit produces the same files, owners,
+modes and configuration.
 """
 import gzip
 import hashlib
@@ -56,7 +56,7 @@ def copy_arguments(rest):
 
 
 def layer(dist, source, target, owner):
-    """The uncompressed tar of one COPY: a folder's content under the target's name."""
+    """The uncompressed tar of one COPY: a folder's content under the target's name. The target keeps its owner and mode."""
     root = os.path.join(dist, source.lstrip("/"))
     if not os.path.isdir(root):
         fail(f"{root} is not a folder")
@@ -70,13 +70,30 @@ def layer(dist, source, target, owner):
                     tar.addfile(info, content)
             else:
                 tar.addfile(info)
-        if target != "/":
-            add(root, target.lstrip("/"))
         for folder, folders, files in os.walk(root):
             folders.sort()
             for name in sorted(folders + files):
                 path = os.path.join(folder, name)
                 add(path, os.path.normpath(os.path.join(target, os.path.relpath(path, root))).lstrip("/"))
+    return buffer.getvalue()
+
+
+def has_directory(layers, path):
+    """Returns whether `layers` contain the directory with the absolute path `path`."""
+    for data in layers:
+        with tarfile.open(fileobj=io.BytesIO(data)) as tar:
+            if any(entry.isdir() and "/" + entry.name == path for entry in tar):
+                return True
+    return path == "/"
+
+
+def directory_layer(path):
+    """Returns an uncompressed tar with one empty directory that root owns."""
+    info = tarfile.TarInfo(path.lstrip("/"))
+    info.type, info.mode = tarfile.DIRTYPE, 0o755
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as tar:
+        tar.addfile(info)
     return buffer.getvalue()
 
 
@@ -106,7 +123,10 @@ def build(dist, target):
     for word, rest in stage(dockerfile, target):
         match word:
             case "COPY":
-                layers.append(layer(dist, *copy_arguments(rest)))
+                source, destination, owner = copy_arguments(rest)
+                if not has_directory(layers, destination):
+                    fail(f"COPY {rest}: the destination must exist")
+                layers.append(layer(dist, source, destination, owner))
             case "ENV":
                 config["Env"] += [f"{key}={value}" for key, value in assignments(rest).items()]
             case "LABEL":
@@ -115,6 +135,10 @@ def build(dist, target):
                 config["User"] = rest
             case "WORKDIR":
                 config["WorkingDir"] = rest
+                if not has_directory(layers, rest):
+                    if config.get("User", "0") != "0" or not has_directory(layers, os.path.dirname(rest)):
+                        fail(f"WORKDIR {rest}: a new directory needs USER 0 and an existing parent")
+                    layers.append(directory_layer(rest))
             case "VOLUME":
                 config["Volumes"] = {path: {} for path in rest.split()}
             case "EXPOSE":
