@@ -180,6 +180,12 @@ an_api_server() {
   stage live-migration env LAB_SERVER="$server" tests/kubernetes/live-migration.sh
 }
 
+images() {
+  stage image-build tests/image/build-stage.sh
+  if isolates; then stage image tests/image/run.sh "$target/debug"
+  else skip image "needs root with CAP_SYS_ADMIN, to start a Docker engine"; fi
+}
+
 the_operator() {
   if ! goes || ! isolates; then skip operator "needs Go, and root with CAP_SYS_ADMIN: it brings up a Kubernetes"; return; fi
   if ! command -v containerd >/dev/null || ! command -v runc >/dev/null; then
@@ -203,6 +209,7 @@ the_operator() {
 { beside_etcd; an_api_server; } &
 beside=$!
 own_suites
+images
 the_operator
 wait "$beside"
 if [ "$tier" = full ] && isolates; then

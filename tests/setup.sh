@@ -5,12 +5,16 @@
 set -euo pipefail
 packages=(
   curl jq openssl python3 util-linux iproute2 procps        # every script
-  containerd runc containernetworking-plugins iptables     # the lab's nodes
+  containernetworking-plugins iptables                      # the lab's nodes
   nftables e2fsprogs                                        # robustness: cut and lossy networks, disks of members
   python3-hpack python3-grpcio haproxy nginx-light          # the ports under load
   busybox-static                                            # the lab's test image
   "$@"
 )
+# Debian's container packages conflict with Docker's own, so installed programs are kept.
+for pair in containerd:containerd runc:runc dockerd:docker.io; do
+  PATH=$PATH:/usr/sbin command -v "${pair%:*}" >/dev/null || packages+=("${pair#*:}")
+done
 missing=()
 for package in "${packages[@]}"; do
   [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
