@@ -49,6 +49,7 @@ pub struct Client {
     timeout: Option<Duration>,
     pub(crate) require_leader: bool,
     repeatable: bool,
+    raft_roles: bool,
 }
 
 /// The member that one attempt goes to. One that gave no answer until the attempt was given up is passed over next time, as one that
@@ -99,7 +100,14 @@ impl Client {
             signing_in: tokio::sync::Mutex::new(()),
             limits,
         };
-        Ok(Self { shared: Arc::new(shared), chosen, timeout: config.timeout, require_leader: false, repeatable: false })
+        Ok(Self {
+            shared: Arc::new(shared),
+            chosen,
+            timeout: config.timeout,
+            require_leader: false,
+            repeatable: false,
+            raft_roles: false,
+        })
     }
 
     /// The same client with another time limit for its unary calls; `None` waits for ever.
@@ -113,6 +121,13 @@ impl Client {
     #[must_use]
     pub fn repeatable(&self) -> Self {
         Self { repeatable: true, ..self.clone() }
+    }
+
+    /// Returns a client whose [`member_list`](Self::member_list) reports every member without a vote as a
+    /// learner. By default, Quorate lists a new voter as a voter before it has caught up and can vote.
+    #[must_use]
+    pub fn raft_roles(&self) -> Self {
+        Self { raft_roles: true, ..self.clone() }
     }
 
     /// The same client, whose calls fail at once, and whose streams end, when the member it talks to knows no leader. A
@@ -185,6 +200,9 @@ impl Client {
         }
         if self.repeatable {
             metadata.insert("quorate-repeatable", MetadataValue::from_static("true"));
+        }
+        if self.raft_roles {
+            metadata.insert("quorate-raft-roles", MetadataValue::from_static("true"));
         }
         if self.require_leader {
             metadata.insert("hasleader", MetadataValue::from_static("true"));

@@ -59,7 +59,7 @@ pub struct ClusterProbe {
     pub cluster_id: Option<u64>,
     /// How many different stores answered.
     pub stores: usize,
-    /// The members, read through a quorum.
+    /// The members, read through a quorum. Every member without a vote in Raft is a learner here.
     pub members: Option<Vec<pb::Member>>,
     /// Slots whose server says that it has not joined.
     pub at_gate: Vec<Ordinal>,
@@ -148,7 +148,7 @@ impl Members {
         let led = survey.answers.values().any(|answer| answer.leader != 0);
         let mut refusals = Vec::new();
         for (slot, client) in clients.iter().filter(|_| led) {
-            match client.member_list(pb::MemberListRequest { linearizable: true }).await {
+            match client.raft_roles().member_list(pb::MemberListRequest { linearizable: true }).await {
                 Ok(list) => {
                     survey.members = Some(list.members);
                     break;

@@ -16,7 +16,7 @@ use crate::state::{AppliedPosition, StateMachine};
 use crate::wal::{Group, HardState, LogEntry, Replay, SnapshotMark};
 use prost::Message as _;
 use quorate_proto::state::MemberChange;
-use raft::eraftpb::{ConfChangeV2, ConfState, EntryType};
+use raft::eraftpb::{ConfChangeSingle, ConfChangeV2, ConfState, EntryType};
 use std::sync::Arc;
 
 /// Rewrites a member's folder as a cluster of that member alone; what is alone already is left as it is. Where it then stands.
@@ -68,20 +68,21 @@ pub(super) fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(
     Ok(())
 }
 
-/// Applies an entry as the apply thread would, but for raft's part in a change of members.
-pub(super) fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<(), EngineError> {
+/// Applies an entry as the apply thread would, but leaves Raft's configuration as it is. Returns the
+/// steps that an accepted membership change makes to that configuration.
+pub(super) fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<Vec<ConfChangeSingle>, EngineError> {
     let entry = from_log(entry);
     if entry.get_entry_type() == EntryType::EntryNormal {
-        return machine.apply(entry.index, entry.term, entry.data, &()).map(|_| ());
+        return machine.apply(entry.index, entry.term, entry.data, &()).map(|_| Vec::new());
     }
     let corrupt = |e: prost::DecodeError| EngineError::Corrupt(format!("a configuration change: {e}"));
     let change = ConfChangeV2::decode(entry.data).map_err(corrupt)?;
     let member = match change.context.is_empty() {
         true => None,
-        false => Some(MemberChange::decode(change.context).map_err(corrupt)?),
+        false => Some(MemberChange::decode(change.context.clone()).map_err(corrupt)?),
     };
-    machine.apply_change(entry.index, entry.term, member)?;
-    Ok(())
+    let is_accepted = machine.apply_change(entry.index, entry.term, member)?.is_none_or(|applied| applied.answer.result.is_ok());
+    Ok(if is_accepted { change.get_changes().to_vec() } else { Vec::new() })
 }
 
 #[cfg(test)]

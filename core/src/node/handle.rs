@@ -3,7 +3,7 @@
 mod leases;
 
 use super::digest_report::LocalDigests;
-use super::inbox::{ECHO, LoopEvent, PROPOSAL, READ, READ_REQUEST};
+use super::inbox::{CheckedChange, ECHO, LoopEvent, PROPOSAL, READ, READ_REQUEST};
 use super::observer::NodeObserver;
 use super::proposal_claim::{self, WithdrawClaim};
 use super::timeline::{Phase, Timeline};
@@ -24,6 +24,7 @@ use prost::Message as _;
 use quorate_proto::entry::{Command, Proposal, command::Op};
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::{Message, MessageType};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -293,13 +294,19 @@ impl NodeHandle {
     }
 
     /// Changes the member list through raft's configuration and waits until it is applied here. Only the leader can.
+    /// `voters` are those that the caller's quorum check used. If an earlier change replaces them, this
+    /// one fails with `NotLeader`, so that the caller starts again.
     ///
     /// # Errors
     /// `NotLeader` and `TooManyRequests` say that nothing was proposed; after the others the change may happen yet.
-    pub async fn change_members(&self, mut change: MemberChange) -> Result<ApplyResponse, ProposeError> {
+    pub async fn change_members(
+        &self,
+        mut change: MemberChange,
+        voters: Option<Arc<BTreeSet<MemberId>>>,
+    ) -> Result<ApplyResponse, ProposeError> {
         let mut ticket = self.0.ports.open(self.0.limits.timeout);
         (change.origin, change.sequence) = (self.0.member_id, ticket.sequence);
-        self.send(LoopEvent::ChangeMembers(change))?;
+        self.send(LoopEvent::ChangeMembers(CheckedChange { change, voters }))?;
         match ticket.answer().await {
             Ok(Reply::Applied(answer)) => Ok(answer),
             Ok(Reply::NotProposed(e)) => Err(e),

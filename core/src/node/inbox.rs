@@ -9,6 +9,7 @@ use crate::types::MemberId;
 use bytes::Bytes;
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::{ConfChangeV2, ConfState, Entry, Message, Snapshot};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -22,12 +23,19 @@ pub(super) const READ_REQUEST: WakeClass = WakeClass::patient(4);
 /// An answer that changes nothing: it is taken with the next input, at the latest with the next tick.
 pub(super) const ECHO: WakeClass = WakeClass::patient(5);
 
+/// A membership change, and the voters for which it was found to keep a quorum.
+pub(super) struct CheckedChange {
+    pub change: MemberChange,
+    /// `None` if the change does not depend on the voters.
+    pub voters: Option<Arc<BTreeSet<MemberId>>>,
+}
+
 pub(super) enum LoopEvent {
     /// An encoded proposal, with a claim if its request can still withdraw it.
     Propose(Bytes, Option<SendClaim>),
     /// One that a client of this follower made.
     Forwarded(MemberId, Bytes),
-    ChangeMembers(MemberChange),
+    ChangeMembers(CheckedChange),
     /// A reader waits under this sequence.
     Read(u64),
     /// Renewals wait for remaining-time records to be cleared.

@@ -19,7 +19,7 @@ use super::apply::ApplyTasks;
 use super::corruption::CorruptionMonitor;
 use super::driver::{DriverEffects, RaftDriver};
 use super::handle::{Inner, ProposeError, Reply};
-use super::inbox::{ApplyTask, LoopEvent, PERSISTED, PROPOSAL, READ, READ_REQUEST, SnapshotConsumer};
+use super::inbox::{ApplyTask, CheckedChange, LoopEvent, PERSISTED, PROPOSAL, READ, READ_REQUEST, SnapshotConsumer};
 use super::log_store::conf_state;
 use crate::env::abort;
 use crate::env::failpoint::{self, Failpoint};
@@ -100,7 +100,7 @@ pub(super) struct RaftLoop {
     /// Rounds that are answered and wait for the machine: index and readers.
     answered: Vec<(u64, Vec<u64>)>,
     transfer: Option<(MemberId, u64)>,
-    changes: VecDeque<MemberChange>,
+    changes: VecDeque<CheckedChange>,
     last_time_ms: i64,
     fresh: LocalReadState,
     /// As `fresh`, of any leader: when its machine has what the leaders before it left.

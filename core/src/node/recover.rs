@@ -20,7 +20,7 @@ use crate::state::{AppliedPosition, StateMachine};
 use crate::wal::{Group, HardState, Identity, Replay, SnapshotMark, replace};
 use prost::Message as _;
 use quorate_proto::state::{Member, Recovery};
-use raft::eraftpb::{ConfState, EntryType};
+use raft::eraftpb::{ConfChangeType, ConfState};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
@@ -40,8 +40,7 @@ pub struct MemberDiskState {
     pub written_ms: i64,
     /// The members as the log's end has them.
     pub members: Vec<Member>,
-    /// Ids of the voters: as of the durable rows, both halves of a change that was under way there, and as of the log's end; each
-    /// once. A write counts as acknowledged by a quorum of one of them.
+    /// Raft's distinct voter sets, from the durable rows to the end of the log. Each is sorted.
     pub voters: Vec<Vec<u64>>,
     /// The recoveries behind this data.
     pub recoveries: Vec<Recovery>,
@@ -108,15 +107,19 @@ pub(super) fn refuse_fenced(machine: &StateMachine, member: u64) -> Result<(), S
     }
 }
 
-/// Applies what the log holds beyond the rows, into memory alone: nothing is ever made durable here. True when members changed by it.
-fn catch_up(machine: &mut StateMachine, replay: &Replay) -> Result<bool, StartError> {
-    let mut changes = false;
+/// Applies the log after the rows, in memory only. Returns every voter set that Raft had meanwhile.
+fn catch_up(machine: &mut StateMachine, replay: &Replay) -> Result<Vec<Vec<u64>>, StartError> {
+    let conf = conf_state(machine.configuration()?.unwrap_or_default());
+    let mut voters = conf.voters.clone();
+    let mut sets = vec![conf.voters, conf.voters_outgoing];
     for entry in replay.entries_after(machine.position().index) {
-        let entry = entry?;
-        changes |= entry.kind != EntryType::EntryNormal as u8;
-        apply(machine, entry)?;
+        for step in apply(machine, entry?)? {
+            voters.retain(|id| *id != step.node_id);
+            voters.extend((step.get_change_type() == ConfChangeType::AddNode).then_some(step.node_id));
+            sets.push(voters.clone());
+        }
     }
-    Ok(changes)
+    Ok(sets)
 }
 
 fn finish_survey(
@@ -128,12 +131,8 @@ fn finish_survey(
     let applied = machine.position();
     let mark = replay.snapshot.as_ref().map_or((0, 0), |s| (s.term, s.index));
     let last = replay.last.unwrap_or(mark.max((applied.term, applied.index)));
-    let changes = catch_up(&mut machine, &replay)?;
-    let conf = conf_state(machine.configuration()?.unwrap_or_default());
+    let mut voters = catch_up(&mut machine, &replay)?;
     let members = machine.shared().members().to_vec();
-    // What the changes after the rows came to: a new voter may have its vote by then, or not yet.
-    let at_the_end = members.iter().filter(|m| changes && !m.learner).map(|m| m.id).collect();
-    let mut voters: Vec<Vec<u64>> = vec![conf.voters, conf.voters_outgoing, at_the_end];
     voters.iter_mut().for_each(|v| v.sort_unstable());
     voters.sort();
     voters.dedup();

@@ -11,7 +11,7 @@ use super::checkpointer::{Checkpointer, CompactionThrottle};
 use super::corruption::CorruptionSettings;
 use super::handle::{NodeHandle, ProposeError, Reply};
 use super::hasher::HashWorker;
-use super::inbox::{ApplyTask, LoopEvent};
+use super::inbox::{ApplyTask, CheckedChange, LoopEvent};
 use super::proposal_claim::WithdrawClaim;
 use super::raft_loop::{Log, PeerSink, RaftLoop};
 use super::settings::NodeSettings;
@@ -415,14 +415,14 @@ impl SteppedNode {
         Ok(Waiting(ticket, None))
     }
 
-    /// Asks for a change of the members, of the leader alone.
+    /// Asks for a change of the members, of the leader alone. The change is valid for the current voters.
     ///
     /// # Errors
     /// When it is refused at once.
     pub fn change_members(&self, mut change: MemberChange) -> Result<Waiting, ProposeError> {
         let ticket = self.handle.0.ports.open(self.handle.0.limits.timeout);
         (change.origin, change.sequence) = (self.handle.0.member_id, ticket.sequence);
-        self.handle.send(LoopEvent::ChangeMembers(change))?;
+        self.handle.send(LoopEvent::ChangeMembers(CheckedChange { change, voters: Some(self.handle.shared().voters()) }))?;
         Ok(Waiting(ticket, None))
     }
 

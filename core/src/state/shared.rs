@@ -21,6 +21,7 @@ use tokio::sync::watch;
 #[derive(Default)]
 pub struct Shared {
     pub(super) members: ArcSwap<Vec<Member>>,
+    pub(super) voters: ArcSwap<BTreeSet<MemberId>>,
     pub(super) removed: ArcSwap<BTreeSet<MemberId>>,
     pub(super) recoveries: ArcSwap<Vec<Recovery>>,
     pub(super) alarms: ArcSwap<Vec<AlarmEntry>>,
@@ -46,6 +47,12 @@ pub struct Shared {
 impl Shared {
     pub fn members(&self) -> Arc<Vec<Member>> {
         self.members.load_full()
+    }
+
+    /// Returns the voters of Raft's applied configuration. Every quorum decision must use these, because
+    /// [`Shared::members`] lists a new voter as such while it is still a learner in Raft.
+    pub fn voters(&self) -> Arc<BTreeSet<MemberId>> {
+        self.voters.load_full()
     }
 
     /// Told of every change of the members, of the cluster's version and feature level, and of a downgrade.

@@ -140,6 +140,7 @@ impl StateMachine {
             None => AppliedPosition::default(),
         };
         self.members = Members::load(&store)?;
+        self.publish_voters(&self.configuration()?.unwrap_or_default());
         self.load_side()?;
         if let Some(version) = store.sys_get(&sys::single(sys::CLUSTER_VERSION))? {
             self.shared.cluster_version.store(Arc::new(String::from_utf8_lossy(&version).into_owned()));
@@ -632,6 +633,11 @@ impl StateMachine {
     /// Keeps raft's configuration beside the members.
     pub fn put_configuration(&self, configuration: &rows::Configuration) {
         self.store.put_sys(sys::single(sys::CONFIGURATION), Some(configuration.encode_to_vec().into()));
+        self.publish_voters(configuration);
+    }
+
+    fn publish_voters(&self, configuration: &rows::Configuration) {
+        self.shared.voters.store(Arc::new(configuration.voters.iter().copied().collect()));
     }
 
     /// Raft's configuration as of the applied position.

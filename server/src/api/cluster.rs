@@ -63,6 +63,10 @@ impl From<MemberError> for Status {
 /// an answer. Whoever does not say so gets etcd's answers, by which a repetition is a conflict.
 pub const REPEATABLE: &str = "quorate-repeatable";
 
+/// Metadata with the value `true`. MemberList then reports every member without a vote in Raft as a
+/// learner, including a new voter that has not caught up.
+const RAFT_ROLES: &str = "quorate-raft-roles";
+
 fn is_repeatable<M>(request: &Request<M>) -> bool {
     request.metadata().get(REPEATABLE).is_some_and(|v| v == "true")
 }
@@ -167,7 +171,8 @@ impl pb::cluster_server::Cluster for Cluster {
     }
 
     async fn member_list(&self, request: Request<pb::MemberListRequest>) -> Result<Response<pb::MemberListResponse>, Status> {
-        self.0.unary(Method::MemberList, request, refuses, |request, _| members(&self.0, request)).await
+        let has_raft_roles = request.metadata().get(RAFT_ROLES).is_some_and(|value| value == "true");
+        self.0.unary(Method::MemberList, request, refuses, |request, _| members(&self.0, request, has_raft_roles)).await
     }
 
     async fn member_promote(
@@ -191,11 +196,19 @@ impl pb::cluster_server::Cluster for Cluster {
 }
 
 /// Answers the member list: as applied here, or after agreeing with the cluster.
-pub async fn members(ctx: &ApiContext, request: pb::MemberListRequest) -> Result<pb::MemberListResponse, Status> {
+pub async fn members(
+    ctx: &ApiContext,
+    request: pb::MemberListRequest,
+    has_raft_roles: bool,
+) -> Result<pb::MemberListResponse, Status> {
     if request.linearizable {
         ctx.barrier().await?;
     }
-    let members = member_list(ctx.context.shared.members().to_vec());
+    let mut members = member_list(ctx.context.shared.members().to_vec());
+    if has_raft_roles {
+        let voters = ctx.context.shared.voters();
+        members.iter_mut().for_each(|member| member.is_learner = !voters.contains(&member.id));
+    }
     Ok(pb::MemberListResponse { header: Some(ctx.header_bare()), members })
 }
 

@@ -519,7 +519,7 @@ async fn operators_calls() {
     let learner = |id| state::Member { id, peer_urls: vec![url.clone()], learner: true, ..Default::default() };
     let change = |kind: state::MemberChangeKind| {
         let change = state::MemberChange { kind: kind.into(), member: Some(learner(77)), ..Default::default() };
-        world.node.handle().change_members(change)
+        world.node.handle().change_members(change, None)
     };
     fn again<M>(message: M) -> Request<M> {
         let mut request = Request::new(message);

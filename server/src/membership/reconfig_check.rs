@@ -1,7 +1,8 @@
 //! Rules of reconfiguration: whether a change leaves the cluster able to work. Pure; etcd's rules of `--strict-reconfig-check`.
 //!
-//! In: the member list, and who is connected. Out: nothing, or the reason against it. A member counts as started once it has told
-//! its name.
+//! A change must leave a connected quorum of Raft's voters. As in etcd, most of the listed voters must
+//! also have started, which means that they have published their names. The list includes new voters
+//! that Raft does not count until they have caught up.
 
 use crate::types::MemberId;
 use quorate_proto::state::{Member, MemberChange, MemberChangeKind};
@@ -24,6 +25,8 @@ pub enum RejectReason {
 pub struct ClusterView<'a> {
     pub own: MemberId,
     pub members: &'a [Member],
+    /// The voters of Raft's configuration.
+    pub voters: &'a BTreeSet<MemberId>,
     /// Others that are connected at this moment.
     pub connected: &'a BTreeSet<MemberId>,
     /// Others that have been connected for [`HEALTH_INTERVAL`].
@@ -39,12 +42,12 @@ fn is_started(member: &Member) -> bool {
 }
 
 impl ClusterView<'_> {
-    fn voters(&self) -> impl Iterator<Item = &Member> {
+    fn listed_voters(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|m| !m.learner)
     }
 
     fn steady_voters(&self) -> usize {
-        self.voters().filter(|m| m.id == self.own || self.steady.contains(&m.id)).count()
+        self.voters.iter().filter(|id| **id == self.own || self.steady.contains(id)).count()
     }
 
     /// Judges a change, whatever it is.
@@ -66,14 +69,14 @@ impl ClusterView<'_> {
     /// # Errors
     /// When the cluster could lose its quorum by it.
     pub fn may_add(&self, learner: bool) -> Result<(), RejectReason> {
-        let voters = self.voters().count();
-        let started = self.voters().filter(|m| is_started(m)).count();
+        let voters = self.listed_voters().count();
+        let started = self.listed_voters().filter(|m| is_started(m)).count();
         // A lone member grows to two without a rule: there is no other way to a cluster of more.
         let grows_from_one = voters == 1 && started == 1;
         if !learner && !grows_from_one && started < quorum(voters + 1) {
             return Err(RejectReason::NotEnoughStarted);
         }
-        if voters > 1 && self.steady_voters() < quorum(voters + 1) {
+        if self.voters.len() > 1 && self.steady_voters() < quorum(self.voters.len() + 1) {
             return Err(RejectReason::Unhealthy);
         }
         Ok(())
@@ -84,10 +87,10 @@ impl ClusterView<'_> {
     /// # Errors
     /// When those that stay could not work on.
     pub fn may_remove(&self, id: MemberId) -> Result<(), RejectReason> {
-        if self.members.iter().any(|m| m.id == id && m.learner) {
+        if !self.voters.contains(&id) {
             return Ok(());
         }
-        let staying = self.voters().filter(|m| m.id != id);
+        let staying = self.listed_voters().filter(|m| m.id != id);
         let (mut voters, mut started) = (0, 0);
         for member in staying {
             voters += 1;
@@ -100,8 +103,7 @@ impl ClusterView<'_> {
         if id != self.own && !self.connected.contains(&id) {
             return Ok(());
         }
-        let all = self.voters().count();
-        if self.steady_voters().saturating_sub(1) < 1 + all.saturating_sub(1) / 2 {
+        if self.steady_voters().saturating_sub(1) < quorum(self.voters.len() - 1) {
             return Err(RejectReason::Unhealthy);
         }
         Ok(())
@@ -112,8 +114,8 @@ impl ClusterView<'_> {
     /// # Errors
     /// When too few voters have started.
     pub fn may_promote(&self) -> Result<(), RejectReason> {
-        let voters = self.voters().count() + 1;
-        let started = self.voters().filter(|m| is_started(m)).count() + 1;
+        let voters = self.listed_voters().count() + 1;
+        let started = self.listed_voters().filter(|m| is_started(m)).count() + 1;
         if started < quorum(voters) { Err(RejectReason::NotEnoughStarted) } else { Ok(()) }
     }
 }
@@ -130,7 +132,8 @@ mod tests {
 
     fn judge<T>(members: &[Member], connected: &[u64], steady: &[u64], ask: impl FnOnce(&ClusterView<'_>) -> T) -> T {
         let (connected, steady) = (connected.iter().copied().collect(), steady.iter().copied().collect());
-        ask(&ClusterView { own: 1, members, connected: &connected, steady: &steady })
+        let voters = members.iter().filter(|m| !m.learner).map(|m| m.id).collect();
+        ask(&ClusterView { own: 1, members, voters: &voters, connected: &connected, steady: &steady })
     }
 
     /// A lone member grows freely; a larger cluster only when a quorum with the newcomer has started and is connected.
@@ -171,5 +174,14 @@ mod tests {
         assert_eq!(judge(&members(1, &[1]), &[], &[], |s| s.may_promote()), Ok(()));
         assert_eq!(judge(&members(3, &[1]), &[], &[], |s| s.may_promote()), Err(RejectReason::NotEnoughStarted));
         assert_eq!(judge(&members(3, &[1, 2]), &[], &[], |s| s.may_promote()), Ok(()));
+    }
+
+    #[test]
+    fn listed_voter_that_is_a_learner_in_raft_completes_no_quorum() {
+        let (members, connected) = (members(4, &[1, 2, 3, 4]), [2, 4].into());
+        let view = ClusterView { own: 1, members: &members, voters: &[1, 2, 3].into(), connected: &connected, steady: &connected };
+        let rejected = Err(RejectReason::Unhealthy);
+        assert_eq!([1, 2, 3, 4].map(|id| view.may_remove(id)), [rejected, rejected, Ok(()), Ok(())]);
+        assert_eq!(view.may_add(false), rejected);
     }
 }

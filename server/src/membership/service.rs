@@ -16,6 +16,7 @@ use crate::state::{ApplyError, ApplyResult, Shared};
 use crate::types::MemberId;
 use quorate_proto::peer::{ChangeRefusal, ChangeResponse};
 use quorate_proto::state::{Member, MemberChange, MemberChangeKind};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
@@ -100,7 +101,7 @@ impl MembershipService {
                 }
             } else {
                 // Without a leader there is no quorum at the moment; the rules say so sooner than the clock.
-                self.judge(&change, settings.strict)?;
+                self.judge(&change, &node.shared().voters(), settings.strict)?;
                 last = ProposeError::NoLeader;
             }
             tokio::time::sleep(PAUSE).await;
@@ -122,13 +123,14 @@ impl MembershipService {
 
     /// Carries a change out on the leader.
     async fn here(&self, change: MemberChange, strict: bool) -> Result<Vec<Member>, MemberError> {
-        self.judge(&change, strict)?;
+        let voters = self.0.node.shared().voters();
+        self.judge(&change, &voters, strict)?;
         let own = self.0.node.status().member_id;
         if change.kind() == MemberChangeKind::Remove && id_of(&change) == own && hand_over(&self.0.node, &self.0.peers).await {
             return Err(MemberError::NotAgreed(ProposeError::NotLeader));
         }
         let (kind, id) = (change.kind(), id_of(&change));
-        let answer = self.0.node.change_members(change).await.map_err(MemberError::NotAgreed)?;
+        let answer = self.0.node.change_members(change, strict.then_some(voters)).await.map_err(MemberError::NotAgreed)?;
         match answer.result.map_err(MemberError::Refused)? {
             ApplyResult::Members(members) => {
                 tracing::info!(
@@ -143,7 +145,7 @@ impl MembershipService {
         }
     }
 
-    fn judge(&self, change: &MemberChange, strict: bool) -> Result<(), MemberError> {
+    fn judge(&self, change: &MemberChange, voters: &BTreeSet<MemberId>, strict: bool) -> Result<(), MemberError> {
         if !strict {
             return Ok(());
         }
@@ -151,7 +153,7 @@ impl MembershipService {
         let connected = self.0.peers.connected().into_iter().collect();
         let steady = self.0.peers.connected_for(HEALTH_INTERVAL).into_iter().collect();
         let own = self.0.node.status().member_id;
-        let scene = ClusterView { own, members: &members, connected: &connected, steady: &steady };
+        let scene = ClusterView { own, members: &members, voters, connected: &connected, steady: &steady };
         let Err(against) = scene.judge(change) else { return Ok(()) };
         let change = word(change.kind());
         match against {

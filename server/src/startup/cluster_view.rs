@@ -78,7 +78,7 @@ impl ClusterObserver {
                 name: member.name.clone(),
                 peer_urls: member.peer_urls.clone(),
                 client_urls: member.client_urls.clone(),
-                is_learner: member.learner,
+                is_learner: !shared.voters().contains(&member.id),
                 answer,
             }
         });

@@ -4,7 +4,8 @@
 mod relay;
 
 use crash_tests::client::Client;
-use crash_tests::group::{Group, until};
+use crash_tests::group::{self, Group, offline, until};
+use quorate_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
 use relay::{Blocked, Relay};
 use std::io::{Read, Write};
 use std::time::Duration;
@@ -65,4 +66,73 @@ fn timed_out_write_is_retryable_only_if_it_is_never_applied() {
     relay.block(Blocked::Nothing);
     until("a write through the follower", || follower.put("last", 0).ok());
     assert_eq!(follower.count("withdrawn", 0).unwrap().count, 0);
+}
+
+/// Longer than a member must be connected before a membership change counts it.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(7);
+
+fn member_id(group: &Group, at: usize) -> u64 {
+    Client::new(&group.places[at].client).status().unwrap().header.unwrap().member_id
+}
+
+fn remove(url: &str, id: u64) -> Result<(), tonic::Status> {
+    let client = Client::new(url);
+    client.call(ClusterClient::new(client.channel.clone()).member_remove(pb::MemberRemoveRequest { id })).map(drop)
+}
+
+#[test]
+fn voter_that_has_not_caught_up_counts_in_no_quorum() {
+    let (mut group, relays) = relayed(4, Duration::ZERO);
+    bootstrap(&mut group, &relays[..3], &["--election-timeout=2000"]);
+    let leader = group.leader();
+    let url = group.places[leader].client.clone();
+    let client = Client::new(&url);
+    relays[3].block(Blocked::Entries);
+    let added = client.runtime.block_on(group::add(&url, &relays[3].url));
+    group.spawn(3, &[&initial_cluster(&relays), "--initial-cluster-state=existing"], None);
+    group.kill((leader + 1) % 3);
+    std::thread::sleep(HEALTH_INTERVAL);
+
+    let error = remove(&url, member_id(&group, (leader + 2) % 3)).unwrap_err();
+    assert_eq!(error.message(), "etcdserver: unhealthy cluster");
+    client.put("key", 0).unwrap();
+    assert!(http(&url, "GET /status", "").contains("2 of 3 voting members are reachable"));
+    let plain =
+        client.runtime.block_on(async { quorate_client::Client::new(quorate_client::Config::new([url.as_str()])) }).unwrap();
+    let learners = |lister: &quorate_client::Client| -> Vec<u64> {
+        let list = client.runtime.block_on(lister.member_list(pb::MemberListRequest { linearizable: true })).unwrap();
+        list.members.iter().filter(|member| member.is_learner).map(|member| member.id).collect()
+    };
+    assert_eq!((learners(&plain), learners(&plain.raft_roles())), (vec![], vec![added.id]));
+
+    relays[3].block(Blocked::Nothing);
+    until("the new member's vote", || learners(&plain.raft_roles()).is_empty().then_some(()));
+}
+
+#[test]
+fn concurrent_removals_that_are_each_safe_keep_the_quorum_together() {
+    let (mut group, relays) = relayed(4, Duration::from_millis(200));
+    bootstrap(&mut group, &relays, &["--election-timeout=2000"]);
+    let leader = group.leader();
+    group.kill((leader + 1) % 4);
+    std::thread::sleep(HEALTH_INTERVAL);
+    let (url, ids) = (&group.places[leader].client, [2, 3].map(|offset| member_id(&group, (leader + offset) % 4)));
+    let results =
+        std::thread::scope(|scope| ids.map(|id| scope.spawn(move || remove(url, id))).map(|thread| thread.join().unwrap()));
+    assert_eq!(results.iter().flatten().count(), 1, "{results:?}");
+    Client::new(url).put("key", 0).unwrap();
+}
+
+#[test]
+fn recovery_counts_only_the_members_that_could_vote() {
+    let mut group = Group::new(3);
+    group.spawn(0, &["--initial-cluster", &group.list(&[0]), "--strict-reconfig-check=false"], None);
+    group.ready(0);
+    let client = Client::new(&group.places[0].client);
+    for absent in &group.places[1..] {
+        client.runtime.block_on(group::add(&group.places[0].client, &absent.peer));
+    }
+    group.kill(0);
+    let output = offline(&["recover", "--dry-run", "--data-dir", group.dir(0).to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&output.stdout).contains("no acknowledged write is lost"), "{output:?}");
 }

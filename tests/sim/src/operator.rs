@@ -417,12 +417,13 @@ impl Simulation {
         }
         let Some(running) = &self.members[at].running else { return };
         let members = running.node.handle().shared().members();
-        let scene = ClusterView { own, members: &members, connected: &connected, steady: &steady };
+        let voters = running.node.handle().shared().voters();
+        let scene = ClusterView { own, members: &members, voters: &voters, connected: &connected, steady: &steady };
         if self.operator.strict && scene.judge(&change).is_err() {
             return self.tell_operator(number, false);
         }
         let removes_us = change.kind() == MemberChangeKind::Remove && change.member.as_ref().is_some_and(|m| m.id == own);
-        let heir = members.iter().find(|m| !m.learner && m.id != own && connected.contains(&m.id)).map(|m| m.id);
+        let heir = members.iter().find(|m| voters.contains(&m.id) && m.id != own && connected.contains(&m.id)).map(|m| m.id);
         let life = self.members[at].life;
         // A leader that is to go hands leadership over first; now and then nobody takes it.
         if let Some(heir) = heir.filter(|_| removes_us)

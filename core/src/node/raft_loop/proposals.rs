@@ -177,21 +177,23 @@ impl RaftLoop {
     }
 
     /// Takes a change of members to propose, when this member leads; whoever asked looks for the leader when not.
-    pub(super) fn take_change(&mut self, change: MemberChange) {
+    pub(super) fn take_change(&mut self, checked: CheckedChange) {
         let refused = if !self.driver.is_leader() {
             Some(ProposeError::NotLeader)
         } else {
             (self.changes.len() >= MAX_CHANGES).then_some(ProposeError::TooManyRequests)
         };
         match refused {
-            Some(e) => self.inner.ports.answer([(change.sequence, Reply::NotProposed(e))]),
-            None => self.changes.push_back(change),
+            Some(e) => self.inner.ports.answer([(checked.change.sequence, Reply::NotProposed(e))]),
+            None => self.changes.push_back(checked),
         }
     }
 
     /// Proposes a change; false when it must wait, since another one is under way.
-    pub(super) fn propose_change(&mut self, change: &MemberChange) -> bool {
-        if !self.driver.is_leader() {
+    pub(super) fn propose_change(&mut self, CheckedChange { change, voters }: &CheckedChange) -> bool {
+        let is_check_stale =
+            voters.as_ref().is_some_and(|voters| **voters != self.driver.conf_state().voters.into_iter().collect());
+        if !self.driver.is_leader() || is_check_stale {
             self.inner.ports.answer([(change.sequence, Reply::NotProposed(ProposeError::NotLeader))]);
             return true;
         }
@@ -251,11 +253,8 @@ impl RaftLoop {
         let Some(id) = self.driver.conf_state().learners.into_iter().find(|id| self.is_to_vote(*id)) else { return };
         if let Some(member) = self.inner.shared.members().iter().find(|m| m.id == id) {
             tracing::info!(member_id = format!("{id:016x}"), "promoted a learner that has caught up to a voting member");
-            self.changes.push_back(MemberChange {
-                kind: MemberChangeKind::Update.into(),
-                member: Some(member.clone()),
-                ..Default::default()
-            });
+            let change = MemberChange { kind: MemberChangeKind::Update.into(), member: Some(member.clone()), ..Default::default() };
+            self.changes.push_back(CheckedChange { change, voters: None });
         }
     }
 

@@ -4,7 +4,8 @@ use tonic::Request;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
 /// What of a request's metadata goes on to the members.
-const PASSED: [&str; 6] = ["token", "authorization", "hasleader", "client-api-version", "grpc-timeout", "quorate-repeatable"];
+const PASSED: [&str; 7] =
+    ["token", "authorization", "hasleader", "client-api-version", "grpc-timeout", "quorate-repeatable", "quorate-raft-roles"];
 
 /// The token a request came with, under its name; none for those who did not sign in.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
