@@ -99,6 +99,7 @@ impl ClusterProbe {
 /// The members of one cluster as they can be reached at this moment.
 pub struct Members {
     clients: Vec<(MemberAddress, Client)>,
+    change_timeout: Duration,
 }
 
 /// What came of asking for a promotion.
@@ -111,14 +112,14 @@ pub enum Promotion {
 }
 
 impl Members {
-    /// Prepares connections; none is opened yet.
-    pub fn new(targets: Vec<MemberAddress>, identity: Option<&Identity>) -> Result<Self, Error> {
+    /// Prepares connections; none is opened yet. `extra_time` extends their timeouts.
+    pub fn new(targets: Vec<MemberAddress>, identity: Option<&Identity>, extra_time: Duration) -> Result<Self, Error> {
         let mut clients = Vec::with_capacity(targets.len());
         for target in targets {
-            let client = connect(std::slice::from_ref(&target), identity)?;
+            let client = connect(std::slice::from_ref(&target), identity, extra_time)?;
             clients.push((target, client));
         }
-        Ok(Self { clients })
+        Ok(Self { clients, change_timeout: CHANGE_PATIENCE + extra_time })
     }
 
     /// There is nobody to ask.
@@ -205,7 +206,7 @@ impl Members {
     /// When nobody does.
     pub fn leader(&self, survey: &ClusterProbe) -> Result<Client, Error> {
         let first = self.answering(survey).into_iter().next().ok_or_else(|| Error::Connect("no member answers".into()));
-        Ok(first?.1.timeout(Some(CHANGE_PATIENCE)))
+        Ok(first?.1.timeout(Some(self.change_timeout)))
     }
 
     /// Adds a learner, unless there is a member of this peer URL.
@@ -290,7 +291,7 @@ impl Members {
     {
         let mut last = Error::Connect("no member answers".into());
         for (_, client) in self.answering(survey) {
-            match send(client.timeout(Some(CHANGE_PATIENCE))).await {
+            match send(client.timeout(Some(self.change_timeout))).await {
                 Err(error @ Error::Connect(_)) => last = error,
                 other => return other,
             }
@@ -300,18 +301,19 @@ impl Members {
 }
 
 /// A client of these members, which moves on to the next when one does not answer. Their certificates are valid for each other's names. No
-/// connection is opened yet.
+/// connection is opened yet. `extra_time` extends the timeouts.
 ///
 /// # Errors
 /// When the identity cannot be used, or there is no member.
-pub fn connect(targets: &[MemberAddress], identity: Option<&Identity>) -> Result<Client, Error> {
+pub fn connect(targets: &[MemberAddress], identity: Option<&Identity>, extra_time: Duration) -> Result<Client, Error> {
     let scheme = if identity.is_some() { "https" } else { "http" };
     let url = |target: &MemberAddress| match target.ip {
         IpAddr::V4(ip) => format!("{scheme}://{ip}:2379"),
         IpAddr::V6(ip) => format!("{scheme}://[{ip}]:2379"),
     };
     let mut config = Config::new(targets.iter().map(url));
-    config.timeout = Some(PATIENCE);
+    config.timeout = Some(PATIENCE + extra_time);
+    config.dial_timeout += extra_time;
     config.tls = identity.map(|identity| TlsConfig {
         authorities: Some(Pem::Text(identity.authorities.clone())),
         identity: Some((Pem::Text(identity.certificate.clone()), Pem::Text(identity.key.clone()))),

@@ -249,7 +249,8 @@ async fn contact(context: &ReconcileContext, namespace: &str, name: &str) -> Res
     if targets.is_empty() {
         return Ok(Contact::Closed(Finding::lacks(Reason::PodsNotReady, format!("no member of cluster {name} runs"))));
     }
-    let client = member_client::connect(&targets, identity.as_ref())?.timeout(Some(CHANGE_PATIENCE));
+    let extra_time = cluster.extra_election_time();
+    let client = member_client::connect(&targets, identity.as_ref(), extra_time)?.timeout(Some(CHANGE_PATIENCE + extra_time));
     Ok(Contact::Open(Box::new(Store { client, cluster, id, identity })))
 }
 

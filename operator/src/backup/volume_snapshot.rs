@@ -99,7 +99,7 @@ pub(super) async fn take(
     let Some(target) = targets.into_iter().find(|target| target.slot == *slot) else {
         return Ok(Outcome::Waits(format!("member {slot} is not running")));
     };
-    let member = connect(&[target], identity.as_ref())?;
+    let member = connect(&[target], identity.as_ref(), cluster.extra_election_time())?;
     // Answered once the member has applied, and so has in its log, all that was acknowledged before.
     let read = pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), limit: 1, keys_only: true, ..Default::default() };
     let header = member.range(read).await?.header.unwrap_or_default();

@@ -270,7 +270,7 @@ async fn observe_plan_act(
 
     let from_volumes = cluster.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes);
     let (template, _) = build::hashes(&cluster);
-    let members = Members::new(objects.targets(&cluster), identity.as_ref())?;
+    let members = Members::new(objects.targets(&cluster), identity.as_ref(), cluster.extra_election_time())?;
     // Who asks costs a page of figures: only where somebody wants to know.
     let maintained = &cluster.spec.maintenance;
     let asked = requests::read(client, &cluster, &old).await?;

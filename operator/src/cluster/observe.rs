@@ -352,6 +352,7 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
             automatic_repair: spec.repair.mode == RepairMode::Auto,
             repair_after: spec.repair.after_seconds,
             spare_member: spec.storage.spare_member != Some(false),
+            extra_election_time: spec.config.extra_election_seconds(),
             delete_scaled_volumes: spec.storage.when_scaled == VolumePolicy::Delete,
         },
         formed,

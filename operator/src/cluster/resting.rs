@@ -103,7 +103,8 @@ impl RestingClusters {
     pub async fn lasts(&self, namespace: &str, name: &str) -> bool {
         let asked = self.with(namespace, name, |entry| {
             let (until, rest, seen) = entry.rest.as_ref()?;
-            let members = Members::new(rest.targets.clone(), rest.identity.as_ref()).ok()?;
+            // A timeout only causes a full reconcile, which waits longer.
+            let members = Members::new(rest.targets.clone(), rest.identity.as_ref(), Duration::ZERO).ok()?;
             (Instant::now() < *until).then(|| (members, rest.store, seen.clone(), entry.changes))
         });
         let Some((members, store, seen, changes)) = asked else { return false };

@@ -351,7 +351,9 @@ fn stalled(status: &ClusterStatus, seen: &StatusInput<'_>, quorum: &ConditionUpd
         (Some(blocked), ..) => because(blocked.reason.into(), &with_object_names(&blocked.message, seen.cluster)),
         (_, Some((reason, message)), _) => because((*reason).into(), message),
         (.., Some(failure)) if failure.needs_action => finding("Stalled", true, Reason::MemberNotStarting, failure.message.clone()),
-        _ if quorum::locked_out_for(status, seen) >= LOCKED_OUT_AFTER || quorum::lost_for(status, seen, quorum) >= LOST_AFTER => {
+        _ if quorum::locked_out_for(status, seen) >= LOCKED_OUT_AFTER
+            || quorum::lost_for(status, seen, quorum) >= LOST_AFTER + seen.observed.wish.extra_election_time =>
+        {
             because(quorum.reason, &quorum.message)
         }
         _ if slow(seen) => because(

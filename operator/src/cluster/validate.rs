@@ -191,6 +191,11 @@ pub fn version_of(image: &str) -> String {
 }
 
 impl ValidatedCluster {
+    /// Returns [`crate::crd::cluster::ConfigSpec::extra_election_seconds`] as a duration.
+    pub fn extra_election_time(&self) -> std::time::Duration {
+        std::time::Duration::from_secs(self.spec.config.extra_election_seconds().unsigned_abs())
+    }
+
     /// The image that is wanted where pods get `running` now. A spec that names no version, tag or digest keeps the one that it has,
     /// whatever a newer operator comes with; it may name another repository for it.
     pub fn kept_image(&self, running: &str) -> String {

@@ -91,6 +91,8 @@ pub struct DesiredState {
     pub delete_scaled_volumes: bool,
     /// A change of the storage class uses a spare member.
     pub spare_member: bool,
+    /// How much longer an election can take than with the default election timeout.
+    pub extra_election_time: Seconds,
 }
 
 impl Default for DesiredState {
@@ -105,6 +107,7 @@ impl Default for DesiredState {
             repair_after: 300,
             delete_scaled_volumes: true,
             spare_member: true,
+            extra_election_time: 0,
         }
     }
 }

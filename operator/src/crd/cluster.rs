@@ -471,6 +471,14 @@ pub struct ConfigSpec {
     pub extra_args: Vec<String>,
 }
 
+impl ConfigSpec {
+    /// Returns how much longer an election can take than with the default timeout of 1 s. Members wait
+    /// for up to two timeouts. The operator adds this to every wait that depends on a quorum.
+    pub fn extra_election_seconds(&self) -> i64 {
+        (2 * i64::from(self.election_timeout.unwrap_or(0)) / 1000 - 2).max(0)
+    }
+}
+
 /// Compaction by the server itself.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]

@@ -26,7 +26,7 @@ use entry::auth::Op;
 
 /// Letters in the secret part of a simple token, as in etcd: some 91 bits.
 const SECRET: usize = 16;
-/// How long a young cluster's feature level is awaited, which rises once every member has said that it knows it.
+/// The minimum wait for a new cluster's feature level, which rises once every member has said that it knows it.
 const YOUNG: Duration = Duration::from_secs(3);
 
 /// The service.
@@ -223,7 +223,7 @@ async fn change(ctx: &ApiContext, caller: Caller, op: Op) -> Result<pb::Response
 async fn known_to_all(ctx: &ApiContext) -> Result<(), ApiError> {
     let began = Instant::now();
     while ctx.context.shared.feature_level() < AUTH_LEVEL {
-        if began.elapsed() > YOUNG {
+        if began.elapsed() > YOUNG.max(3 * ctx.limits.election_timeout) {
             return Err(ApiError::NotCapable);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -16,7 +16,7 @@ use crate::quota_protection::COMPACTION_KEY;
 const MAX_GROWTH_BYTES: usize = 4096;
 /// The stored size of each put's key is read on the connection's thread. Kubernetes writes one key at a time.
 const MAX_PUTS: usize = 8;
-/// How long a write waits for the leader's compaction to free space.
+/// How long a write waits for a compaction to free space, unless the election timeout is longer.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -104,7 +104,7 @@ impl ApiContext {
         }
         let (limit, began) = (lowest.limit(quota), Instant::now());
         while store.quota_usage().saturating_add(cost) >= limit {
-            if began.elapsed() >= MAX_WAIT && !self.is_full.swap(true, Ordering::Relaxed) {
+            if began.elapsed() >= MAX_WAIT.max(self.limits.election_timeout) && !self.is_full.swap(true, Ordering::Relaxed) {
                 tracing::warn!(usage = store.quota_usage(), quota, "the store is at its quota; rejecting writes that add data");
             }
             if self.is_full.load(Ordering::Relaxed) {

@@ -229,19 +229,17 @@ pub fn plan_of_ticket(ticket: &BootstrapConfig, config: &Config) -> Result<Boots
 
 // === asking ===
 
-/// How long one listed member may take to answer.
-const ANSWER: Duration = Duration::from_secs(1);
 /// Pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(100);
 /// A wait is told of at most this often.
 const TELL: Duration = Duration::from_secs(3);
-/// A refusal must hold for this long: a member that lags may give an old list.
+/// A refusal must hold for at least this long: a member that lags may give an old list.
 const SURE: Duration = Duration::from_secs(2);
 
 async fn ask(dial: &Arc<dyn Dial>, name: &str, urls: &[String], boot: u64) -> PeerProbe {
     let mut reason = format!("{name} has no address");
     for url in urls {
-        match ask_members(dial, url, 0, 0, ANSWER).await {
+        match ask_members(dial, url, 0, 0, dial.query_timeout()).await {
             Ok(answer) if answer.empty && answer.boot == boot => {
                 return PeerProbe::Silent(format!("{name} at {url} is this member itself"));
             }
@@ -256,7 +254,7 @@ async fn ask(dial: &Arc<dyn Dial>, name: &str, urls: &[String], boot: u64) -> Pe
                 };
             }
             Ok(_) => reason = format!("{name} at {url} does not report its cluster id"),
-            Err(_) if is_etcd(dial, url, ANSWER).await => {
+            Err(_) if is_etcd(dial, url, dial.query_timeout()).await => {
                 return PeerProbe::Etcd(format!("{name} at {url} is an etcd: {MIXED_CLUSTER}"));
             }
             Err(status) => reason = format!("{name} at {url}: {}", status.message()),
@@ -299,7 +297,7 @@ pub async fn pass(
         let why = match verdict {
             BootstrapDecision::Become(founding) => return Ok(founding),
             BootstrapDecision::Refuse(why) => {
-                if refused.get_or_insert_with(Instant::now).elapsed() >= SURE {
+                if refused.get_or_insert_with(Instant::now).elapsed() >= SURE.max(dial.query_timeout()) {
                     return Err(why);
                 }
                 why

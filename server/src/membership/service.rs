@@ -46,7 +46,7 @@ struct Inner {
 
 /// Pause before the leader is looked for again.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long the answer waits for this member to apply what the leader has.
+/// The minimum time that a response waits for this member to apply what the leader has.
 const CATCH_UP: Duration = Duration::from_secs(2);
 
 /// Gives leadership to the connected voter with the highest priority that has caught up; false when none took it. Nobody may write while one that is not connected, or has
@@ -114,7 +114,7 @@ impl MembershipService {
     async fn answered(&self, change: &MemberChange, answer: ChangeResponse) -> Result<Vec<Member>, MemberError> {
         refusal_to_error(answer.refusal())?;
         let removes_us = change.kind() == MemberChangeKind::Remove && id_of(change) == self.0.node.status().member_id;
-        let until = Instant::now() + CATCH_UP;
+        let until = Instant::now() + CATCH_UP.max(self.0.settings.timeout / 4);
         while !removes_us && self.0.node.status().applied_index < answer.applied && Instant::now() < until {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }

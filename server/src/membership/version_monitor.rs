@@ -91,14 +91,12 @@ pub fn steps(scene: &VersionView<'_>) -> Option<VersionDecision> {
     (least > scene.level).then_some(VersionDecision::Level(least))
 }
 
-/// How long one member may take to answer.
-const ANSWER: Duration = Duration::from_secs(1);
 /// Pause between two looks.
 const LOOK: Duration = Duration::from_millis(500);
 
 async fn ask(dial: &Arc<dyn Dial>, cluster: u64, own: u64, member: Member) -> Option<MemberVersion> {
     for url in &member.peer_urls {
-        if let Ok(answer) = ask_members(dial, url, cluster, own, ANSWER).await
+        if let Ok(answer) = ask_members(dial, url, cluster, own, dial.query_timeout()).await
             && !answer.empty
         {
             return Some(MemberVersion { feature_level: answer.feature_level, version: answer.version, build: answer.build });

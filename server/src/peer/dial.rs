@@ -23,6 +23,11 @@ pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn PeerStream>>> 
 pub trait Dial: Send + Sync + 'static {
     /// Connects to `url`, handshake included. Bounds its own time.
     fn dial(&self, url: &str) -> Dialing;
+
+    /// Returns how long connecting and one short request may take together.
+    fn query_timeout(&self) -> Duration {
+        Duration::from_secs(1)
+    }
 }
 
 /// Dials without encryption; an https URL is refused.

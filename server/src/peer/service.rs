@@ -33,7 +33,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-/// A line says whose it is within this time.
+/// A peer identifies itself within this time, or within the election timeout if that is longer.
 const GREETING: Duration = Duration::from_secs(5);
 /// What came is acknowledged at most this often. A sender only measures round trips by it: raft answers for its messages itself.
 const ACK_PAUSE: Duration = Duration::from_millis(250);
@@ -95,7 +95,7 @@ impl Service {
     /// Serves a line to its end, or until a newer one of the same sender takes over.
     /// Until the sender has identified itself, `memory` may also end the line.
     pub(super) async fn receive(&self, kind: ChannelKind, mut line: FramedStream, memory: Option<Arc<ConnectionAccount>>) {
-        let Some(hello) = read_hello(&mut line, memory).await else {
+        let Some(hello) = read_hello(&mut line, GREETING.max(self.inner.election), memory).await else {
             tracing::debug!(channel = kind.name(), "closed a peer connection that did not identify itself");
             return;
         };
@@ -149,8 +149,8 @@ impl Service {
     }
 }
 
-async fn read_hello(line: &mut FramedStream, memory: Option<Arc<ConnectionAccount>>) -> Option<Envelope> {
-    let hello = async { tokio::time::timeout(GREETING, line.next()).await.ok()?.ok()? };
+async fn read_hello(line: &mut FramedStream, timeout: Duration, memory: Option<Arc<ConnectionAccount>>) -> Option<Envelope> {
+    let hello = async { tokio::time::timeout(timeout, line.next()).await.ok()?.ok()? };
     let Some(memory) = memory else { return hello.await };
     let hello = async {
         tokio::select! {
@@ -252,7 +252,7 @@ impl Peer for Service {
         let node = self.node()?.clone();
         let mut inbound = request.into_inner();
         let late = |_| Status::deadline_exceeded("the stream did not announce its snapshot");
-        let first = tokio::time::timeout(GREETING, inbound.message()).await.map_err(late)??;
+        let first = tokio::time::timeout(GREETING.max(self.inner.election), inbound.message()).await.map_err(late)??;
         let offer = first.and_then(|c| c.offer).ok_or_else(|| Status::invalid_argument("a snapshot must begin with an offer"))?;
         self.check_caller(offer.cluster, offer.from)?;
         self.check_to(offer.to)?;

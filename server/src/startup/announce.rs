@@ -22,7 +22,7 @@ pub(crate) fn notify_ready() {
     }
 }
 
-/// How long one attempt to publish the member may take.
+/// How long one attempt to publish the member may take, unless the election timeout is longer.
 const PUBLISH: Duration = Duration::from_secs(1);
 
 /// Tells the cluster this member's name and where clients find it, until it is heard.
@@ -38,7 +38,8 @@ pub(super) async fn publish(node: &NodeHandle, config: &Config) {
         let attributes = entry::MemberAttributes { member, name: name.clone(), client_urls: client_urls.clone() };
         let proposed = node.propose(Command { op: Some(Op::MemberAttributes(attributes)) });
         // A proposal that met no connection to the leader is lost; saying the same twice does no harm.
-        let proposed = tokio::time::timeout(PUBLISH, proposed).await.unwrap_or(Err(ProposeError::TimedOut));
+        let proposed =
+            tokio::time::timeout(PUBLISH.max(config.election_timeout), proposed).await.unwrap_or(Err(ProposeError::TimedOut));
         match proposed {
             Ok(_) => tracing::info!(member_id = format!("{member:016x}"), name, "published local member to cluster through raft"),
             Err(ProposeError::Stopped) => return,

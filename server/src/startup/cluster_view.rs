@@ -18,8 +18,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
-/// How long the other members may take to answer.
-const ANSWER: Duration = Duration::from_secs(1);
 /// The same view is shown for so long: whoever loads the page again and again costs the others nothing.
 const FRESH: Duration = Duration::from_secs(1);
 /// Slow calls of so long ago are shown.
@@ -118,8 +116,10 @@ impl ClusterObserver {
     /// Asks at all addresses at once: the first one may be of a network that this member cannot reach.
     async fn ask(&self, member: &Member) -> Result<MemberAnswer, String> {
         let own = self.node.status();
-        let asked =
-            member.peer_urls.iter().map(|url| Box::pin(peer::ask_members(&self.dial, url, own.cluster_id, own.member_id, ANSWER)));
+        let asked = member
+            .peer_urls
+            .iter()
+            .map(|url| Box::pin(peer::ask_members(&self.dial, url, own.cluster_id, own.member_id, self.dial.query_timeout())));
         if asked.len() == 0 {
             return Err("it has no address".into());
         }

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 /// KeyValue bytes in one command, give or take one.
 const PORTION: usize = 1 << 20;
-/// How long a command is tried again while the cluster has no leader.
+/// The minimum time for which a command is retried while the cluster has no leader.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Pause between two tries.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -117,7 +117,7 @@ impl Inner {
 
     /// Has a command carried out. Each may be repeated: an answer that is lost does no harm.
     async fn propose(&self, op: import::Op) -> Result<(), ImportError> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + PATIENCE.max(2 * self.node.request_timeout());
         loop {
             let op = entry::command::Op::Import(entry::Import { op: Some(op.clone()) });
             match self.node.propose(Command { op: Some(op) }).await {

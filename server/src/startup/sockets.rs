@@ -30,7 +30,8 @@ impl Sockets {
             Some(server) => Some(ClientTls::load(server.settings().clone()).map_err(|e| ExitError::new(1, e))?),
             None => None,
         };
-        let dial: Arc<dyn Dial> = Arc::new(tls::PeerDial { tls: dial_tls, from: tls::local_address(config) });
+        let dial: Arc<dyn Dial> =
+            Arc::new(tls::PeerDial { tls: dial_tls, from: tls::local_address(config), election_timeout: config.election_timeout });
         let (metrics, http) = (bind(&config.listen_metrics_urls)?, bind(&config.listen_client_http_urls)?);
         Ok(Self { client, http, metrics, peer, client_tls, peer_tls, dial })
     }

@@ -6,6 +6,7 @@ use crate::net::{Address, ClientTls, ServerTls, TlsDialer, tls};
 use crate::peer::{Dial, PeerStream};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) fn server_tls(
     config: &Config,
@@ -70,6 +71,7 @@ pub(super) struct PeerDial {
     pub tls: Option<Arc<ClientTls>>,
     /// The address of ours that peers are dialed from.
     pub from: Option<IpAddr>,
+    pub election_timeout: Duration,
 }
 
 /// The first address among our peer URLs that other hosts can reach, when the gate SetMemberLocalAddr asks to dial from there.
@@ -82,11 +84,16 @@ pub(super) fn local_address(config: &Config) -> Option<IpAddr> {
 
 impl Dial for PeerDial {
     fn dial(&self, url: &str) -> crate::peer::Dialing {
-        let (url, tls, from) = (url.to_string(), self.tls.clone(), self.from);
+        let (url, tls, from, timeout) = (url.to_string(), self.tls.clone(), self.from, self.query_timeout());
         Box::pin(async move {
             let address = Address::parse(&url).map_err(std::io::Error::other)?;
             let dialer = TlsDialer::new(&address, tls, Arc::default()).map_err(std::io::Error::other)?.from(from);
-            Ok(Box::new(dialer.dial().await?.into_inner()) as Box<dyn PeerStream>)
+            Ok(Box::new(dialer.with_min_timeout(timeout).dial().await?.into_inner()) as Box<dyn PeerStream>)
         })
+    }
+
+    fn query_timeout(&self) -> Duration {
+        // A query over TLS takes up to four round trips.
+        (2 * self.election_timeout).max(Duration::from_secs(1))
     }
 }

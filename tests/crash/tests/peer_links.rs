@@ -5,7 +5,7 @@ mod relay;
 
 use crash_tests::client::Client;
 use crash_tests::group::{self, Group, offline, until};
-use quorate_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
+use quorate_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient, lease_client::LeaseClient};
 use relay::{Blocked, Relay};
 use std::io::{Read, Write};
 use std::time::Duration;
@@ -135,4 +135,20 @@ fn recovery_counts_only_the_members_that_could_vote() {
     group.kill(0);
     let output = offline(&["recover", "--dry-run", "--data-dir", group.dir(0).to_str().unwrap()]);
     assert!(String::from_utf8_lossy(&output.stdout).contains("no acknowledged write is lost"), "{output:?}");
+}
+
+#[test]
+fn cluster_forms_and_serves_on_slow_links_that_its_election_timeout_allows() {
+    let (mut group, relays) = relayed(3, Duration::from_millis(700));
+    bootstrap(&mut group, &relays, &["--election-timeout=5000"]);
+    for place in &group.places {
+        let client = Client::new(&place.client);
+        let mut leases = LeaseClient::new(client.channel.clone());
+        let id = client.call(leases.lease_grant(pb::LeaseGrantRequest { id: 0, ttl: 600 })).unwrap().id;
+        client.put(&place.name, id).unwrap();
+        assert_eq!(client.count(&place.name, 0).unwrap().count, 1);
+        let mut renewals = client.call(leases.lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id }))).unwrap();
+        assert_eq!(client.runtime.block_on(renewals.message()).unwrap().unwrap().ttl, 600);
+    }
+    until("the common feature level", || (0..3).find(|at| group.log(*at).contains("raised the feature level")));
 }

@@ -168,6 +168,7 @@ pub struct Member {
     /// Its disk takes this many times as long.
     pub slow_disk: u64,
     pub leader_priority: i32,
+    pub election_timeout: Time,
     /// A bit that was flipped and must be flipped back before the member can start.
     pub flipped: Option<(std::path::PathBuf, u64, u8)>,
     /// A row that was damaged: its key, and its value since.
@@ -254,6 +255,7 @@ impl Member {
             deferred: Vec::new(),
             slow_disk: 1,
             leader_priority: 0,
+            election_timeout: ELECTION,
             flipped: None,
             damaged: None,
             digest_flipped: false,
@@ -300,7 +302,12 @@ impl Member {
         let lease_checkpoints = !self.seed.wrapping_add(u64::from(self.life)).is_multiple_of(3);
         let node = SteppedNode::start(
             &self.disk,
-            &SteppedSettings { lease_checkpoints, thresholds, ..settings() },
+            &SteppedSettings {
+                lease_checkpoints,
+                thresholds,
+                election: Duration::from_micros(self.election_timeout),
+                ..settings()
+            },
             Identity { cluster: CLUSTER, member: self.id },
             Incarnation { number: self.life, seed: self.seed.wrapping_add(u64::from(self.life) << 20) | 1 },
             Clock::manual(self.clock.clone()),

@@ -75,6 +75,8 @@ pub struct Net {
     cut: Vec<bool>,
     /// Extra delay of each direction.
     slow: Vec<Time>,
+    /// The one-way delay of every link. It is not a fault and does not heal.
+    pub latency: Time,
     /// Messages in a thousand that are lost, doubled, swapped.
     pub rough: (u64, u64, u64),
     /// A transfer of a snapshot is under way.
@@ -101,6 +103,7 @@ impl Net {
             linked: vec![false; pairs],
             cut: vec![false; pairs],
             slow: vec![0; pairs],
+            latency: 0,
             rough: (0, 0, 0),
             sending: vec![false; pairs],
             reported: vec![0; pairs],

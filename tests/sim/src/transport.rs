@@ -15,7 +15,7 @@ impl Simulation {
         let extra = self.net.slow(from, to);
         let extra = if extra > 0 { self.chance.between(extra / 2, extra) } else { 0 };
         let base = if self.chance.rarely(10) { self.chance.between(2 * MS, 30 * MS) } else { self.chance.between(150, 900) };
-        base + extra
+        base + extra + self.net.latency
     }
 
     pub fn send(&mut self, from: usize, life: u32, message: Message) {

@@ -2,7 +2,8 @@
 
 use sim::Settings;
 use sim::check::{self, Seen};
-use sim::simulation::{SECOND, Simulation};
+use sim::ops::Response;
+use sim::simulation::{MS, SECOND, Simulation};
 
 fn cluster(seed: u64, members: usize, seconds: u64) -> Simulation {
     quorate::env::abort::unwind_here();
@@ -35,4 +36,36 @@ fn retried_writes_are_applied_once_through_a_flapping_member() {
         retries += sim.retries;
     }
     assert!(retries > 0);
+}
+
+#[test]
+fn every_member_serves_reads_and_writes_under_constant_high_latency() {
+    // In the last two cases, a ReadIndex request is repeated before its response arrives.
+    for (members, round_trip, election_timeout) in
+        [(5, 350, 3500), (3, 700, 5000), (5, 2000, 20_000), (5, 350, 1000), (5, 1500, 5000)]
+    {
+        for seed in 1..=3 {
+            let (case, election_timeout) = (format!("{members} members, {round_trip} ms, seed {seed}"), election_timeout * MS);
+            let mut sim = cluster(seed, members, 0);
+            sim.net.latency = round_trip * MS / 2;
+            for at in 0..members {
+                sim.members[at].election_timeout = election_timeout;
+                sim.start(at);
+            }
+            sim.run_until(20 * election_timeout);
+            let (leader, elections) = (sim.leader().expect(&case), sim.leaders.len());
+            let mut can_renew_leases = false;
+            for _ in 0..40 {
+                sim.begin_probes();
+                sim.run_until(sim.now + election_timeout / 5);
+                can_renew_leases |=
+                    matches!(sim.members[leader].running.as_ref().unwrap().node.handle().try_renew(&[]), Ok(Some(_)));
+            }
+            sim.run_until(sim.now + 5 * election_timeout);
+            let served =
+                sim.operations.iter().filter(|operation| matches!(operation.told, Response::Answer(_) | Response::Read(_)));
+            assert_eq!((served.count(), sim.leaders.len(), can_renew_leases), (40 * 2 * members, elections, true), "{case}");
+            assert_no_violation(&sim);
+        }
+    }
 }

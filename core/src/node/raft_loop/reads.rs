@@ -5,13 +5,13 @@
 
 use super::*;
 
-/// A read round that got no answer is asked again, under a new context.
-const READ_RETRY: Duration = Duration::from_millis(500);
-
+/// The ReadIndex requests for one group of readers. Each was sent after the readers arrived, so the
+/// response to any of them serves the readers.
 pub(super) struct ReadIndexRequest {
-    pub(super) context: u64,
-    /// By the member's clock.
-    pub(super) asked: Duration,
+    /// The requests have the contexts from this one to [`RaftLoop::next_context`].
+    first_context: u64,
+    first_sent: Duration,
+    last_sent: Duration,
     pub(super) readers: Vec<(Duration, u64)>,
 }
 
@@ -54,23 +54,31 @@ impl RaftLoop {
         self.next_context += 1;
         let readers = std::mem::take(&mut self.readers);
         self.driver.read_index(self.next_context.to_be_bytes().to_vec(), readers.len());
-        self.round = Some(ReadIndexRequest { context: self.next_context, asked: self.inner.time.now(), readers });
+        let now = self.inner.time.now();
+        self.round = Some(ReadIndexRequest { first_context: self.next_context, first_sent: now, last_sent: now, readers });
     }
 
+    /// Repeats a request that has had no response for half an election timeout. The repetition has a new
+    /// context, because a delayed heartbeat response for the old one could confirm a later round.
     pub(super) fn retry_reads(&mut self, now: Duration) {
-        let late = self.round.as_ref().is_some_and(|r| now.saturating_sub(r.asked) >= READ_RETRY);
-        if late && !mutation::is(Mutation::LostRound) {
-            let round = self.round.take().expect("checked");
-            self.readers.splice(0..0, round.readers);
+        let limits = self.inner.limits;
+        let is_due = |round: &mut ReadIndexRequest| {
+            now.saturating_sub(round.last_sent) >= limits.election / 2 && !mutation::is(Mutation::LostRound)
+        };
+        let Some(mut round) = self.round.take_if(is_due) else { return };
+        round.readers.retain(|(arrived, _)| now.saturating_sub(*arrived) < limits.timeout);
+        if !round.readers.is_empty() {
+            self.next_context += 1;
+            self.driver.read_index(self.next_context.to_be_bytes().to_vec(), round.readers.len());
+            self.round = Some(ReadIndexRequest { last_sent: now, ..round });
         }
     }
 
     pub(super) fn answer_rounds(&mut self, reads: Vec<(Vec<u8>, u64)>) {
         for (context, index) in reads {
-            let mine = self.round.as_ref().is_some_and(|r| r.context.to_be_bytes().as_slice() == context);
-            if mine {
-                let round = self.round.take().expect("checked");
-                self.led(round.asked);
+            let Ok(context) = context.try_into().map(u64::from_be_bytes) else { continue };
+            if let Some(round) = self.round.take_if(|round| (round.first_context..=self.next_context).contains(&context)) {
+                self.led(round.first_sent);
                 self.answered.push((index, round.readers.into_iter().map(|(_, sequence)| sequence).collect()));
             }
         }

@@ -90,6 +90,8 @@ fn container(cluster: &ValidatedCluster) -> Value {
     container["startupProbe"] = probe("/livez", 2, 1800);
     container["livenessProbe"] = probe("/livez", 15, 8);
     container["readinessProbe"] = probe("/readyz", 5, 2);
+    // /readyz makes a linearizable read, which takes several round trips between the members.
+    container["readinessProbe"]["timeoutSeconds"] = json!((spec.config.election_timeout.unwrap_or(0) / 1000).max(5));
     if let Some(policy) = spec.image.pull_policy {
         container["imagePullPolicy"] = json!(policy);
     }

@@ -57,7 +57,7 @@ fn restart_broken(observed: &ClusterView, set: &StatefulSetState, members: &[Mem
     let healthy = |slot: Ordinal| members.iter().any(|member| member.slot == Some(slot) && member.healthy);
     let pods = (0..set.replicas).filter_map(|slot| Some((slot, observed.pod(slot)?)));
     let hopeless = pods.filter(|(slot, pod)| {
-        let broken = !pod.running || observed.now - pod.since >= patience;
+        let broken = !pod.running || observed.now - pod.since >= patience.saturating_add(observed.wish.extra_election_time);
         !pod.current && !pod.ready && !pod.terminating && pod.node_off.is_none() && broken && !healthy(*slot)
     });
     // One that never ran, such as one that cannot be placed, shows least of whether the new form is any good.

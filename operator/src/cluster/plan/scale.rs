@@ -71,7 +71,7 @@ const WAKE_WITHIN: i64 = 120;
 /// They have been started a moment ago.
 pub(super) fn waking(observed: &ClusterView) -> Option<Decision> {
     let operation = observed.operation.as_ref().filter(|operation| operation.kind == Kind::Wake)?;
-    (observed.now - operation.started < WAKE_WITHIN)
+    (observed.now - operation.started < WAKE_WITHIN + observed.wish.extra_election_time)
         .then(|| Decision::wait(Kind::Wake, operation.slot, StepId::WaitForQuorum, "wait for the members to elect a leader again"))
 }
 

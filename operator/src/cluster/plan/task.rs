@@ -52,7 +52,7 @@ pub(super) fn begin(observed: &ClusterView, request: &TaskRequest) -> Option<Pla
     };
     // Two looks that agree, and for a lost quorum some time between them.
     let seen = Decision::wait(kind, Some(slot), StepId::Begin, text);
-    let patience = if purpose == TaskPurpose::RecoverQuorum { LOST_FOR } else { 0 };
+    let patience = if purpose == TaskPurpose::RecoverQuorum { LOST_FOR + observed.wish.extra_election_time } else { 0 };
     if seen.lasts(observed).is_none_or(|seconds| seconds < patience) {
         return Some(journal(observed, seen));
     }

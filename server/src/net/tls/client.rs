@@ -92,6 +92,7 @@ pub struct TlsDialer {
     tls: Option<Arc<ClientTls>>,
     counts: Arc<ByteCounts>,
     from: Option<IpAddr>,
+    timeout: Duration,
 }
 
 /// A dialed stream, encrypted or not, counted.
@@ -107,7 +108,7 @@ impl TlsDialer {
         if address.tls && tls.is_none() {
             return Err(TlsError::Rules(format!("{address} needs TLS, but no certificate or CA is configured for it")));
         }
-        Ok(Self { place: address.place.clone(), tls: tls.filter(|_| address.tls), counts, from: None })
+        Ok(Self { place: address.place.clone(), tls: tls.filter(|_| address.tls), counts, from: None, timeout: DIAL_TIMEOUT })
     }
 
     /// Connects from this address of ours, which the other side may look for in our certificate; `None` lets the kernel choose.
@@ -115,10 +116,15 @@ impl TlsDialer {
         Self { from, ..self }
     }
 
-    /// Connects, within 5 s.
+    /// Raises the timeout of [`TlsDialer::dial`] to at least `timeout`.
+    pub fn with_min_timeout(self, timeout: Duration) -> Self {
+        Self { timeout: self.timeout.max(timeout), ..self }
+    }
+
+    /// Connects, by default within 5 s.
     pub async fn dial(&self) -> io::Result<TlsConnection> {
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, "connecting took too long");
-        let stream = tokio::time::timeout(DIAL_TIMEOUT, self.open()).await.map_err(late)??;
+        let stream = tokio::time::timeout(self.timeout, self.open()).await.map_err(late)??;
         Ok(TokioIo::new(Metered::new(stream, self.counts.clone())))
     }
 

@@ -248,6 +248,21 @@ fn a_lost_quorum_is_recovered() {
     assert_eq!(model.members.len(), 3);
 }
 
+#[test]
+fn recovery_waits_longer_than_an_election_can_take() {
+    let config = crate::crd::cluster::ConfigSpec { election_timeout: Some(50_000), ..Default::default() };
+    let mut model = settled(3);
+    model.wish.extra_election_time = config.extra_election_seconds();
+    lose(&mut model, &[0, 1]);
+    request(&mut model, PendingTask::Recover { slot: None, keep: true });
+    let began = model.now;
+    while model.task.is_none() && model.now < began + 1000 {
+        model.pass();
+        model.operate(false);
+    }
+    assert!(model.task.is_some() && model.now > began + 100, "{} s", model.now - began);
+}
+
 /// The one whose log reaches furthest is gone on with, unless another one is named.
 #[test]
 fn the_furthest_is_chosen() {
