@@ -377,7 +377,7 @@ impl StateMachine {
     ) -> Result<ApplyResult, ApplyFailure> {
         let path = txn::prepare(&self.store, &self.shared.leases.read(), t)?;
         let outcome;
-        if txn::is_long(t, &path) {
+        if txn::can_delete_in_parts(t, &path) {
             paths::hit(Path::LargeTransaction);
             let mut write = LongWrite::begin(&self.store, host, self.position.digest);
             outcome = txn::run_branch(&mut write, t, &path, response)?;

@@ -307,22 +307,29 @@ pub(super) fn prepare(store: &Store, leases: &LeaseTable, txn: &entry::Txn) -> R
     Ok(path)
 }
 
-/// True when the branch taken deletes a range and its rows may be written on the way. Those are hidden until the revision is published, from the
-/// transaction too: so no operation may touch a key that another before it may have written.
-pub(super) fn is_long(txn: &entry::Txn, path: &Path) -> bool {
+/// Returns true if the chosen branch deletes a range and may flush its rows before it ends.
+///
+/// Flushed rows are hidden even from their own transaction, and members flush at different times. No
+/// two operations may therefore share a key, apart from the reads before the first write.
+pub(super) fn can_delete_in_parts(txn: &entry::Txn, path: &Path) -> bool {
     let ops = || branch(txn, path.succeeded).iter().flat_map(|op| &op.op);
     if !ops().any(|op| matches!(op, Op::DeleteRange(delete) if !delete.range_end.is_empty())) {
         return false;
     }
-    let keys = |op: &Op| match op {
-        Op::Range(range) => KeyRange::from_request(&range.key, &range.range_end),
-        Op::Put(put) => KeyRange::from_request(&put.key, &Bytes::new()),
-        Op::DeleteRange(delete) => KeyRange::from_request(&delete.key, &delete.range_end),
-        Op::Txn(_) => KeyRange::all(),
-    };
-    let mut touched: Vec<_> = ops().skip_while(|op| matches!(op, Op::Range(_))).map(keys).filter(|keys| !keys.is_empty()).collect();
-    touched.sort_by(|a, b| a.start.cmp(&b.start));
-    touched.windows(2).all(|pair| !pair[0].contains(&pair[1].start))
+    let mut used: Vec<KeyRange> = Vec::new();
+    for op in ops().skip_while(|op| matches!(op, Op::Range(_))) {
+        let keys = match op {
+            Op::Range(range) => KeyRange::from_request(&range.key, &range.range_end),
+            Op::Put(put) => KeyRange::from_request(&put.key, &Bytes::new()),
+            Op::DeleteRange(delete) => KeyRange::from_request(&delete.key, &delete.range_end),
+            Op::Txn(_) => return false,
+        };
+        if used.iter().any(|earlier| earlier.overlaps(&keys)) {
+            return false;
+        }
+        used.push(keys);
+    }
+    true
 }
 
 /// Executes the operations of a transaction that was prepared.

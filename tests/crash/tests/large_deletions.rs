@@ -103,6 +103,46 @@ fn deletions_are_atomic_and_identical_on_a_member_that_is_killed_during_them() {
     }
 }
 
+#[test]
+fn transaction_sees_its_own_large_deletion_beside_empty_and_reversed_ranges() {
+    use pb::{request_op::Request, response_op::Response};
+    fn counts(txn: pb::TxnResponse) -> Vec<i64> {
+        let of_op = |op: pb::ResponseOp| match op.response.unwrap() {
+            Response::ResponseRange(range) => vec![range.count],
+            Response::ResponseDeleteRange(deletion) => vec![deletion.deleted],
+            Response::ResponseTxn(nested) => counts(nested),
+            Response::ResponsePut(_) => Vec::new(),
+        };
+        txn.responses.into_iter().flat_map(of_op).collect()
+    }
+    let txn = |ops: Vec<Request>| pb::TxnRequest {
+        success: ops.into_iter().map(|op| pb::RequestOp { request: Some(op) }).collect(),
+        ..Default::default()
+    };
+    let delete = |key: &'static str, end: &'static str| {
+        Request::RequestDeleteRange(pb::DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: false })
+    };
+    let count = Request::RequestRange(pb::RangeRequest {
+        key: "k/".into(),
+        range_end: "k0".into(),
+        count_only: true,
+        ..Default::default()
+    });
+    let flat = vec![delete("k/", "k0"), count, delete("k/", "k0")];
+
+    let mut group = Group::new(1);
+    group.found();
+    let client = Client::new(&group.places[0].client);
+    for nothing in [delete("k/5", "k/5"), delete("z", "a")] {
+        for ops in [vec![Request::RequestTxn(txn(flat.clone()))], flat.clone()] {
+            client.fill("k/", 3000);
+            let response = client.call(client.kv().txn(txn([vec![nothing.clone()], ops].concat()))).unwrap();
+            assert_eq!(counts(response), [0, 3000, 0, 0]);
+            assert_eq!(client.count("k/", 0).unwrap().count, 0);
+        }
+    }
+}
+
 /// The compaction makes a running HashKV start over while the deletion is being applied.
 #[test]
 fn hash_taken_during_a_deletion_equals_the_hash_after_it() {

@@ -74,6 +74,7 @@ impl Generator {
             1 => Op::Range(self.range()),
             2 => Op::RangeStream(self.streamed()),
             3 => Op::Delete(self.delete()),
+            4 if self.rng.one_in(20) => Op::Txn(self.nested_deletions(0)),
             4 => Op::Txn(self.txn(0)),
             5 => self.compact(),
             6 => self.grant(),
@@ -304,6 +305,24 @@ impl Generator {
             part_siblings(&mut txn);
         }
         txn
+    }
+
+    /// Returns a transaction that deletes and reads overlapping, empty and reversed ranges at several depths.
+    fn nested_deletions(&mut self, depth: u32) -> Txn {
+        const RANGES: &[(&str, &str)] = &[("a/", "a0"), ("a/2", "a/6"), ("a/5", "a/5"), ("b", "a")];
+        let mut success = Vec::new();
+        for _ in 0..self.rng.between(1, 3) {
+            let (key, end) = *self.rng.pick(RANGES);
+            let (key, range_end) = (Blob::from(key.as_bytes()), Blob::from(end.as_bytes()));
+            success.push(match self.rng.one_in(3) {
+                true => TxnOp::Range(Range { key, range_end, count_only: self.rng.one_in(2), ..Default::default() }),
+                false => TxnOp::Delete(Delete { key, range_end, prev_kv: self.rng.one_in(2) }),
+            });
+        }
+        if depth == 0 || (depth == 1 && self.rng.one_in(3)) {
+            success.insert(self.rng.below(success.len() as u64 + 1) as usize, TxnOp::Txn(self.nested_deletions(depth + 1)));
+        }
+        Txn { compare: Vec::new(), success, failure: Vec::new() }
     }
 
     /// Mostly on different keys, since a key put twice refuses the whole transaction.

@@ -23,7 +23,7 @@ use quorate::mvcc::ReadError;
 use quorate::state::{ApplyError, ApplyResult, TxnOpOutcome};
 use quorate::types::KeyRange;
 use quorate_proto::entry::command::Op;
-use quorate_proto::entry::{Compare, CompareResult, CompareTarget, Range, Txn, op};
+use quorate_proto::entry::{Compare, CompareResult, CompareTarget, DeleteRange, Range, Txn, op};
 use quorate_proto::mvccpb::KeyValue;
 use std::cell::LazyCell;
 use std::cmp::Ordering;
@@ -48,9 +48,14 @@ enum Shown {
     Done,
 }
 
-fn range_at(history: &History, q: &Range, state: i64) -> Shown {
-    let range = KeyRange::from_request(&q.key, &q.range_end);
-    let pairs = history.pairs(state, |k| range.contains(k));
+/// Returns the pairs of a range at revision `state`, without those that `changes` has deleted.
+fn pairs_at<'a>(history: &'a History, key: &Bytes, end: &Bytes, state: i64, changes: &[Change]) -> Vec<&'a KeyValue> {
+    let range = KeyRange::from_request(key, end);
+    history.pairs(state, |k| range.contains(k) && !changes.iter().any(|(changed, to)| changed == k && to.is_none()))
+}
+
+fn range_at(history: &History, q: &Range, state: i64, changes: &[Change]) -> Shown {
+    let pairs = pairs_at(history, &q.key, &q.range_end, state, changes);
     let count = pairs.len() as i64;
     let limit = if q.limit > 0 { q.limit as usize } else { usize::MAX };
     let shown = |p: &&KeyValue| if q.keys_only { KeyValue { value: Bytes::new(), lease: 0, ..(*p).clone() } } else { (*p).clone() };
@@ -75,50 +80,42 @@ fn holds(history: &History, compare: &Compare, state: i64) -> bool {
     }
 }
 
-fn delete_at(history: &History, key: &Bytes, end: &Bytes, prev_kv: bool, state: i64) -> (Vec<Change>, Shown) {
-    let range = KeyRange::from_request(key, end);
-    let pairs = history.pairs(state, |k| range.contains(k));
-    let prev = if prev_kv { pairs.iter().map(|p| (*p).clone()).collect() } else { Vec::new() };
-    let changes: Vec<Change> = pairs.iter().map(|p| (p.key.clone(), None)).collect();
-    let deleted = changes.len() as i64;
-    (changes, Shown::Delete { deleted, prev })
+fn delete_at(history: &History, delete: &DeleteRange, state: i64, changes: &mut Vec<Change>) -> Shown {
+    let pairs = pairs_at(history, &delete.key, &delete.range_end, state, changes);
+    let prev = if delete.prev_kv { pairs.iter().map(|p| (*p).clone()).collect() } else { Vec::new() };
+    changes.extend(pairs.iter().map(|p| (p.key.clone(), None)));
+    Shown::Delete { deleted: pairs.len() as i64, prev }
 }
 
-fn txn_at(history: &History, txn: &Txn, state: i64) -> Effect {
+fn txn_at(history: &History, txn: &Txn, state: i64, changes: &mut Vec<Change>) -> Shown {
     let succeeded = txn.compare.iter().all(|c| holds(history, c, state));
-    let mut changes = Vec::new();
     let mut ops = Vec::new();
-    // The clients' transactions touch each key once, so that every part sees the state before.
+    // An operation sees the earlier deletions. The clients' transactions never use a key after putting it.
     for part in if succeeded { &txn.success } else { &txn.failure } {
         match &part.op {
             Some(op::Op::Put(put)) => {
                 changes.push((put.key.clone(), Some((put.value.clone(), put.lease))));
                 ops.push(Shown::Put { prev: history.get(&put.key, state).filter(|_| put.prev_kv).cloned() });
             }
-            Some(op::Op::DeleteRange(d)) => {
-                let (more, shown) = delete_at(history, &d.key, &d.range_end, d.prev_kv, state);
-                changes.extend(more);
-                ops.push(shown);
-            }
-            Some(op::Op::Range(q)) => ops.push(range_at(history, q, state)),
-            _ => {}
+            Some(op::Op::DeleteRange(d)) => ops.push(delete_at(history, d, state, changes)),
+            Some(op::Op::Range(q)) => ops.push(range_at(history, q, state, changes)),
+            Some(op::Op::Txn(nested)) => ops.push(txn_at(history, nested, state, changes)),
+            None => {}
         }
     }
-    Effect { changes, shown: Shown::Txn { succeeded, ops } }
+    Shown::Txn { succeeded, ops }
 }
 
 /// What an operation does in the state of a revision; leases' ends are found by the keys that hang on them.
 fn effect(history: &History, op: &Op, state: i64) -> Effect {
+    let mut changes = Vec::new();
     match op {
         Op::Put(put) => {
             let prev = if put.prev_kv { history.get(&put.key, state).cloned() } else { None };
             Effect { changes: vec![(put.key.clone(), Some((put.value.clone(), put.lease)))], shown: Shown::Put { prev } }
         }
-        Op::DeleteRange(d) => {
-            let (changes, shown) = delete_at(history, &d.key, &d.range_end, d.prev_kv, state);
-            Effect { changes, shown }
-        }
-        Op::Txn(txn) => txn_at(history, txn, state),
+        Op::DeleteRange(d) => Effect { shown: delete_at(history, d, state, &mut changes), changes },
+        Op::Txn(txn) => Effect { shown: txn_at(history, txn, state, &mut changes), changes },
         Op::LeaseRevoke(revoke) => Effect { changes: lease_end(history, revoke.ids[0], state), shown: Shown::Done },
         _ => Effect { changes: Vec::new(), shown: Shown::Done },
     }
@@ -144,7 +141,7 @@ fn shown(outcome: &ApplyResult) -> Shown {
                 TxnOpOutcome::Range(r) => Shown::Range { kvs: r.kvs.iter().map(pair).collect(), count: r.count, more: r.more },
                 TxnOpOutcome::Put { prev, .. } => Shown::Put { prev: prev.as_ref().map(pair) },
                 TxnOpOutcome::DeleteRange(deleted, _) => deletion(deleted),
-                TxnOpOutcome::Txn(..) => Shown::Done,
+                TxnOpOutcome::Txn(nested, _) => shown(&ApplyResult::Txn(nested.clone())),
             };
             Shown::Txn { succeeded: txn.succeeded, ops: txn.ops.iter().map(op).collect() }
         }
@@ -179,6 +176,15 @@ pub fn clients(seen: &Seen) -> Vec<String> {
     found
 }
 
+fn has_written(op: &TxnOpOutcome) -> bool {
+    match op {
+        TxnOpOutcome::Put { .. } => true,
+        TxnOpOutcome::DeleteRange(deleted, _) => deleted.count > 0,
+        TxnOpOutcome::Txn(nested, _) => nested.ops.iter().any(has_written),
+        TxnOpOutcome::Range(_) => false,
+    }
+}
+
 /// 1: who wrote each revision.
 fn writers(seen: &Seen, wrote: &mut BTreeMap<usize, i64>, found: &mut Vec<String>) {
     let history = seen.history;
@@ -189,11 +195,7 @@ fn writers(seen: &Seen, wrote: &mut BTreeMap<usize, i64>, found: &mut Vec<String
         let writes = match (&o.op, outcome) {
             (Op::Put(_), _) => true,
             (Op::DeleteRange(_), ApplyResult::DeleteRange(deleted)) => deleted.count > 0,
-            (Op::Txn(_), ApplyResult::Txn(txn)) => txn.ops.iter().any(|o| match o {
-                TxnOpOutcome::Put { .. } => true,
-                TxnOpOutcome::DeleteRange(deleted, _) => deleted.count > 0,
-                _ => false,
-            }),
+            (Op::Txn(_), ApplyResult::Txn(txn)) => txn.ops.iter().any(has_written),
             (Op::LeaseRevoke(revoke), _) => {
                 // One that found no keys is told the revision of whoever was before it.
                 let gone = lease_end(history, revoke.ids[0], answer.revision - 1);
@@ -404,7 +406,7 @@ fn reads(
                 return;
             }
             let told = Shown::Range { kvs: result.kvs.iter().map(pair).collect(), count: result.count, more: result.more };
-            let model = range_at(history, q, state);
+            let model = range_at(history, q, state, &[]);
             if told != model {
                 found.push(format!("operation {at} {q:?} read {told:?}, at revision {state} it is {model:?}"));
             }

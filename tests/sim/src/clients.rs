@@ -149,7 +149,8 @@ impl Simulation {
                 }
                 Op::DeleteRange(DeleteRange { key: range.key, range_end: range.range_end, prev_kv: self.chance.chance(30) })
             }
-            71..90 => Op::Txn(self.txn(client, operation)),
+            71..74 => Op::Txn(self.nested_deletions(0)),
+            74..90 => Op::Txn(self.txn(client, operation)),
             90..93 if seen > 10 => {
                 let last = self.clients[client].deleted_at;
                 let revision = if last > 0 && self.chance.chance(60) { last } else { seen - self.chance.below(8) as i64 };
@@ -230,6 +231,23 @@ impl Simulation {
             failure.push(wrap(op::Op::DeleteRange(DeleteRange { key: third, range_end, prev_kv: chance.chance(50) })));
         }
         Txn { compare: vec![compare], success, failure }
+    }
+
+    /// Returns a transaction that deletes and reads overlapping, empty and reversed ranges at several depths.
+    fn nested_deletions(&mut self, depth: u32) -> Txn {
+        let mut ops = Vec::new();
+        for _ in 0..self.chance.between(1, 3) {
+            let (key, end) = self.chance.pick(&[("a", "b"), ("a4", "b5"), ("a4", "a4"), ("b", "a")]);
+            let (key, range_end) = (key.into(), end.into());
+            ops.push(match self.chance.chance(35) {
+                true => op::Op::Range(Range { key, range_end, ..Default::default() }),
+                false => op::Op::DeleteRange(DeleteRange { key, range_end, prev_kv: self.chance.chance(50) }),
+            });
+        }
+        if depth < 2 && self.chance.chance(80 >> depth) {
+            ops.insert(self.chance.below(ops.len() as u64 + 1) as usize, op::Op::Txn(self.nested_deletions(depth + 1)));
+        }
+        Txn { success: ops.into_iter().map(|op| TxnOp { op: Some(op) }).collect(), ..Default::default() }
     }
 
     /// A request reaches its member.

@@ -31,12 +31,12 @@ fn stored_lists(response: &mut Response) -> Vec<List<'_>> {
     fn single<'a>(held: &'a mut Option<RawKv>, stored: &'a mut Option<Box<StoredPairs>>) -> List<'a> {
         (Box::new(|mut pairs| *held = pairs.pop().or(held.take())), stored)
     }
-    fn of_op(op: &mut TxnOpOutcome) -> Option<List<'_>> {
+    fn of_op(op: &mut TxnOpOutcome) -> Vec<List<'_>> {
         match op {
-            TxnOpOutcome::Range(range) => Some(list(&mut range.kvs, &mut range.stored)),
-            TxnOpOutcome::Put { prev, stored, .. } => Some(single(prev, stored)),
-            TxnOpOutcome::DeleteRange(deleted, _) => Some(list(&mut deleted.prev, &mut deleted.stored)),
-            TxnOpOutcome::Txn(..) => None,
+            TxnOpOutcome::Range(range) => vec![list(&mut range.kvs, &mut range.stored)],
+            TxnOpOutcome::Put { prev, stored, .. } => vec![single(prev, stored)],
+            TxnOpOutcome::DeleteRange(deleted, _) => vec![list(&mut deleted.prev, &mut deleted.stored)],
+            TxnOpOutcome::Txn(nested, _) => nested.ops.iter_mut().flat_map(of_op).collect(),
         }
     }
     let mut lists = match response {
@@ -44,7 +44,7 @@ fn stored_lists(response: &mut Response) -> Vec<List<'_>> {
         Response::Answer(ApplyResponse { result: Ok(result), .. }) => match result {
             ApplyResult::Put { prev, stored } => vec![single(prev, stored)],
             ApplyResult::DeleteRange(deleted) => vec![list(&mut deleted.prev, &mut deleted.stored)],
-            ApplyResult::Txn(txn) => txn.ops.iter_mut().filter_map(of_op).collect(),
+            ApplyResult::Txn(txn) => txn.ops.iter_mut().flat_map(of_op).collect(),
             _ => Vec::new(),
         },
         _ => Vec::new(),
