@@ -104,6 +104,7 @@ impl ApiContext {
         }
         let (limit, began) = (lowest.limit(quota), Instant::now());
         while store.quota_usage().saturating_add(cost) >= limit {
+            self.context.space.blocked_writes.record(limit.saturating_sub(cost + 1));
             if began.elapsed() >= MAX_WAIT.max(self.limits.election_timeout) && !self.is_full.swap(true, Ordering::Relaxed) {
                 tracing::warn!(usage = store.quota_usage(), quota, "the store is at its quota; rejecting writes that add data");
             }

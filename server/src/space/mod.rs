@@ -16,6 +16,7 @@ use quorate_insight::usage::ROW;
 pub use self::growth::{Forecast, Growth};
 pub use self::prefix_usage::{PrefixQuotas, QuotaUsage};
 use crate::mvcc::{Event, ReadError, ReadHold, Store};
+use crate::quota_protection::BlockedWrites;
 
 /// The interval for reloading the quota file and for sampling the growth.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -27,6 +28,7 @@ const COUNT_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Space {
     pub quotas: PrefixQuotas,
     pub growth: Mutex<Growth>,
+    pub blocked_writes: Arc<BlockedWrites>,
     /// Why the quota file is not in force.
     pub file_error: Mutex<Option<String>>,
 }

@@ -183,14 +183,45 @@ fn protection_flag_decides_between_compaction_and_the_alarm() {
     assert_eq!(alarms(), 0);
 }
 
+/// Returns a cluster with quota protection and a quota of 4 MB.
+fn protected(members: usize) -> Group {
+    let mut group = Group::new(members);
+    let list = format!("--initial-cluster={}", group.list(&(0..members).collect::<Vec<_>>()));
+    (0..members).for_each(|at| group.spawn(at, &[&list, "--quota-backend-bytes=4000000", "--quota-protection=on"], None));
+    (0..members).for_each(|at| group.ready(at));
+    group
+}
+
+#[test]
+fn nearly_full_store_keeps_the_recent_history_that_fits() {
+    let group = protected(1);
+    let client = Client::new(&group.places[0].client);
+    (0..92).for_each(|n| put(&client, &format!("live/{n}"), 40_000).unwrap());
+    let listed_at = client.put("hot", 0).unwrap();
+    for _ in 0..50 {
+        put(&client, "hot", 4000).unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(100));
+    }
+    assert_eq!(client.count("live/", listed_at).unwrap().count, 92);
+    assert!(!group.log(0).contains("compacted the history"));
+
+    (0..200).for_each(|_| until("room for a put", || put(&client, "hot", 4000).ok()));
+    assert_eq!(client.count("live/", listed_at).unwrap_err().code(), Code::OutOfRange);
+}
+
+#[test]
+fn follower_compacts_the_history_that_blocks_its_large_write() {
+    let group = protected(3);
+    let follower = Client::new(&group.places[(group.leader() + 1) % 3].client);
+    (0..30).for_each(|_| put(&follower, "hot", 100_000).unwrap());
+    until("room for the large write", || put(&follower, "large", 1_400_000).ok());
+}
+
 #[test]
 fn stalled_backup_does_not_fill_a_protected_store_and_gets_an_error_for_its_gap() {
     // With three members, the backup holds the leader's history while a follower receives the writes.
     for members in [1, 3] {
-        let mut group = Group::new(members);
-        let list = format!("--initial-cluster={}", group.list(&(0..members).collect::<Vec<_>>()));
-        (0..members).for_each(|at| group.spawn(at, &[&list, "--quota-backend-bytes=4000000", "--quota-protection=on"], None));
-        (0..members).for_each(|at| group.ready(at));
+        let group = protected(members);
         let leader = group.leader();
         let (client, writer) =
             (Client::new(&group.places[leader].client), Client::new(&group.places[(leader + 1) % members].client));

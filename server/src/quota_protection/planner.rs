@@ -1,0 +1,207 @@
+//! Decides when quota protection compacts, and how far.
+//!
+//! A compaction breaks the lists and watches that still need its history. Each one must therefore
+//! free a useful share of the quota, and recent history is compacted only if it does not fit.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use super::reclaimable::Reclaimable;
+
+/// The age up to which history is recent. kube-apiserver's own compactions keep as much.
+const RECENT_AGE: Duration = Duration::from_secs(300);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The least that a compaction frees, in percent of the quota.
+const USEFUL_PERCENT: u64 = 1;
+/// The usage from which history that is not recent is compacted.
+const START_PERCENT: u64 = 90;
+/// The usage from which a lagging backup may lose history.
+const URGENT_PERCENT: u64 = 95;
+/// The usage from which recent history does not fit. The rest is room for writes during the sweep.
+const FULL_PERCENT: u64 = 98;
+/// The minimum time that a sweep waits for a backup. Shorter than the time that a write waits for room.
+const MIN_SWEEP_DELAY: Duration = Duration::from_secs(1);
+
+/// The store at one moment.
+#[derive(Clone, Copy)]
+pub(super) struct Observation {
+    pub now: Instant,
+    pub usage: u64,
+    pub compacted: i64,
+    pub swept: i64,
+    /// The usage at which a blocked write would fit.
+    pub required_usage: Option<u64>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Compact(i64),
+    /// Lets the sweep up to this revision start although a backup lacks its history.
+    ReleaseBackupHolds(i64),
+}
+
+pub(super) struct Planner {
+    one_percent: u64,
+    /// The swept revision while a sweep is pending, and when that was first observed.
+    pending_sweep: Option<(i64, Instant)>,
+    /// Samples of the current revision within [`RECENT_AGE`], oldest first.
+    samples: VecDeque<(Instant, i64)>,
+    /// The newest revision that is known to be older than that.
+    last_old_revision: i64,
+}
+
+impl Planner {
+    pub fn new(quota: u64) -> Self {
+        Self { one_percent: (quota / 100).max(1), pending_sweep: None, samples: VecDeque::new(), last_old_revision: 0 }
+    }
+
+    pub fn record_revision(&mut self, now: Instant, revision: i64) {
+        if self.samples.back().is_none_or(|(at, _)| now - *at >= SAMPLE_INTERVAL) {
+            self.samples.push_back((now, revision));
+        }
+        while let Some((_, revision)) = self.samples.pop_front_if(|(at, _)| now - *at >= RECENT_AGE) {
+            self.last_old_revision = revision;
+        }
+    }
+
+    /// Returns false if the store has so much room that no action is possible.
+    pub fn is_active(&self, usage: u64, required_usage: Option<u64>) -> bool {
+        usage / self.one_percent >= START_PERCENT || required_usage.is_some_and(|required| usage > required)
+    }
+
+    pub fn plan(&mut self, seen: Observation, reclaimable: &Reclaimable) -> Option<Action> {
+        let percent = seen.usage / self.one_percent;
+        let shortfall = seen.required_usage.map(|required| seen.usage.saturating_sub(required)).filter(|bytes| *bytes > 0);
+        self.pending_sweep.take_if(|(swept, _)| *swept != seen.swept);
+        if seen.swept < seen.compacted {
+            let (_, since) = *self.pending_sweep.get_or_insert((seen.swept, seen.now));
+            let is_urgent = percent >= URGENT_PERCENT || shortfall.is_some();
+            return (is_urgent && seen.now - since >= MIN_SWEEP_DELAY).then_some(Action::ReleaseBackupHolds(seen.compacted));
+        }
+
+        let useful = USEFUL_PERCENT * self.one_percent;
+        let first_freeing = |wanted: u64| reclaimable.candidates().find(|(_, bytes)| *bytes >= wanted);
+        let is_full = percent >= FULL_PERCENT || shortfall.is_some();
+        let old_history = reclaimable.candidates().take_while(|(revision, _)| *revision <= self.last_old_revision).last();
+        // Without urgency, one compaction after the measurement is cheaper than several during it.
+        let is_old_due = is_full || (percent >= START_PERCENT && reclaimable.covers(self.last_old_revision));
+        let half = reclaimable.total() / 2;
+        old_history
+            .filter(|(_, bytes)| is_old_due && *bytes >= useful)
+            .or_else(|| first_freeing(shortfall?.max(half).max(useful)))
+            .or_else(|| first_freeing(half).filter(|_| percent >= FULL_PERCENT && half >= useful))
+            .map(|(revision, _)| Action::Compact(revision))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const QUOTA: u64 = 1_000_000;
+    const STEPS_PER_MINUTE: i64 = 600;
+
+    /// A store with one revision every 100 ms.
+    struct Model {
+        planner: Planner,
+        reclaimable: Reclaimable,
+        seen: Observation,
+        revision: i64,
+        unswept_bytes: u64,
+        is_sweep_held: bool,
+        compactions: u32,
+    }
+
+    impl Model {
+        fn new(live_bytes: u64) -> Self {
+            let seen = Observation { now: Instant::now(), usage: live_bytes, compacted: -1, swept: -1, required_usage: None };
+            let (planner, reclaimable) = (Planner::new(QUOTA), Reclaimable::new(QUOTA));
+            Self { planner, reclaimable, seen, revision: 1, unswept_bytes: 0, is_sweep_held: false, compactions: 0 }
+        }
+
+        /// Writes a revision that adds `written` bytes and replaces `replaced` bytes, and follows the planner.
+        fn step(&mut self, written: u64, replaced: u64) {
+            let seen = &mut self.seen;
+            if !self.is_sweep_held {
+                (seen.swept, seen.usage) = (seen.compacted, seen.usage - std::mem::take(&mut self.unswept_bytes));
+            }
+            (seen.now, seen.usage, self.revision) =
+                (seen.now + Duration::from_millis(100), seen.usage + written, self.revision + 1);
+            self.reclaimable.add(self.revision, replaced);
+            self.planner.record_revision(seen.now, self.revision);
+            match self.planner.plan(*seen, &self.reclaimable) {
+                Some(Action::Compact(revision)) => {
+                    let before = self.reclaimable.total();
+                    self.reclaimable.discard_through(revision);
+                    self.unswept_bytes = before - self.reclaimable.total();
+                    assert!(self.unswept_bytes >= QUOTA / 100, "a compaction freed only {} bytes", self.unswept_bytes);
+                    (seen.compacted, self.compactions) = (revision, self.compactions + 1);
+                }
+                Some(Action::ReleaseBackupHolds(_)) => self.is_sweep_held = false,
+                None => {}
+            }
+        }
+    }
+
+    #[test]
+    fn five_minutes_of_history_are_kept_whenever_they_fit() {
+        for (live_bytes, write_bytes) in [(100_000, 280), (850_000, 30), (920_000, 1), (920_000, 15), (1_010_000, 2)] {
+            let mut model = Model::new(live_bytes);
+            for _ in 0..30 * STEPS_PER_MINUTE {
+                model.step(write_bytes, write_bytes);
+                assert!(model.compactions == 0 || model.revision - model.seen.compacted >= 5 * STEPS_PER_MINUTE, "{live_bytes}");
+            }
+            assert!(model.compactions > 0, "{live_bytes}");
+        }
+    }
+
+    #[test]
+    fn history_that_does_not_fit_is_halved_before_the_quota() {
+        for live_bytes in [100_000, 920_000] {
+            let mut model = Model::new(live_bytes);
+            for _ in 0..10 * STEPS_PER_MINUTE {
+                model.step(1000, 1000);
+                let least = if model.compactions == 0 { 0 } else { (live_bytes + 980_000) / 2 - 1000 };
+                assert!((least..=981_000).contains(&model.seen.usage), "{}", model.seen.usage);
+            }
+        }
+    }
+
+    #[test]
+    fn store_that_fills_with_live_objects_is_not_compacted() {
+        let mut model = Model::new(0);
+        model.seen.required_usage = Some(QUOTA - 1000);
+        (0..10_500).for_each(|_| model.step(100, 0));
+        assert_eq!(model.compactions, 0);
+    }
+
+    #[test]
+    fn blocked_write_costs_recent_history_only_if_it_then_fits() {
+        let mut model = Model::new(QUOTA);
+        (0..15).for_each(|_| model.step(0, 1000));
+        for (required_usage, usage) in [(None, QUOTA), (Some(QUOTA - 16_000), QUOTA), (Some(QUOTA - 12_000), QUOTA - 12_000)] {
+            model.seen.required_usage = required_usage;
+            (0..5).for_each(|_| model.step(0, 0));
+            assert_eq!(model.seen.usage, usage);
+        }
+    }
+
+    #[test]
+    fn stalled_backup_holds_the_sweep_only_until_the_store_is_nearly_full() {
+        let mut model = Model::new(100_000);
+        model.is_sweep_held = true;
+        while model.is_sweep_held && model.seen.usage < QUOTA {
+            model.step(100, 100);
+        }
+        assert_eq!(model.seen.usage, 950_000);
+    }
+
+    #[test]
+    fn stalled_backup_is_released_although_a_full_store_admits_no_more_writes() {
+        let mut model = Model::new(100_000);
+        model.is_sweep_held = true;
+        (0..4).for_each(|_| model.step(240_000, 240_000));
+        (0..15).for_each(|_| model.step(0, 0));
+        assert!(model.seen.usage < 900_000, "{}", model.seen.usage);
+    }
+}
