@@ -29,6 +29,7 @@ use crate::crd::maintenance::QuotaExceededAction;
 use crate::crd::status::{ClusterStatus, VolumeStatus};
 use crate::cron::Cron;
 use crate::member_client::{ClusterProbe, MemberAddress};
+use crate::names::MemberRole;
 
 /// How far a member may be behind the furthest and still count as up to date, log entries.
 const LAG: u64 = 5000;
@@ -357,6 +358,8 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         },
         formed,
         founders,
+        last_voters: Some(status.members.iter().filter(|member| member.role != MemberRole::Learner.as_str()).count())
+            .filter(|count| *count > 0),
         set: objects.set.as_ref().map(set_view),
         slots,
         members,

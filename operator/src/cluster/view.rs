@@ -23,6 +23,8 @@ pub struct ClusterView {
     /// Before the store is formed: how many members found it, fixed by the first boot ticket. Afterwards: how many slots the members
     /// need that were last seen.
     pub founders: u32,
+    /// The number of voters when a quorum last responded, if the status records it.
+    pub last_voters: Option<usize>,
     /// The StatefulSet. None before it is made.
     pub set: Option<StatefulSetState>,
     /// Pods and volumes.
@@ -298,11 +300,11 @@ impl ClusterView {
         self.set.as_ref().map_or(0, |set| set.replicas)
     }
 
-    /// How many pods are ready, if they are a majority of the members' and yet no quorum answers the operator. To be ready a member has
+    /// How many pods are ready, if they are a majority of the voters and yet no quorum answers the operator. To be ready a member has
     /// to read through the quorum: the store serves, and something stands between it and the operator.
     pub fn serves_unheard(&self) -> Option<usize> {
         let ready = self.slots.values().filter_map(|place| place.pod.as_ref()).filter(|pod| pod.ready && !pod.terminating).count();
-        let majority = ready > usize::try_from(self.founders).unwrap_or(usize::MAX) / 2;
+        let majority = ready > self.last_voters.unwrap_or(self.founders as usize) / 2;
         (self.members.is_none() && !self.leaderless && majority).then_some(ready)
     }
 

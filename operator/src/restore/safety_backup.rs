@@ -26,7 +26,7 @@ pub(super) async fn ensure(
     status: &mut RestoreStatus,
 ) -> Result<(Phase, String), Error> {
     let now = crate::now().0;
-    let serves = serves(&cluster.status.clone().unwrap_or_default(), now);
+    let serves = serves(&cluster.status.clone().unwrap_or_default(), now, cluster.spec.config.extra_election_seconds());
     let backups: Api<QuorateBackup> = Api::namespaced(client.clone(), &restore.namespace().unwrap_or_default());
     let name = status.safety_backup.clone().unwrap_or_else(|| safety_name(&restore.name_any(), None));
     let Some(known) = backups.get_opt(&name).await? else {
@@ -106,14 +106,16 @@ enum BackupReadiness {
     Perhaps,
 }
 
-fn serves(seen: &ClusterStatus, now: Timestamp) -> BackupReadiness {
+fn serves(seen: &ClusterStatus, now: Timestamp, extra_election_seconds: i64) -> BackupReadiness {
     let Some(known) = seen.conditions.iter().find(|condition| condition.type_ == "Available") else {
         return BackupReadiness::Perhaps;
     };
     let lasted = now.as_second() - known.last_transition_time.0.as_second();
     match (known.status.as_str(), Reason::parse(&known.reason)) {
         ("True", _) => BackupReadiness::Yes,
-        ("False", Some(Reason::NoQuorum | Reason::MembersDiffer)) if lasted >= LOST_FOR => BackupReadiness::No,
+        ("False", Some(Reason::NoQuorum | Reason::MembersDiffer)) if lasted >= LOST_FOR + extra_election_seconds => {
+            BackupReadiness::No
+        }
         _ => BackupReadiness::Perhaps,
     }
 }
@@ -155,9 +157,9 @@ mod tests {
         let seen = |status: bool, reason: &str, since: i64| {
             let mut seen = ClusterStatus::default();
             set_condition(&mut seen.conditions, "Available", status, reason, "", None, at(since));
-            serves(&seen, at(1000).0)
+            serves(&seen, at(1000).0, 0)
         };
-        assert_eq!(serves(&ClusterStatus::default(), at(0).0), BackupReadiness::Perhaps);
+        assert_eq!(serves(&ClusterStatus::default(), at(0).0, 0), BackupReadiness::Perhaps);
         assert_eq!(
             (seen(true, "QuorumServes", 999), seen(true, "OperatorLockedOut", 1)),
             (BackupReadiness::Yes, BackupReadiness::Yes)

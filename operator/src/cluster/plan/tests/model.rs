@@ -432,6 +432,7 @@ impl Model {
             wish: self.wish.clone(),
             formed: self.formed,
             founders: if self.formed { self.last_size } else { self.founders },
+            last_voters: self.formed.then(|| self.voters().count()),
             set: Some(StatefulSetState { replicas: self.replicas, observed: true }),
             slots,
             members: (heard && self.has_quorum()).then(|| self.members.iter().map(member).collect()),

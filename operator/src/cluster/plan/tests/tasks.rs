@@ -301,6 +301,14 @@ fn what_does_not_fit_is_refused() {
     assert!(model.settled());
 }
 
+#[test]
+fn two_ready_voters_of_three_are_a_quorum_beside_a_learner() {
+    let mut observed = settled(3).look();
+    (observed.members, observed.founders) = (None, 4);
+    observed.slots.remove(&2);
+    assert_eq!(observed.serves_unheard(), Some(2));
+}
+
 /// Members serve and none answers the operator: a recovery is refused, also one that names its member, and nothing is done that could
 /// harm anybody. A restore waits, and is done when the members are heard again.
 #[test]
