@@ -700,7 +700,7 @@ spec:
             summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.namespace }}/{{ $labels.job }} are failing"
             description: Members are returning server-side errors. Check the status page and the members' logs.
         - alert: QuorateQuotaNear
-          # With quota protection, history alone takes up to 90%.
+          # Quota protection lets old history take up to 90%.
           expr: >-
             max by (namespace, job) (quorate_quota_usage_bytes / (etcd_server_quota_backend_bytes > 0) > 0.95
             or (quorate_quota_usage_bytes / (etcd_server_quota_backend_bytes > 0) > 0.8 unless quorate_quota_protection_enabled == 1))

@@ -12,7 +12,7 @@ use crate::space::{Forecast, QuotaUsage};
 
 /// The page warns if the store reaches its quota sooner than this.
 const WARNING_TIME: Duration = Duration::from_secs(6 * 3600);
-/// The usage from which the page warns, in percent. With quota protection, history alone takes up to 90%.
+/// The usage from which the page warns, in percent. Quota protection lets old history take up to 90%.
 const WARNING_PERCENT: u64 = 80;
 const PROTECTED_WARNING_PERCENT: u64 = 95;
 const PREFIX_WARNING_PERCENT: u64 = 90;
