@@ -259,6 +259,15 @@ backup_and_restore() {
   done
   within 30 shows backup secure 2 get from && stop restored1 restored2 restored3
 }
+# Every build command of the quick start must name the image that its `helm install` selects.
+quick_start_image() {
+  local page=$here/../docs/kubernetes.md chart=$here/../charts/quorate-operator registry repository version
+  registry=$(sed -n 's/.*--set image.registry=//p' "$page" "$here/../README.md" | sort -u)
+  repository=$(awk '$1 == "repository:" {print $2; exit}' "$chart/values.yaml")
+  version=$(sed -n 's/^appVersion: //p' "$chart/Chart.yaml" | tr -d '"')
+  diff <(echo "$registry/$repository:$version") <(sed -n 's/^ *IMAGE=//p' "$page" | sort -u) &&
+    grep 'DOCKER_BUILDKIT=1 docker build --platform .* -t "$IMAGE"' "$page" && grep -Fx 'make image IMAGE="$IMAGE"' "$page"
+}
 # Nothing is in the manual that this file does not know.
 whole() {
   local page unasked=0
@@ -293,5 +302,6 @@ check "from one etcd into a data directory" into_a_directory
 check "the same with root by certificate" into_a_directory_as_root
 check "one etcd in place, and back" in_place
 check "back to etcd" back_to_etcd
+check "the quick start builds the image that the chart installs" quick_start_image
 check "every command line of the manual was run" whole
 verdict
