@@ -169,6 +169,11 @@ standby() {
   within 30 secure 1 endpoint health --cluster && shows "refuses writes from now on" run docs/migration.md "--failover" "$failover" &&
     ! secure 1 put from elsewhere && secure 1 alarm disarm && stop standby1 standby2 standby3
 }
+added_member_agrees() {
+  env REMOVE_MEMBER=1 {ETCDCTL_CACERT,ETCD_TRUSTED_CA_FILE,ETCD_PEER_TRUSTED_CA_FILE}=ca.crt \
+    {ETCDCTL_CERT,ETCD_CERT_FILE,ETCD_PEER_CERT_FILE}=peer.crt {ETCDCTL_KEY,ETCD_KEY_FILE,ETCD_PEER_KEY_FILE}=peer.key \
+    "$here/add-member.sh" quoratectl https://10.0.0.1:2379 quorate https://10.0.0.4:{2479,2480}
+}
 # An etcd with data, its snapshot, three members of Quorate on it, and back.
 from_etcd() {
   etcd --data-dir "$work/etcd" >etcd.log 2>&1 &
@@ -181,7 +186,7 @@ from_etcd() {
       "s/--name cp1/--name cp$i/; s#--data-dir [^ ]*#--data-dir $work/cp$i#; s#(advertise-peer-urls https://10[.]0[.]0[.])1#\1$i#" &&
       three cp$i $i "s/m([123]=)/cp\1/g" || return 1
   done
-  with_keys within 30 run docs/migration.md "endpoint hashkv" && shows etcd secure 2 get from
+  with_keys within 30 run docs/migration.md "endpoint hashkv" && shows etcd secure 2 get from && added_member_agrees
 }
 # A single etcd becomes a data directory while it runs, and a member starts there.
 into_a_directory() {
@@ -257,7 +262,7 @@ backup_and_restore() {
       s#--data-dir [^ ]*#--data-dir $work/restored$i#; s#(advertise-peer-urls https://10[.]0[.]0[.])1#\\1$i#" &&
       three restored$i $i "s/m([123]=)/restored\\1/g" || return 1
   done
-  within 30 shows backup secure 2 get from && stop restored1 restored2 restored3
+  within 30 shows backup secure 2 get from && added_member_agrees && stop restored1 restored2 restored3
 }
 # Every build command of the quick start must name the image that its `helm install` selects.
 quick_start_image() {

@@ -48,7 +48,7 @@ trap finish EXIT
 
 images() {
   local i
-  "$here/../../scripts/dist.sh" "$BIN" "$work/dist" && "$here/../../scripts/pack-image.py" localhost/quorate:e2e "$work/dist" "$work/quorate.tar" || return 1
+  "$here/../../scripts/dist.sh" "$BIN" "$work/dist" && "$here/../image/build.sh" localhost/quorate:e2e "$work/dist" "$work/quorate.tar" || return 1
   mkdir -p "$work/kube" && cp "$LAB_BIN/kube" "$work/kube/kube-apiserver" && "$here/../kubernetes/image.sh" localhost/kube-apiserver:e2e "$work/kube" "$work/kube.tar" || return 1
   for i in 1 2 3; do
     lab node "$i" exec ctr -n k8s.io images import "$work/quorate.tar" && lab node "$i" exec ctr -n k8s.io images tag localhost/quorate:e2e localhost/quorate:next || return 1

@@ -51,7 +51,7 @@ images() {
   done >images/tags
   echo "$repository/etcd:$tag $repository/etcd:$tag.1" >>images/tags
   "$here/image.sh" localhost/kube:1 kube images/kube.tar && "$here/image.sh" "$etcd_image" etcd images/etcd.tar &&
-    "$repo/scripts/dist.sh" "$bin" dist && "$repo/scripts/pack-image.py" --target=etcd "$repository/etcd:$tag" dist images/quorate.tar &&
+    "$repo/scripts/dist.sh" "$bin" dist && "$repo/tests/image/build.sh" --target=etcd "$repository/etcd:$tag" dist images/quorate.tar &&
     rm -r kube etcd dist
 }
 

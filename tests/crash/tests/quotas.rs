@@ -137,6 +137,7 @@ fn usage_matches_du_after_crashes_snapshots_and_a_restore() {
     restored.spawn(0, &flags[..1], None);
     restored.ready(0);
     assert_eq!(matches(&restored.places[0].client), expected);
+    restored.assert_added_member_agrees(0);
 }
 
 #[test]
