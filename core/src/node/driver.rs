@@ -109,6 +109,7 @@ pub(super) struct RaftDriver {
     taking_up: Option<u64>,
     /// That entries are not taken for the time being was said.
     told_behind: bool,
+    has_reported_conflict: bool,
     rounds: ReadIndexQueue,
     /// Requests of members whose word completes the quorum; only a crowd's pause holds them.
     confirmed: ReadIndexQueue,
@@ -151,6 +152,7 @@ impl RaftDriver {
             chance: settings.seed,
             taking_up: None,
             told_behind: false,
+            has_reported_conflict: false,
             rounds: ReadIndexQueue::default(),
             confirmed: ReadIndexQueue::default(),
             now: Duration::ZERO,
@@ -270,6 +272,7 @@ impl RaftDriver {
                     self.raw.raft.vote = raft::INVALID_ID;
                 }
                 self.forget_request(&message);
+                self.report_committed_conflict(&message);
                 let message = self.misread(message);
                 let tells_commit = message.get_msg_type() == MessageType::MsgAppend && message.entries.is_empty();
                 self.taken += message.entries.iter().map(weight).sum::<usize>();
@@ -284,6 +287,22 @@ impl RaftDriver {
                 }
                 self.draw_timeout();
             }
+        }
+    }
+
+    /// Logs once if the leader's log differs at this member's commit index. Raft cannot repair that. It
+    /// happens if the members were not restored alike.
+    fn report_committed_conflict(&mut self, message: &Message) {
+        let is_conflict = message.get_msg_type() == MessageType::MsgAppend
+            && message.term >= self.term()
+            && message.index == self.committed()
+            && self.raw.raft.raft_log.term(message.index).is_ok_and(|term| term != message.log_term);
+        if is_conflict && !std::mem::replace(&mut self.has_reported_conflict, true) {
+            tracing::error!(
+                index = message.index,
+                "cannot follow the leader, because its log differs from this member's committed log. Keep all data directories. \
+                 After a restore, check that every member was restored from the same snapshot with the same version"
+            );
         }
     }
 

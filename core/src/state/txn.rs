@@ -324,12 +324,13 @@ pub(super) fn can_delete_in_parts(txn: &entry::Txn, path: &Path) -> bool {
             Op::DeleteRange(delete) => KeyRange::from_request(&delete.key, &delete.range_end),
             Op::Txn(_) => return false,
         };
-        if used.iter().any(|earlier| earlier.overlaps(&keys)) {
-            return false;
+        if !keys.is_empty() {
+            used.push(keys);
         }
-        used.push(keys);
     }
-    true
+    // If any two sorted ranges overlap, so do two adjacent ones.
+    used.sort_by(|a, b| a.start.cmp(&b.start));
+    used.windows(2).all(|pair| !pair[0].overlaps(&pair[1]))
 }
 
 /// Executes the operations of a transaction that was prepared.

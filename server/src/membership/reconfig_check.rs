@@ -19,6 +19,8 @@ pub enum RejectReason {
     NotEnoughStarted,
     /// Too few of the voters are connected.
     Unhealthy,
+    /// The learner is not connected, and the quorum would need its vote.
+    LearnerNotReady,
 }
 
 /// The cluster as the judging member sees it.
@@ -59,7 +61,7 @@ impl ClusterView<'_> {
             MemberChangeKind::Add => self.may_add(false),
             MemberChangeKind::AddLearner => self.may_add(true),
             MemberChangeKind::Remove => self.may_remove(change.member.as_ref().map_or(0, |m| m.id)),
-            MemberChangeKind::Promote => self.may_promote(),
+            MemberChangeKind::Promote => self.may_promote(change.member.as_ref().map_or(0, |m| m.id)),
             MemberChangeKind::Update => Ok(()),
         }
     }
@@ -112,11 +114,17 @@ impl ClusterView<'_> {
     /// Making a learner a voter; it counts as started.
     ///
     /// # Errors
-    /// When too few voters have started.
-    pub fn may_promote(&self) -> Result<(), RejectReason> {
+    /// When too few voters have started, or the new quorum would need a learner that is not connected.
+    pub fn may_promote(&self, id: MemberId) -> Result<(), RejectReason> {
         let voters = self.listed_voters().count() + 1;
         let started = self.listed_voters().filter(|m| is_started(m)).count() + 1;
-        if started < quorum(voters) { Err(RejectReason::NotEnoughStarted) } else { Ok(()) }
+        if started < quorum(voters) {
+            return Err(RejectReason::NotEnoughStarted);
+        }
+        let is_connected = |id: &MemberId| *id == self.own || self.connected.contains(id);
+        let is_absent_learner = !is_connected(&id) && self.members.iter().any(|m| m.id == id && m.learner);
+        let is_needed = self.voters.iter().filter(|id| is_connected(id)).count() < quorum(self.voters.len() + 1);
+        if is_absent_learner && is_needed { Err(RejectReason::LearnerNotReady) } else { Ok(()) }
     }
 }
 
@@ -171,9 +179,9 @@ mod tests {
 
     #[test]
     fn promoting() {
-        assert_eq!(judge(&members(1, &[1]), &[], &[], |s| s.may_promote()), Ok(()));
-        assert_eq!(judge(&members(3, &[1]), &[], &[], |s| s.may_promote()), Err(RejectReason::NotEnoughStarted));
-        assert_eq!(judge(&members(3, &[1, 2]), &[], &[], |s| s.may_promote()), Ok(()));
+        assert_eq!(judge(&members(1, &[1]), &[], &[], |s| s.may_promote(9)), Ok(()));
+        assert_eq!(judge(&members(3, &[1]), &[], &[], |s| s.may_promote(9)), Err(RejectReason::NotEnoughStarted));
+        assert_eq!(judge(&members(3, &[1, 2]), &[], &[], |s| s.may_promote(9)), Ok(()));
     }
 
     #[test]
@@ -183,5 +191,14 @@ mod tests {
         let rejected = Err(RejectReason::Unhealthy);
         assert_eq!([1, 2, 3, 4].map(|id| view.may_remove(id)), [rejected, rejected, Ok(()), Ok(())]);
         assert_eq!(view.may_add(false), rejected);
+    }
+
+    #[test]
+    fn disconnected_learner_is_not_promoted_if_the_quorum_would_need_it() {
+        let mut members = members(4, &[1, 2, 3, 4]);
+        members[3].learner = true;
+        for (connected, result) in [(&[2][..], Err(RejectReason::LearnerNotReady)), (&[2, 4], Ok(())), (&[2, 3], Ok(()))] {
+            assert_eq!(judge(&members, connected, &[], |view| view.may_promote(4)), result);
+        }
     }
 }

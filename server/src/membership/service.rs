@@ -161,6 +161,7 @@ impl MembershipService {
                 tracing::warn!(change, "rejecting a change of members; not enough healthy members");
                 Err(MemberError::NotEnoughStarted)
             }
+            RejectReason::LearnerNotReady => Err(MemberError::Refused(ApplyError::LearnerNotReady)),
             RejectReason::Unhealthy => {
                 tracing::warn!(change, "rejecting a change of members; too few voters have been connected for long enough");
                 Err(MemberError::Refused(ApplyError::Unhealthy))
