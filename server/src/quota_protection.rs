@@ -61,7 +61,7 @@ pub async fn run(node: NodeHandle, quota: Option<u64>, setting: Option<bool>, bl
     loop {
         let is_near = store.quota_usage() >= quota / 2 && is_on(setting, store);
         tokio::time::sleep(Duration::from_millis(if is_near { 50 } else { 1000 })).await;
-        planner.record_revision(Instant::now(), store.revision());
+        planner.record(Instant::now(), store.revision(), store.quota_usage());
         let required_usage = blocked.take();
         // The destination of a migration compacts only where its source did.
         if !planner.is_active(store.quota_usage(), required_usage) || node.shared().lease_hold_ms() != 0 || !is_on(setting, store) {

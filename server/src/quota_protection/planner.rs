@@ -19,6 +19,10 @@ const START_PERCENT: u64 = 90;
 const URGENT_PERCENT: u64 = 95;
 /// The usage from which recent history does not fit. The rest is room for writes during the sweep.
 const FULL_PERCENT: u64 = 98;
+/// The size of a history whose sweep can take longer than a write waits for room.
+const LARGE_HISTORY_BYTES: u64 = 128 << 20;
+/// How long before reaching the quota a fast-growing store compacts such a history.
+const LEAD_TIME: Duration = Duration::from_secs(15);
 /// The minimum time that a sweep waits for a backup. Shorter than the time that a write waits for room.
 const MIN_SWEEP_DELAY: Duration = Duration::from_secs(1);
 
@@ -44,8 +48,8 @@ pub(super) struct Planner {
     one_percent: u64,
     /// The swept revision while a sweep is pending, and when that was first observed.
     pending_sweep: Option<(i64, Instant)>,
-    /// Samples of the current revision within [`RECENT_AGE`], oldest first.
-    samples: VecDeque<(Instant, i64)>,
+    /// Samples of the revision and the usage within [`RECENT_AGE`], oldest first.
+    samples: VecDeque<(Instant, i64, u64)>,
     /// The newest revision that is known to be older than that.
     last_old_revision: i64,
 }
@@ -55,18 +59,25 @@ impl Planner {
         Self { one_percent: (quota / 100).max(1), pending_sweep: None, samples: VecDeque::new(), last_old_revision: 0 }
     }
 
-    pub fn record_revision(&mut self, now: Instant, revision: i64) {
-        if self.samples.back().is_none_or(|(at, _)| now - *at >= SAMPLE_INTERVAL) {
-            self.samples.push_back((now, revision));
+    pub fn record(&mut self, now: Instant, revision: i64, usage: u64) {
+        if self.samples.back().is_none_or(|(at, ..)| now - *at >= SAMPLE_INTERVAL) {
+            self.samples.push_back((now, revision, usage));
         }
-        while let Some((_, revision)) = self.samples.pop_front_if(|(at, _)| now - *at >= RECENT_AGE) {
+        while let Some((_, revision, _)) = self.samples.pop_front_if(|(at, ..)| now - *at >= RECENT_AGE) {
             self.last_old_revision = revision;
         }
     }
 
-    /// Returns false if the store has so much room that no action is possible.
+    /// Returns the usage in percent after [`LEAD_TIME`], if it grows as it did during the last such period.
+    fn projected_percent(&self, usage: u64) -> u64 {
+        let count = (LEAD_TIME.as_secs() / SAMPLE_INTERVAL.as_secs()) as usize;
+        let lowest = self.samples.iter().rev().take(count).map(|(.., usage)| *usage).fold(usage, u64::min);
+        (2 * usage - lowest) / self.one_percent
+    }
+
+    /// Returns false if the store has so much room that its history need not be measured yet.
     pub fn is_active(&self, usage: u64, required_usage: Option<u64>) -> bool {
-        usage / self.one_percent >= START_PERCENT || required_usage.is_some_and(|required| usage > required)
+        self.projected_percent(usage) >= START_PERCENT || required_usage.is_some_and(|required| usage > required)
     }
 
     pub fn plan(&mut self, seen: Observation, reclaimable: &Reclaimable) -> Option<Action> {
@@ -81,15 +92,17 @@ impl Planner {
 
         let useful = USEFUL_PERCENT * self.one_percent;
         let first_freeing = |wanted: u64| reclaimable.candidates().find(|(_, bytes)| *bytes >= wanted);
-        let is_full = percent >= FULL_PERCENT || shortfall.is_some();
+        let is_filling_fast =
+            percent >= START_PERCENT && reclaimable.total() >= LARGE_HISTORY_BYTES && self.projected_percent(seen.usage) >= 100;
+        let is_full = percent >= FULL_PERCENT || is_filling_fast;
         let old_history = reclaimable.candidates().take_while(|(revision, _)| *revision <= self.last_old_revision).last();
         // Without urgency, one compaction after the measurement is cheaper than several during it.
-        let is_old_due = is_full || (percent >= START_PERCENT && reclaimable.covers(self.last_old_revision));
+        let is_old_due = is_full || shortfall.is_some() || (percent >= START_PERCENT && reclaimable.covers(self.last_old_revision));
         let half = reclaimable.total() / 2;
         old_history
             .filter(|(_, bytes)| is_old_due && *bytes >= useful)
             .or_else(|| first_freeing(shortfall?.max(half).max(useful)))
-            .or_else(|| first_freeing(half).filter(|_| percent >= FULL_PERCENT && half >= useful))
+            .or_else(|| first_freeing(half).filter(|_| is_full && half >= useful))
             .map(|(revision, _)| Action::Compact(revision))
     }
 }
@@ -128,7 +141,7 @@ mod tests {
             (seen.now, seen.usage, self.revision) =
                 (seen.now + Duration::from_millis(100), seen.usage + written, self.revision + 1);
             self.reclaimable.add(self.revision, replaced);
-            self.planner.record_revision(seen.now, self.revision);
+            self.planner.record(seen.now, self.revision, seen.usage);
             match self.planner.plan(*seen, &self.reclaimable) {
                 Some(Action::Compact(revision)) => {
                     let before = self.reclaimable.total();
@@ -203,5 +216,15 @@ mod tests {
         (0..4).for_each(|_| model.step(240_000, 240_000));
         (0..15).for_each(|_| model.step(0, 0));
         assert!(model.seen.usage < 900_000, "{}", model.seen.usage);
+    }
+
+    #[test]
+    fn large_history_that_grows_fast_is_compacted_early_enough_for_its_sweep() {
+        let quota = 2_000_000_000;
+        let mut model = Model { planner: Planner::new(quota), reclaimable: Reclaimable::new(quota), ..Model::new(quota / 2) };
+        while model.compactions == 0 && model.seen.usage < quota {
+            model.step(2_000_000, 2_000_000);
+        }
+        assert_eq!(model.seen.usage, quota / 100 * 90);
     }
 }
