@@ -13,13 +13,18 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(TARGET)/release
 DIST := $(TARGET)/dist
 CARGO := scripts/libraries.sh cargo
+STAGES := scripts/stages.py
+export PYTHONDONTWRITEBYTECODE := 1
 
-.PHONY: help setup build ship run test test-full lint verify fix unit sim sim-mutations sim-plants fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e robustness upgrade
+.PHONY: help setup python build ship run test test-system test-full stages lint verify fix unit sim sim-mutations sim-plants fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e robustness upgrade
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
 setup: ## the packages that a build needs
 	@scripts/setup.sh
+
+python:
+	@scripts/setup.sh python3
 
 build: setup ## the programs, optimised
 	$(CARGO) build --release --workspace --bins
@@ -36,15 +41,13 @@ run: ## one member on PORT (2379) in the foreground, built quickly
 lint: setup ## rustfmt, Clippy, ShellCheck, ruff and mypy on files that are not exempt; cargo-deny
 	@scripts/lint.sh
 
-verify: setup ## formatting, lints, no advisories
-	cargo fmt --all --check
-	$(CARGO) clippy --workspace --all-targets -- -D warnings
+verify: lint
 
 fix: ## formats
 	cargo fmt --all
 
-unit: setup
-	$(CARGO) test --workspace
+unit: python
+	@ONLY=unit $(STAGES) quick
 
 sim: setup ## clusters in virtual time from SEEDS (1..2000); ARGS=--trace shows one seed
 	$(CARGO) run -p sim -- --seeds $(SEEDS) $(ARGS)
@@ -58,14 +61,20 @@ sim-plants: sim-mutations
 fuzz: ## runs libFuzzer on each parser, or on FUZZ_TARGET, for FUZZ_MINUTES (20) each
 	@FUZZ_MINUTES=$(FUZZ_MINUTES) scripts/fuzz.sh $(FUZZ_TARGET)
 
-test: ## the tier that CI runs
-	@scripts/test.sh ci
+test: python ## lint, unit tests, simulator and member processes; ONLY='NAME...' selects any stages
+	@$(STAGES) quick
 
-test-full: ## every suite, whole
-	@scripts/test.sh full
+test-system: python ## etcd's suites, Kubernetes, the operator and network faults (root, Go)
+	@$(STAGES) system
+
+test-full: python ## every stage, at full length (root, Go, Node.js)
+	@$(STAGES) full
+
+stages: python ## lists the stages with their tiers and prerequisites
+	@$(STAGES) full --list
 
 bench: ship ## side by side with etcd: real pods on three members (root), then small values
-	@tests/setup.sh
+	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static
 	@BIN=$(DIST) bench/headline.sh --objects 30000
 	@BIN=$(DIST) bench/run.sh
 
@@ -102,8 +111,8 @@ charts: setup ## the charts: schema, lint, golden renderings
 	@tests/e2e/charts.sh
 
 e2e: build ## the operator in a Kubernetes on this machine, step by step (root)
-	@tests/setup.sh
-	@BIN=$(BIN) tests/e2e/run.sh
+	@ONLY='docker kubernetes-programs' $(STAGES) system
+	@BIN=$(BIN) MEMBER_BIN=$(abspath $(BIN))/member tests/e2e/run.sh
 
 upgrade: build ## three real members from an older build (OLDER=commit) to this one and back, under load (root)
 	@older=$$(scripts/older.sh $(OLDER)) && $(BIN)/robustness --server $(BIN)/quorate --older "$$older" --seed $(SEED) --out $(dir $(BIN))upgrade

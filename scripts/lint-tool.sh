@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# lint-tool.sh cargo-deny|cargo-fuzz|ruff|mypy     installs a pinned version of the tool once and prints its path.
+# lint-tool.sh cargo-deny|cargo-fuzz|cargo-nextest|ruff|mypy     installs a pinned version of the tool once and prints its path.
 #
 # The tools are kept in the user's cache directory. QUORATE_CACHE overrides its location.
 set -euo pipefail
@@ -8,9 +8,10 @@ tool=${1:-}
 case $tool in
   cargo-deny) version=0.19.0 ;;
   cargo-fuzz) version=0.13.2 ;;
+  cargo-nextest) version=0.9.132 ;;
   ruff) version=0.16.9 ;;
   mypy) version=1.18.2 ;;
-  *) echo "usage: lint-tool.sh cargo-deny|cargo-fuzz|ruff|mypy" >&2; exit 2 ;;
+  *) echo "usage: lint-tool.sh cargo-deny|cargo-fuzz|cargo-nextest|ruff|mypy" >&2; exit 2 ;;
 esac
 cache=${QUORATE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/quorate}
 prefix=$cache/$tool-$version
@@ -20,8 +21,8 @@ install_crate() {
   cargo install --quiet --locked --root "$prefix" --version "$version" "$@" "$tool"
 }
 
-# Prefers conda-forge's binary, because building cargo-deny takes several minutes.
-install_cargo_deny() {
+# Prefers conda-forge's binary, because building the tool takes several minutes.
+install_prebuilt_crate() {
   if command -v micromamba >/dev/null &&
     micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$tool=$version"; then
     return
@@ -43,7 +44,7 @@ flock 9
 if ! "$program" --version >/dev/null 2>&1; then
   rm -rf "$prefix"
   case $tool in
-    cargo-deny) install_cargo_deny ;;
+    cargo-deny | cargo-nextest) install_prebuilt_crate ;;
     # cargo-fuzz only starts cargo, so an unoptimised build is fast enough.
     cargo-fuzz) install_crate --debug ;;
     *) install_python_tool ;;

@@ -4,6 +4,7 @@
 # CHECK is rustfmt, shellcheck, python, dependencies, clippy or advisories. The default is all of them.
 # Findings in the files that scripts/lint-exempt.txt lists are ignored. Every other file is checked,
 # including untracked files that git does not ignore. All checks run even if one fails.
+# The exit status is 77 if every requested check was skipped.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
 
@@ -113,6 +114,7 @@ done < <(grep -vxFf "$EXEMPT_LIST" <<<"$all_files")
 
 results=()
 exit_status=0
+skipped=0
 for check in "${checks[@]}"; do
   skip_reason=
   case $check in
@@ -123,7 +125,8 @@ for check in "${checks[@]}"; do
     clippy) check_clippy ;;
     advisories) check_advisories ;;
   esac || { results+=("$check FAILED"); exit_status=1; continue; }
-  if [ -n "$skip_reason" ]; then results+=("$check SKIPPED: $skip_reason"); else results+=("$check passed"); fi
+  if [ -n "$skip_reason" ]; then results+=("$check SKIPPED: $skip_reason"); skipped=$((skipped + 1)); else results+=("$check passed"); fi
 done
 printf 'lint: %s\n' "${results[@]}"
+[ $skipped -lt ${#checks[@]} ] || exit 77
 exit $exit_status

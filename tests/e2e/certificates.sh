@@ -56,7 +56,7 @@ served_by_the_new() {
   done
 }
 
-# --- cert-manager, where its controller and its definitions are at hand (CERT_MANAGER, CERT_MANAGER_CRDS)
+# --- cert-manager: CERT_MANAGER is its controller, and CERT_MANAGER_CRDS the directory of its CRDs
 # It runs beside the control plane, as one more program, with an issuer whose authority is the test's.
 cert_manager_up() {
   mkdir -p "$work/issuer" && lab exec kubectl apply --server-side -f "$CERT_MANAGER_CRDS" && within 30 lab exec kubectl get issuers.cert-manager.io -A || return 1

@@ -12,7 +12,8 @@ plugin_used() {
   local CLUSTER=nap KEYS
   store_here && own replicas=1 && take_keys && fill 1 5 && backup=$(kq backup nap --store here | tee /dev/stderr | sed -n 's/^QuorateBackup //p') && fill 6 9 &&
     kq hibernate nap && within 60 no_pods && kq wake nap && within 90 settled 1 && is 9 keys_held || { shown quoratecluster nap; return 1; }
-  uid=$(uid_of pod nap-0) && kq restart nap && within 90 replaced pod nap-0 "$uid" && within 90 settled 1 && echo other | kq restore nap --backup "$backup" 2>&1 | grep -q 'replaces all data'
+  uid=$(uid_of pod nap-0) && kq restart nap && within 90 replaced pod nap-0 "$uid" && within 90 settled 1 &&
+    [[ $(kq restore nap --backup "$backup" <<<other 2>&1) == *'replaces all data'* ]] || { shown quoratecluster nap; return 1; }
   is 9 keys_held && kq restore nap --backup "$backup" --yes && within 60 settled 1 && is 5 keys_held && added_members_agree && drop || { shown quoratecluster nap; return 1; }
   k delete quoratebackups --all && k delete quoraterestores --all
 }

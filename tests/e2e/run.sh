@@ -1,21 +1,27 @@
 #!/usr/bin/env bash
-# run.sh [short|full]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
+# run.sh [short|full|cert-manager|upgrade]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
 #
 # Brings up the lab with three nodes, builds and imports the image, installs the operator by its chart, makes a cluster of three,
 # puts a second kube-apiserver on it, and works on the cluster, step by step, while clients write and read. After each step every
 # acknowledged write must be there. Prints a line a step: seconds, longest time without an acknowledged write, lost writes.
-# short (what CI runs): up, the second API server, a killed leader. full: every step.
+# short (make test-system) includes scaling, a rollout, a repair, quorum recovery and a restore in place. full runs every step.
+# cert-manager and upgrade each run one scenario, without those clients.
 #
 #   BIN            folder of the release programs (default target/release), quorate-operator and e2e among them
 #   E2E_KEEP       1 leaves the lab running at the end; LAB_RUN=... tests/kubernetes/lab.sh down ends it
-#   CERT_MANAGER, CERT_MANAGER_CRDS   cert-manager's controller, and the folder of its definitions: tries tls.mode CertManager
-#   OLDER          an older release: its programs in bin/, its charts in charts/
+#   CERT_MANAGER, CERT_MANAGER_CRDS   cert-manager's controller, and the folder of its definitions, for cert-manager
+#   OLDER          an older release: its programs in bin/, its charts in charts/, for upgrade
 #   E2E_ONLY       a pattern: of the steps that work on the running cluster, only those whose name matches
 # Needs what tests/kubernetes needs: root with CAP_SYS_ADMIN, containerd, runc, Go.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 tier=${1:-full}
-case $tier in short|full) ;; *) echo "usage: run.sh [short|full]" >&2; exit 2 ;; esac
+case $tier in
+  short|full) ;;
+  cert-manager) : "${CERT_MANAGER:?must name the controller}" "${CERT_MANAGER_CRDS:?must name the directory of its CRDs}" ;;
+  upgrade) : "${OLDER:?must name the directory of an older release}" ;;
+  *) echo "usage: run.sh [short|full|cert-manager|upgrade]" >&2; exit 2 ;;
+esac
 . "$here/../kubernetes/check.sh"
 BIN=$(realpath "${BIN:-$here/../../target/release}")
 E2E=${E2E:-$BIN/e2e}
@@ -82,10 +88,28 @@ step() {
   [ $word = ok ] || { tail -n 30 <<<"$output" | sed 's/^/       /'; operator_log 15 | cut -c 1-300 | sed 's/^/       operator: /'; }
 }
 
+operator_log_is_clean() { operator_log > "$work/operator-last.log" && operator_was_content; }
+# Prints the counts and exits. A failed run keeps its logs.
+conclude() {
+  verdict || { echo "logs: $LAB_RUN/log, $work"; exit 1; }
+  [ "${E2E_KEEP:-0}" = 1 ] || { lab down && rm -rf --one-file-system "$LAB_RUN" "$work"; }
+  exit
+}
+
 check "up: three nodes, their API server on Quorate" lab up
 check "the image is packed and imported" images
 check "namespaces that take restricted pods only" namespaces
 [ "$failed" = 0 ] || exit 1
+case $tier in
+  cert-manager)
+    check "helm installs the operator" install_operator
+    check "cert-manager issues and renews the certificates" issued_by_cert_manager
+    check "the operator was refused nothing and did not panic" operator_log_is_clean
+    conclude ;;
+  upgrade)
+    check "clusters and backups of an older release survive an upgrade" older_release_upgraded
+    conclude ;;
+esac
 [ "$tier" = short ] || check "the API server takes what the charts render" charts_accepted
 check "helm installs the operator" install_operator
 check "helm installs a cluster of three, with TLS" cluster_up
@@ -105,6 +129,12 @@ step "snapshots of volumes" 5 volumes_snapshotted
 step "peers accept only peers" 5 peers_accept_only_peers
 step "a mistyped storage class, and back" 5 mistyped_class_removes_no_member
 step "a rejected spec, and back" 8 rejected_spec_leaves_the_last_valid_one
+step "scale 3 to 5" 5 grows
+step "scale 5 to 3" 8 shrinks
+step "roll a change, leader last" 5 rolls
+step "delete a volume and its pod" 8 volume_lost
+step "recover a lost quorum from one member" 5 quorum_recovered
+step "restore in place, and give a restore up" 5 restored_in_place
 if [ "$tier" = full ]; then
   step "clusters that share an issuer" 5 shared_issuer_keeps_clusters_apart
   step "revoked credentials, also after a restore" 5 revoked_credentials_stay_revoked
@@ -116,9 +146,6 @@ if [ "$tier" = full ]; then
   step "an adopted claim that is pending is kept" 5 pending_adopted_claim_is_kept
   step "OpenShift assigns the IDs" 5 openshift_assigns_the_ids
   step "a watched namespace with a user is deleted" 5 watched_namespace_with_a_user_is_deleted
-  step "scale 3 to 5" 5 grows
-  step "scale 5 to 3" 8 shrinks
-  step "roll a change, leader last" 5 rolls
   step "a change waits for its window" 5 waits_for_its_window
   step "other processors, in place" 5 resized_in_place
   step "another storage class, and back" 8 volumes_move
@@ -128,7 +155,6 @@ if [ "$tier" = full ]; then
   step "a change of the authority is announced" 5 authority_change_begins
   step "tasks: compact, reclaim, move the leader" 5 asked_to_compact_and_lead
   step "scale 3 to 1 to 3" 8 one_and_three
-  step "delete a volume and its pod" 8 volume_lost
   step "damage a volume" 15 volume_damaged
   step "cut a member's node" 20 node_lost cut heal
   step "switch a member's node off and on" 20 node_lost kill start
@@ -141,8 +167,6 @@ if [ "$tier" = full ]; then
   step "deltas to S3, and a cluster as of a revision" 5 flowed_and_restored
   step "tenants: an API server and three members each, one bucket" 5 tenants_served
   step "a schedule of volume snapshots, and back to one in place" 5 back_to_a_volume_snapshot
-  step "recover a lost quorum from one member" 5 quorum_recovered
-  step "restore in place, and give a restore up" 5 restored_in_place
   step "kill the operator while it recovers a quorum" 5 killed_while_recovering
   step "kill the operator while it restores in place" 5 killed_while_restoring
   step "a full store, maintenance windows, a larger volume" 5 full_store_healed
@@ -152,7 +176,6 @@ if [ "$tier" = full ]; then
   step "an operator that members do not trust" 5 operator_locked_out
   step "take over a running etcd" 5 imported
   step "take over from an etcd that is out of reach" 5 failed_over
-  if [ -n "${CERT_MANAGER:-}" ]; then step "certificates of cert-manager's" 5 issued_by_cert_manager; else echo "left out: cert-manager (CERT_MANAGER names no controller)"; fi
   step "a cluster deleted without its objects, taken up again" 5 orphans_adopted
   step "upgrade the operator" 5 operator_upgraded
   step "uninstall and install the operator" 5 operator_reinstalled
@@ -160,6 +183,7 @@ if [ "$tier" = full ]; then
   check "the second API server serves after all that" within 60 guest_serves
 fi
 [ "$tier" = short ] || check "every connection that was seen is one that the NetworkPolicies allow" connections_allowed
+[ -z "${E2E_ONLY:-}" ] || check "E2E_ONLY matches a step" test ${#rows[@]} -gt 0
 check "the clients end" stop_load
 load=
 check "every acknowledged write is there, and nothing else" judged 0 1 --ended
@@ -170,7 +194,6 @@ if [ "$tier" = full ]; then
   check "delete a cluster with its volumes" deleted_volumes_removed
   operator_log > "$work/operator-last.log" 2>/dev/null
   check "delete a cluster whose operator is gone" deleted_without_operator
-  if [ -n "${OLDER:-}" ]; then check "clusters and backups of an older release go on" older_release_upgraded; else echo "left out: an older release (OLDER names none)"; fi
 else
   operator_log > "$work/operator-last.log" 2>/dev/null
   check "helm uninstalls the cluster" helm uninstall "$CLUSTER" -n demo --wait --timeout 90s
@@ -181,4 +204,4 @@ echo '| step | result | seconds | longest gap, s | writes | unknown | lost | vio
 echo '|---|---|---|---|---|---|---|---|'
 printf '%s\n' "${rows[@]}"
 echo
-if verdict; then [ "${E2E_KEEP:-0}" = 1 ] || { lab down && rm -rf --one-file-system "$LAB_RUN" "$work"; }; else echo "logs: $LAB_RUN/log, $work" && exit 1; fi
+conclude

@@ -1,0 +1,151 @@
+"""Tests the stage runner, the check for unstaged tests, and setup without dpkg."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "scripts"))
+
+import stage_table  # noqa: E402
+import unstaged_tests  # noqa: E402
+
+TABLE = """
+[tool]
+tier = prerequisite
+run = touch "$LOGS/tool-built"; echo /path/to/tool
+export = TOOL
+[absent]
+tier = prerequisite
+run = echo "needs a device"; exit 77
+[broken]
+tier = prerequisite
+run = false
+[plain]
+tier = quick
+run = true
+[skips]
+tier = quick
+needs = absent
+run = true
+[uses-tool]
+tier = system
+needs = tool
+run = test "$TOOL" = /path/to/tool
+full = echo long variant
+[fails-early]
+tier = full
+run =
+  false | cat
+  true
+[uses-broken]
+tier = full
+needs = absent broken
+run = true
+[by-name]
+tier = manual
+run = false
+"""
+
+# The names that ONLY accepted in 0.2.0.
+RELEASED_NAMES = """
+build lint s3 gcs azure unit crash sim ports robustness upgrade mixed etcd differential differential-3 etcd-3.4
+migration ctl users insight own-bin-dir etcdutl certificates h2spec docs bin-dir common e2e apiserver-storage proxy
+leasing objects smoke kubernetes definitions decode restore-object full-store full-store-3 prefix-quota prefix-quota-3
+kubernetes-tls-3 kubernetes-migration live-migration image-build image charts alerts olm operator kubeadm
+kubeadm-lifecycle kubeadm-migrate kubeadm-recover packages patroni-v3 patroni-v2 python-etcd status-page sim-mutations
+"""
+
+
+class TemporaryDirectoryTest(unittest.TestCase):
+    def setUp(self):
+        self.directory = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.directory)
+
+
+class Runner(TemporaryDirectoryTest):
+    def check(self, tier, variables, status, *texts):
+        table = self.directory / "stages.ini"
+        table.write_text(TABLE)
+        environment = {"PATH": os.environ["PATH"], "CARGO_TARGET_DIR": str(self.directory), **variables}
+        command = [sys.executable, "-B", ROOT / "scripts/stages.py", tier, f"--table={table}"]
+        result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
+        output = result.stdout + result.stderr
+        self.assertEqual(result.returncode, status, output)
+        for text in texts:
+            self.assertIn(text, output)
+
+    def test_unknown_name_fails(self):
+        self.check("quick", {"ONLY": "plain plian"}, 2, "unknown stage 'plian'. Did you mean plain?")
+
+    def test_skip_is_counted_and_named(self):
+        self.check("quick", {}, 0, "skipped skips: needs a device", "stages: 1 passed, 0 failed, 1 skipped")
+
+    def test_skip_fails_in_ci(self):
+        self.check("quick", {"CI": "true"}, 1, "stages: 1 passed, 0 failed, 1 skipped")
+
+    def test_skip_of_a_named_stage_fails(self):
+        self.check("quick", {"ONLY": "plain skips"}, 1, "stages: 1 passed, 0 failed, 1 skipped")
+
+    def test_only_builds_just_the_prerequisites_of_its_stages(self):
+        built = self.directory / "test-logs/tool-built"
+        self.check("full", {"ONLY": "plain"}, 0, "stages: 1 passed, 0 failed, 0 skipped")
+        self.assertFalse(built.exists())
+        self.check("quick", {"ONLY": "uses-tool"}, 0, "stages: 1 passed, 0 failed, 0 skipped")
+        self.assertTrue(built.exists())
+
+    def test_full_tier_continues_after_failures_and_omits_manual_stages(self):
+        failures = "failed fails-early: exit status 1", "failed uses-broken: its prerequisite broken failed"
+        self.check("full", {}, 1, *failures, "stages: 2 passed, 2 failed, 1 skipped")
+        self.assertEqual((self.directory / "test-logs/uses-tool.log").read_text(), "long variant\n")
+
+
+class Table(unittest.TestCase):
+    table = stage_table.load((ROOT / "tests/stages.ini").read_text())
+
+    def test_released_stage_names_exist(self):
+        self.assertEqual([name for name in RELEASED_NAMES.split() if name not in self.table], [])
+
+    def test_quick_tier_needs_only_the_rust_build(self):
+        stages = stage_table.with_prerequisites(self.table, stage_table.select(self.table, "quick", []))
+        self.assertEqual([stage.name for stage in stages if stage.tier != "quick"], ["build"])
+
+    def test_invalid_stages_are_rejected(self):
+        for body in ("tier = quik\nrun = x", "tier = quick", "tier = quick\nrun = x\nneed = b", "tier = quick\nrun = x\nneeds = a"):
+            with self.subTest(body), self.assertRaises(stage_table.StageError):
+                stage_table.load(f"[a]\n{body}")
+
+    def test_files_that_no_stage_reaches_are_reported(self):
+        stages = stage_table.load("[a]\ntier = quick\nrun = tests/a/run.sh\nfiles = tests/a/*_test.go").values()
+        sources = {
+            "tests/a/run.sh": '# tests/b/run.sh\n. "$here/steps.sh"',
+            "tests/a/steps.sh": "",
+            "tests/a/one_test.go": "",
+            "tests/b/run.sh": "",
+            "tests/b/steps.sh": "",
+            "tests/b/two_test.go": "",
+        }
+        expected = ["tests/b/run.sh", "tests/b/steps.sh", "tests/b/two_test.go"]
+        self.assertEqual(unstaged_tests.unstaged_files(list(stages), sources), expected)
+
+
+class SetupWithoutDpkg(TemporaryDirectoryTest):
+    def run_setup(self, *packages):
+        for tool in ("bash", "sed", "dirname", "cut", "sort", "head", "clang", "cmake", "make", "g++", "cargo", "rustc"):
+            (self.directory / tool).symlink_to(shutil.which(tool))
+        environment = {**os.environ, "PATH": str(self.directory)}
+        command = [ROOT / "scripts/setup.sh", *packages]
+        return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+
+    def test_present_tools_are_accepted(self):
+        result = self.run_setup()
+        self.assertEqual(result.returncode, 0, result.stderr)
+
+    def test_missing_tool_is_named(self):
+        result = self.run_setup("no-such-tool")
+        self.assertEqual(result.returncode, 1)
+        self.assertIn("missing: no-such-tool.", result.stderr)
