@@ -11,7 +11,7 @@
 # Ends with the failures and "N passed, N failed, N skipped", sub-tests counted; the status is 0 only if none failed.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 packages=() run=. skip='' limit=30m build_only=
 if [ "${1:-}" = build ]; then build_only=1; shift; fi
 while [ $# -gt 0 ]; do

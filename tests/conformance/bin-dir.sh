@@ -6,7 +6,7 @@
 # client tests the client alone. A program that serves several names may be given more than once.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 [ $# -ge 2 ] && [ $# -le 4 ] || die "usage: bin-dir.sh SERVER FOLDER [CTL [UTL]]"
 server=$1 folder=$2
 real=$("$here/etcd.sh")

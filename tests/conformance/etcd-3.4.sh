@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # etcd-3.4.sh     unpacks Debian 12's etcd 3.4 once, without installing its service, and prints the program's path
 set -euo pipefail
-# shellcheck source=tests/lib.sh
-. "$(dirname "$0")/../lib.sh"
+# shellcheck source=tests/harness/lib.sh
+. "$(dirname "$0")/../harness/lib.sh"
 
 unpack() {
   cd "$1"

@@ -11,7 +11,7 @@
 # Prints a line per test (verdict, seconds, name), then what the failures said first, then "N passed, N failed, N skipped".
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 suite=${1:-}
 case $suite in
 common|e2e|proxy|build) shift ;;

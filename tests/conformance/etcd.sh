@@ -5,7 +5,7 @@
 # The versions and everything below them are pinned by etcd/go.mod and benchmark/go.mod with their go.sum.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 need go flock
 
 build_etcd() {

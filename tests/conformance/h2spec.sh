@@ -2,7 +2,7 @@
 # h2spec.sh     builds h2spec, the conformance suite of HTTP/2, once and prints where it is; h2spec/go.mod pins it
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 need go flock
 build_h2spec() {
   echo "building h2spec once into $1: under a minute" >&2

@@ -5,7 +5,7 @@
 # network namespace. Prints a line per check and "N passed, N failed"; the status is 0 only if none failed.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 [ $# -eq 2 ] || { echo "usage: insight.sh BIN ETCD" >&2; exit 2; }
 bin=$(realpath "$1") etcd=$(realpath "$2")
 if [ -z "${INSIGHT_NAMESPACE:-}" ]; then

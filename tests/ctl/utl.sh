@@ -14,7 +14,7 @@ if [ -z "${UTL_INSIDE:-}" ]; then
   UTL_INSIDE=1 exec unshare --net --pid --mount-proc --fork --kill-child "$0" "$(realpath "$1")" "$(realpath "$2")" "$(realpath "$3")"
 fi
 quorate=$1 ctl=$2 etcd=$3 work=$(mktemp -d)
-add_member=$(realpath "$(dirname "$0")/../add-member.sh")
+add_member=$(realpath "$(dirname "$0")/../harness/add-member.sh")
 trap 'rm -rf "$work"' EXIT
 cd "$work" || exit 2
 ip link set lo up

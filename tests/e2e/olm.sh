@@ -4,7 +4,7 @@
 # Builds the verifier once; olm/go.mod pins it. Needs Go, and Helm, which tests/kubernetes/build.sh builds.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 need go flock python3
 build_verifier() {
   echo "building operator-verify once into $1: two minutes" >&2

@@ -4,8 +4,8 @@
 # The engine and COMMAND share new network, mount and PID namespaces. They have only a loopback
 # interface, and all their processes end with COMMAND.
 set -euo pipefail
-# shellcheck source=../lib.sh
-. "$(dirname "$0")/../lib.sh"
+# shellcheck source=../harness/lib.sh
+. "$(dirname "$0")/../harness/lib.sh"
 START_SECONDS=120
 
 if [ "${1:-}" != --inside ]; then

@@ -8,9 +8,9 @@
 # Cold: about eight minutes and 3.5 GB of memory on two cores.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 need go flock jq tar
-[ -x /bin/busybox ] || die "needs /bin/busybox (Debian package busybox-static); tests/setup.sh installs it"
+[ -x /bin/busybox ] || die "needs /bin/busybox (Debian package busybox-static); run scripts/setup.sh busybox-static"
 
 # Without these the programs call themselves v0.0.0, and a chart's kubeVersion constraint would refuse the cluster.
 version_flags() {

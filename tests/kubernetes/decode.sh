@@ -6,7 +6,7 @@
 # and a closing count; the status is 0 only if nothing did.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 [ $# -eq 1 ] || die "usage: decode.sh QUORATECTL"
 ctl=$(realpath "$1")
 export LAB_CONTROLLERS=${LAB_CONTROLLERS:-0} LAB_RUN=${LAB_RUN:-$(mktemp -d /var/tmp/quorate-decode.XXXXXX)}

@@ -11,8 +11,8 @@
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 repo=$here/../..
-# shellcheck source=tests/lib.sh
-. "$here/../lib.sh"
+# shellcheck source=tests/harness/lib.sh
+. "$here/../harness/lib.sh"
 # shellcheck source=tests/kubernetes/check.sh
 . "$here/check.sh"
 case $#:${2:-} in 2:switch | 2:lifecycle | 2:migrate | 2:recover) ;; *) die "usage: kubeadm.sh BIN switch|lifecycle|migrate|recover" ;; esac
@@ -146,7 +146,7 @@ store() {
 added_member_agrees() {
   on 1 env {ETCDCTL_CACERT,ETCD_TRUSTED_CA_FILE,ETCD_PEER_TRUSTED_CA_FILE}="$pki/etcd/ca.crt" \
     {ETCDCTL_CERT,ETCD_CERT_FILE,ETCD_PEER_CERT_FILE}="$pki/etcd/peer.crt" {ETCDCTL_KEY,ETCD_KEY_FILE,ETCD_PEER_KEY_FILE}="$pki/etcd/peer.key" \
-    "$repo/tests/add-member.sh" quoratectl https://10.90.0.11:2379 "$1" https://10.90.0.11:{2479,2480}
+    "$repo/tests/harness/add-member.sh" quoratectl https://10.90.0.11:2379 "$1" https://10.90.0.11:{2479,2480}
 }
 ids() { store member list -w json --hex | jq -c '[.header.cluster_id, .members[].ID]'; }
 has_ids() { [ "$(ids)" = "$1" ]; }

@@ -22,7 +22,7 @@
 # machine after `down` is the run folder and a few empty mount points such as /var/lib/kubelet.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 export LAB_RUN=${LAB_RUN:-/var/tmp/quorate-lab}
 case $LAB_RUN in /*[!a-zA-Z0-9/._-]*|[!/]*) die "LAB_RUN must be an absolute path of plain characters, not '$LAB_RUN'" ;; esac
 export LAB_CONTROLLERS=${LAB_CONTROLLERS:-1} LAB_MEMBERS=${LAB_MEMBERS:-1} LAB_TLS=${LAB_TLS:-0}
@@ -69,7 +69,7 @@ up() {
   need openssl curl setsid flock
   if [ "$LAB_CONTROLLERS" = 1 ]; then
     need containerd runc iptables python3
-    [ -x /usr/lib/cni/bridge ] || die "needs /usr/lib/cni/bridge (Debian package containernetworking-plugins); tests/setup.sh installs it"
+    [ -x /usr/lib/cni/bridge ] || die "needs /usr/lib/cni/bridge (Debian package containernetworking-plugins); run scripts/setup.sh containernetworking-plugins"
   fi
   LAB_BIN=${LAB_BIN:-$("$here/build.sh")}
   LAB_SERVER=$(realpath "${LAB_SERVER:-$("$here/../conformance/etcd.sh")/etcd}")

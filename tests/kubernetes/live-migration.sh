@@ -5,7 +5,7 @@
 # the new endpoints after each hand-over. Prints a line per check and "N passed, N failed"; the status is 0 only if none failed.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 . "$here/check.sh"
 quorate=$(realpath "${LAB_SERVER:?names the quorate program}")
 ctl=$(dirname "$quorate")/quoratectl
@@ -90,7 +90,7 @@ check "etcd's state is handed over" move "$old" "$new"
 check "the gateway leads to Quorate" lead_to "$new"
 check "the load goes on" within 60 made_more $(($(cat "$LAB_RUN/made") + 20))
 check "no watch of the API server began anew" no_lists "$listed"
-check "an added member gets the same data" lab exec env REMOVE_MEMBER=1 "$here/../add-member.sh" "$ctl" "${new%%,*}" "$quorate" "$(url 24 2379)" "$(url 24 2380)"
+check "an added member gets the same data" lab exec env REMOVE_MEMBER=1 "$here/../harness/add-member.sh" "$ctl" "${new%%,*}" "$quorate" "$(url 24 2379)" "$(url 24 2380)"
 
 check "a snapshot for the way back" lab exec "$ctl" --endpoints "${new%%,*}" snapshot save "$LAB_RUN/back.db"
 check "an etcd is made of it" "$etcd/etcdutl" snapshot restore "$LAB_RUN/back.db" --data-dir "$store/last-31" --name last-31 \
@@ -104,5 +104,5 @@ check "no watch of the API server began anew" no_lists "$listed"
 rm "$LAB_RUN/load" && wait "$loading"
 check "every object is there" all_there
 check "a client's watch told of each once" within 20 watched_once
-check "an added member gets the same data" lab exec "$here/../add-member.sh" "$ctl" "$last" "$etcd/etcd" "$(url 32 2379)" "$(url 32 2380)"
+check "an added member gets the same data" lab exec "$here/../harness/add-member.sh" "$ctl" "$last" "$etcd/etcd" "$(url 32 2379)" "$(url 32 2380)"
 if verdict; then down && rm -rf --one-file-system "$LAB_RUN"; else echo "logs: $LAB_RUN/log" && exit 1; fi

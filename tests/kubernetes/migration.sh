@@ -5,7 +5,7 @@
 # docs/migration.md. Prints a line per check and "N passed, N failed"; the status is 0 only if none failed.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 . "$here/check.sh"
 quorate=$(realpath "${LAB_SERVER:?names the quorate program}")
 etcd=$("$here/../conformance/etcd.sh") || exit 1
@@ -47,7 +47,7 @@ added_member_agrees() {
   local keys=$LAB_RUN/keys settings=()
   [ "$LAB_TLS" != 1 ] || settings=("ETCDCTL_CACERT=$keys/ca.crt" "ETCDCTL_CERT=$keys/to-store.crt" "ETCDCTL_KEY=$keys/to-store.key"
     ETCD_{,PEER_}"TRUSTED_CA_FILE=$keys/ca.crt" ETCD_{,PEER_}"CERT_FILE=$keys/store.crt" ETCD_{,PEER_}"KEY_FILE=$keys/store.key")
-  lab exec env REMOVE_MEMBER=1 "${settings[@]}" "$here/../add-member.sh" "$etcd/etcdctl" "$scheme://127.0.0.1:2379" \
+  lab exec env REMOVE_MEMBER=1 "${settings[@]}" "$here/../harness/add-member.sh" "$etcd/etcdctl" "$scheme://127.0.0.1:2379" \
     "$1" "$scheme"://127.0.0.1:{2479,2480}
 }
 

@@ -7,7 +7,7 @@
 # write was seen in the watch and in the lists, and all members hold the same count in the end.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 export LAB_CONTROLLERS=0 LAB_MEMBERS=3 LAB_RUN=${LAB_RUN:-$(mktemp -d /var/tmp/quorate-objects.XXXXXX)}
 # Without the cache every list and watch reaches the store, whose history outlives a restart of the API server.
 export LAB_API_FLAGS="--watch-cache-sizes=configmaps#0 ${LAB_API_FLAGS:-}"

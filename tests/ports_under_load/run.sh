@@ -14,7 +14,7 @@
 # spend much of their time waiting for the server's timers.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
 
 MAX_RUN_SECONDS=600
 MIN_OPEN_FILES=8192
@@ -26,7 +26,7 @@ shift
 
 if [ -z "${PORTS_NAMESPACE:-}" ]; then
   [ "$(id -u)" = 0 ] || die "needs root to install packages and to create namespaces"
-  "$here/../setup.sh" >/dev/null
+  "$here/../../scripts/setup.sh" python3-hpack python3-grpcio haproxy nginx-light >/dev/null
   need_namespaces
   export PORTS_NAMESPACE=1
   isolated=(unshare --net --pid --fork --kill-child --mount-proc "$here/run.sh" "$bin")

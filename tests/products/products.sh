@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # products.sh     shared by the tests of third-party products: Python packages, a private network, and members.
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-# shellcheck source=tests/lib.sh
-. "$here/../lib.sh"
+# shellcheck source=tests/harness/lib.sh
+. "$here/../harness/lib.sh"
 # shellcheck source=tests/kubernetes/check.sh
 . "$here/../kubernetes/check.sh"
 
@@ -18,7 +18,7 @@ install_packages() {
 isolate() {
   if [ -z "${PRODUCT_PACKAGES:-}" ]; then
     need_namespaces
-    "$here/../setup.sh" python3-pip postgresql >/dev/null || exit 1
+    "$here/../../scripts/setup.sh" python3-pip postgresql >/dev/null || exit 1
     PRODUCT_PACKAGES=$(once products "$(key_of "$here/requirements.txt")" install_packages) || exit 1
     PRODUCT_WORK=$(mktemp -d)
     export PRODUCT_PACKAGES PRODUCT_WORK

@@ -6,7 +6,7 @@
 # In: QUORATE_BIN, the server; else the one in target/debug.
 set -euo pipefail
 cd "$(dirname "$0")"
-. ../../lib.sh
+. ../../harness/lib.sh
 need go cc
 only=()
 [ "${1:-}" != build ] || only=(-run '^$')

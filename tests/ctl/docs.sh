@@ -5,7 +5,7 @@
 # user's own (folders, ids, words left out as "...") is replaced. A command that is in the manual and not in here fails the last check.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/lib.sh"
+. "$here/../harness/lib.sh"
 [ $# -eq 2 ] || { echo "usage: docs.sh BIN ETCD" >&2; exit 2; }
 bin=$(realpath "$1") etcd=$(realpath "$2")
 if [ -z "${DOCS_NAMESPACE:-}" ]; then
@@ -13,7 +13,7 @@ if [ -z "${DOCS_NAMESPACE:-}" ]; then
   need openssl
   DOCS_NAMESPACE=1 exec unshare --net --pid --fork --kill-child "$0" "$bin" "$etcd"
 fi
-. "$here/kubernetes/check.sh"
+. "$here/../kubernetes/check.sh"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work" || exit 1
@@ -31,7 +31,7 @@ commands() {
     fence == "" ? !/^    / : fence != "```sh" { next }
     { sub(/^ +/, ""); line = line $0 }
     /\\$/ { sub(/\\$/, "", line); next }
-    { print line; line = "" }' "$here/../$1" |
+    { print line; line = "" }' "$here/../../$1" |
     sed -E 's/ +# .*//; s#^target/(debug|release)/##; s/ +/ /g' | grep -E '^(quorate|quoratectl|etcdctl|etcdutl|curl) '
 }
 # said PAGE TEXT [SED]: the one command of the page that has the text (a $ is its end), with what stands for the user's own replaced.
@@ -172,7 +172,7 @@ standby() {
 added_member_agrees() {
   env REMOVE_MEMBER=1 {ETCDCTL_CACERT,ETCD_TRUSTED_CA_FILE,ETCD_PEER_TRUSTED_CA_FILE}=ca.crt \
     {ETCDCTL_CERT,ETCD_CERT_FILE,ETCD_PEER_CERT_FILE}=peer.crt {ETCDCTL_KEY,ETCD_KEY_FILE,ETCD_PEER_KEY_FILE}=peer.key \
-    "$here/add-member.sh" quoratectl https://10.0.0.1:2379 quorate https://10.0.0.4:{2479,2480}
+    "$here/../harness/add-member.sh" quoratectl https://10.0.0.1:2379 quorate https://10.0.0.4:{2479,2480}
 }
 # An etcd with data, its snapshot, three members of Quorate on it, and back.
 from_etcd() {
@@ -266,8 +266,8 @@ backup_and_restore() {
 }
 # Every build command of the quick start must name the image that its `helm install` selects.
 quick_start_image() {
-  local page=$here/../docs/kubernetes.md chart=$here/../charts/quorate-operator registry repository version
-  registry=$(sed -n 's/.*--set image.registry=//p' "$page" "$here/../README.md" | sort -u)
+  local page=$here/../../docs/kubernetes.md chart=$here/../../charts/quorate-operator registry repository version
+  registry=$(sed -n 's/.*--set image.registry=//p' "$page" "$here/../../README.md" | sort -u)
   repository=$(awk '$1 == "repository:" {print $2; exit}' "$chart/values.yaml")
   version=$(sed -n 's/^appVersion: //p' "$chart/Chart.yaml" | tr -d '"')
   diff <(echo "$registry/$repository:$version") <(sed -n 's/^ *IMAGE=//p' "$page" | sort -u) &&
@@ -276,7 +276,7 @@ quick_start_image() {
 # Nothing is in the manual that this file does not know.
 whole() {
   local page unasked=0
-  for page in README.md $(cd "$here/.." && ls docs/*.md); do
+  for page in README.md $(cd "$here/../.." && ls docs/*.md); do
     while read -r command; do
       grep -qxF -- "$page: $command" "$work/asked" || { echo "$page: nobody runs: $command"; unasked=1; }
     done < <(commands "$page")

@@ -10,7 +10,7 @@ die() { echo "$(basename "$0"): $*" >&2; exit 1; }
 need() {
   local program
   for program in "$@"; do
-    command -v "$program" >/dev/null || die "needs \`$program\`, which is not in PATH; tests/setup.sh installs what Debian packages offer, Go comes from go.dev"
+    command -v "$program" >/dev/null || die "needs \`$program\`, which is not in PATH; install its Debian package with scripts/setup.sh PACKAGE, or Go from go.dev"
   done
 }
 

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# large.sh BIN [GB]     a store of so many GB (default 200) goes to a bucket, is restored for proof, and equals what it was, by the agent that
-#                       runs in pods of backups
+# large-backup.sh BIN [GB]     a store of so many GB (default 200) goes to a bucket, is restored for proof, and equals what it was, by the agent that
+#                              runs in pods of backups
 #
 # Values are zeros, which neither the member nor the bucket (sparse_s3.py) spends disk on: a tenth of the size is enough. Prints a line a step:
 # seconds, and the most memory that the step's program took. BIN is the folder of the programs, optimised.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-bin=$(realpath "${1:?usage: large.sh BIN [GB]}") size=${2:-200}
+bin=$(realpath "${1:?usage: large-backup.sh BIN [GB]}") size=${2:-200}
 value=131072
 keys=$((size * 1000000000 / value))
 work=$(mktemp -d "${TMPDIR:-/var/tmp}/quorate-large.XXXXXX")

@@ -9,7 +9,7 @@
 # quorum: set REMOVE_MEMBER=1 to remove it first, which takes etcd 5 s.
 set -euo pipefail
 # shellcheck source=tests/kubernetes/check.sh
-. "$(dirname "$0")/kubernetes/check.sh"
+. "$(dirname "$0")/../kubernetes/check.sh"
 ctl=$1 endpoint=$2 server=$3 client_url=$4 peer_url=$5
 shift 5
 work=$(mktemp -d) pid=

@@ -4,14 +4,14 @@
 # BIN holds optimized builds of quorate, quoratectl and quorate-bench. /var/tmp needs five times the data's size.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-# shellcheck source=tests/lib.sh
-. "$here/lib.sh"
+# shellcheck source=tests/harness/lib.sh
+. "$here/../harness/lib.sh"
 # shellcheck source=tests/kubernetes/check.sh
-. "$here/kubernetes/check.sh"
+. "$here/../kubernetes/check.sh"
 bin=$(realpath "${1:?usage: large-migration.sh BIN [GB]}") gigabytes=${2:-5}
 if [ -z "${MIGRATION_WORK:-}" ]; then
   need_namespaces
-  ETCD_DIR=$("$here/conformance/etcd.sh") && MIGRATION_WORK=$(mktemp -d /var/tmp/quorate-migration.XXXXXX) || exit 1
+  ETCD_DIR=$("$here/../conformance/etcd.sh") && MIGRATION_WORK=$(mktemp -d /var/tmp/quorate-migration.XXXXXX) || exit 1
   export ETCD_DIR MIGRATION_WORK
   trap 'rm -rf "$MIGRATION_WORK"' EXIT
   timeout 3600 unshare --net --pid --fork --kill-child "$0" "$bin" "$gigabytes"
@@ -48,5 +48,5 @@ echo "compactions during the copy: $(grep -c compacted during-copy.log)"
 count() { ctl "$1" get '' --prefix --keys-only --limit 1 -w json | jq -c '[.header.revision, .count]'; }
 check "the revisions and key counts are equal" test "$(count $from)" = "$(count $to)"
 check "the destination accepts writes" ctl $to put after migration
-check "an added member gets the same data" "$here/add-member.sh" "$bin/quoratectl" $to "$bin/quorate" http://127.0.0.3:{2379,2380} "$quota"
+check "an added member gets the same data" "$here/../harness/add-member.sh" "$bin/quoratectl" $to "$bin/quorate" http://127.0.0.3:{2379,2380} "$quota"
 verdict

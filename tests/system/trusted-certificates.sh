@@ -5,7 +5,7 @@
 # etcd and etcdctl pass this test too.
 set -uo pipefail
 # shellcheck source=tests/kubernetes/check.sh
-. "$(dirname "$0")/kubernetes/check.sh"
+. "$(dirname "$0")/../kubernetes/check.sh"
 server=$1 ctl=$2 client_url=https://127.0.0.1:$3 peer_url=https://127.0.0.1:$4 operator=${5:-}
 work=$(mktemp -d) pid=
 stop() { [ -z "$pid" ] || { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null; }

@@ -5,8 +5,8 @@
 # The rpm goes to a Debian, which has the same libraries; what it requires by name is not looked at there. Needs root.
 # Prints a line per check and "N passed, N failed".
 set -uo pipefail
-cd "$(dirname "$0")/.."
-. tests/lib.sh
+cd "$(dirname "$0")/../.."
+. tests/harness/lib.sh
 bin=$(realpath "${1:?usage: packages.sh BIN [ARCH]}")
 own=$(dpkg --print-architecture) arch=${2:-$(dpkg --print-architecture)}
 scripts/setup.sh debootstrap help2man rpm jq || exit 1

@@ -4,19 +4,19 @@
 # Needs Chromium and Node.js. Pictures go to OUT (default: they are thrown away). Prints a line per check and "N passed, N failed".
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/lib.sh"
+. "$here/../harness/lib.sh"
 [ $# -ge 1 ] || { echo "usage: status-page.sh BIN [OUT]" >&2; exit 2; }
 bin=$(realpath "$1") out=$(realpath -m "${2:-/nonexistent}")
 if [ -z "${PAGE_NAMESPACE:-}" ]; then
   need_namespaces
   need node npm
-  "$here/../scripts/setup.sh" chromium fonts-dejavu-core || exit 1
+  "$here/../../scripts/setup.sh" chromium fonts-dejavu-core || exit 1
   install_packages() { cp "$here"/status_page/package*.json "$1" && (cd "$1" && npm ci --no-audit --no-fund); }
   PAGE_NAMESPACE=$(once status-page "$(cat "$here"/status_page/package-lock.json | sha256sum | cut -c1-16)" install_packages) || exit 1
   export PAGE_NAMESPACE
   exec unshare --net --pid --fork --kill-child "$0" "$bin" "$out"
 fi
-. "$here/kubernetes/check.sh"
+. "$here/../kubernetes/check.sh"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 [ "$out" != /nonexistent ] || out=$work
