@@ -6,6 +6,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 bin=$(realpath "$1") out=$2
 LAB_RUN=$(mktemp -d /var/tmp/quorate-corpus.XXXXXX)
 export LAB_RUN LAB_CONTROLLERS=0 LAB_SERVER=$bin/quorate LAB_API_FLAGS=--disable-admission-plugins=ServiceAccount
+# Starts the store directly, so that benchmarks do not need a debug build of the test harness.
+export LAB_STORE="exec ${LAB_SERVER@Q} --data-dir $LAB_RUN/store"
 lab() { "$here/../tests/kubernetes/lab.sh" "$@"; }
 trap 'lab down; rm -rf --one-file-system "$LAB_RUN"' EXIT
 lab up >&2

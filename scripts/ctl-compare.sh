@@ -5,13 +5,15 @@
 # tests/ctl/commands.py, which holds docs/commands.md against what the first two saw; QUORATE_WRITE=1 writes that page.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../tests/harness/lib.sh"
+need_member
 ours=$(realpath "$1") theirs=$(realpath "$2") etcd=$(realpath "$3") work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 export RECORD=$work/outcomes
 unshare --net --pid --mount-proc --fork --kill-child sh -c '
   ip link set lo up
-  "$1" --data-dir "$2/etcd" --log-level error >"$2/log" 2>&1 &
-  for _ in $(seq 100); do "$3" endpoint health >/dev/null 2>&1 && break; sleep 0.1; done
+  "$MEMBER_BIN" run --server "$1" --data-dir "$2/etcd" -- --log-level error >"$2/log" 2>&1 &
+  "$MEMBER_BIN" wait http://127.0.0.1:2379 || exit 1
   "$4" "$5" "$3" http://127.0.0.1:2379' sh "$etcd" "$work" "$theirs" "$here/../tests/ctl/compare.sh" "$ours"
 "$here/../tests/ctl/utl.sh" "$(dirname "$ours")/quorate" "$ours" "$(dirname "$theirs")"
 "$here/../tests/ctl/long.sh" "$ours" "$etcd"

@@ -6,6 +6,7 @@
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../harness/lib.sh"
+need_member
 [ $# -eq 2 ] || { echo "usage: docs.sh BIN ETCD" >&2; exit 2; }
 bin=$(realpath "$1") etcd=$(realpath "$2")
 if [ -z "${DOCS_NAMESPACE:-}" ]; then
@@ -191,7 +192,7 @@ from_etcd() {
 # A single etcd becomes a data directory while it runs, and a member starts there.
 into_a_directory() {
   local there="--endpoints https://127.0.0.1:2379 $keys_named"
-  etcd --data-dir "$work/single" --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379 \
+  "$MEMBER_BIN" run --server etcd --data-dir "$work/single" --client-url https://127.0.0.1:2379 -- \
     --cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --client-cert-auth >single.log 2>&1 &
   echo $! >single.pid
   within 30 quoratectl $there put from single &&

@@ -6,6 +6,7 @@
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../harness/lib.sh"
+need_member
 [ $# -eq 2 ] || { echo "usage: insight.sh BIN ETCD" >&2; exit 2; }
 bin=$(realpath "$1") etcd=$(realpath "$2")
 if [ -z "${INSIGHT_NAMESPACE:-}" ]; then
@@ -22,17 +23,11 @@ ip link set lo up
 ctl=$bin/quoratectl
 ours() { "$ctl" --endpoints 127.0.0.1:2379 "$@"; }
 theirs() { "$ctl" --endpoints 127.0.0.2:2379 "$@"; }
-both() { ours "$@" && theirs "$@"; }
 is() { local want=$1 got; shift; got=$("$@") && [ "$got" = "$want" ] || { echo "wanted $want, got $got"; return 1; }; }
 
-serve() {
-  "$1" --name m --data-dir "$2" --listen-client-urls "http://$3:2379" --advertise-client-urls "http://$3:2379" \
-    --listen-peer-urls "http://$3:2380" --initial-advertise-peer-urls "http://$3:2380" --initial-cluster "m=http://$3:2380" \
-    >"$2.log" 2>&1 </dev/null &
-}
-serve "$bin/quorate" ours 127.0.0.1
-serve "$etcd/etcd" theirs 127.0.0.2
-check "both servers answer" within 20 both endpoint health
+"$MEMBER_BIN" run --server "$bin/quorate" --data-dir ours >ours.log 2>&1 &
+"$MEMBER_BIN" run --server "$etcd/etcd" --data-dir theirs --client-url http://127.0.0.2:2379 --peer-url http://127.0.0.2:2380 >theirs.log 2>&1 &
+check "both servers answer" "$MEMBER_BIN" wait --seconds 20 http://127.0.0.{1,2}:2379
 
 # 60 keys in three groups, each written twice, the second time larger.
 fill() {

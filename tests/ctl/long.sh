@@ -5,6 +5,8 @@
 #
 # OURS is quoratectl, SERVER quorate or etcd. Prints what is wrong and ends with a count; exit code 1 when something is.
 set -u
+. "$(dirname "$0")/../harness/lib.sh"
+need_member
 [ $# -eq 2 ] || { echo "usage: long.sh OURS SERVER" >&2; exit 2; }
 if [ -z "${LONG_INSIDE:-}" ]; then
   LONG_INSIDE=1 exec unshare --net --pid --mount-proc --fork --kill-child "$0" "$(realpath "$1")" "$(realpath "$2")"
@@ -37,8 +39,7 @@ ends() { check "$1 ends" over "$2" && { wait "$2"; check "$1 ends with $3" [ $? 
 declare -A pids
 serve() {
   local client=http://127.0.0.1:$1 peer=http://127.0.0.1:$(($1 + 1))
-  "$server" --data-dir "data-$1" --log-level error --listen-client-urls "$client" --advertise-client-urls "$client" \
-    --listen-peer-urls "$peer" --initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer" >>"log-$1" 2>&1 &
+  "$MEMBER_BIN" run --server "$server" --data-dir "data-$1" --client-url "$client" --peer-url "$peer" -- --log-level error >>"log-$1" 2>&1 &
   pids[$1]=$!
   check "the server on $1 starts" "$ctl" --endpoints "$client" endpoint health
 }
@@ -141,8 +142,8 @@ if command -v nft >/dev/null; then
   all=10.7.0.2:10011,10.7.0.1:10021,10.7.0.1:10031
   member() {
     local name=$1 at=http://$2; shift 2
-    "$@" "$server" --name "$name" --data-dir "data-$name" --log-level error --listen-client-urls "${at}1" --advertise-client-urls "${at}1" \
-      --listen-peer-urls "${at}2" --initial-advertise-peer-urls "${at}2" --initial-cluster $list >>"log-$name" 2>&1 &
+    "$@" "$MEMBER_BIN" run --server "$server" --name "$name" --data-dir "data-$name" --client-url "${at}1" --peer-url "${at}2" \
+      --initial-cluster $list -- --log-level error >>"log-$name" 2>&1 &
   }
   member a 10.7.0.2:1001 inside
   member b 10.7.0.1:1002 env

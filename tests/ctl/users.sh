@@ -7,6 +7,8 @@
 # once with signed tokens. Compared: exit code, standard output and the `Error:` line of each command. Prints the differences and ends with
 # a count; exit code 1 when there was one.
 set -euo pipefail
+. "$(dirname "$0")/../harness/lib.sh"
+need_member
 [ $# -eq 3 ] || { echo "usage: users.sh OURS THEIRS ETCDCTL" >&2; exit 2; }
 ours=$(realpath "$1") theirs=$(realpath "$2") ETCDCTL=$(realpath "$3")
 work=$(mktemp -d)
@@ -76,8 +78,8 @@ serve() {
   local dir; dir=$(mktemp -d "$work/server.XXXXXX")
   ip link set lo up
   cd "$dir"
-  "$server" --data-dir data --log-level error --bcrypt-cost 4 "$@" >log 2>&1 &
-  for _ in $(seq 100); do "$ETCDCTL" endpoint health >/dev/null 2>&1 && break; sleep 0.1; done
+  "$MEMBER_BIN" run --server "$server" -- --log-level error --bcrypt-cost 4 "$@" >log 2>&1 &
+  "$MEMBER_BIN" wait http://127.0.0.1:2379 || exit 1
   commands >"$output" 2>&1
 }
 export work

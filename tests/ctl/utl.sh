@@ -9,6 +9,8 @@
 # Compared: exit code, standard output, and the `Error:` line. Where ours does otherwise it is held against what is right instead. Prints
 # each difference and ends with a count; exit code 1 when there was one. RECORD names a file for the command lines and their outcome.
 set -u
+. "$(dirname "$0")/../harness/lib.sh"
+need_member
 [ $# -eq 3 ] || { echo "usage: utl.sh OURS CTL ETCD_DIR" >&2; exit 2; }
 if [ -z "${UTL_INSIDE:-}" ]; then
   UTL_INSIDE=1 exec unshare --net --pid --mount-proc --fork --kill-child "$0" "$(realpath "$1")" "$(realpath "$2")" "$(realpath "$3")"
@@ -62,10 +64,9 @@ is() { [ "$1" = "$2" ] || { echo "$1, not $2"; false; }; }
 
 # serve PROGRAM FOLDER: a member alone, until it answers.
 serve() {
-  "$1" --data-dir "$2" --log-level error >>log 2>&1 &
+  "$MEMBER_BIN" run --server "$1" --data-dir "$2" -- --log-level error >>log 2>&1 &
   server=$!
-  for _ in $(seq 200); do "$etcd/etcdctl" endpoint health >/dev/null 2>&1 && return; sleep 0.1; done
-  echo "utl.sh: $1 does not answer:" >&2; tail -n 5 log >&2; exit 2
+  "$MEMBER_BIN" wait http://127.0.0.1:2379 || { tail -n 5 log >&2; exit 2; }
 }
 stop() { kill "$server"; wait "$server"; }
 hash_of() { "$etcd/etcdctl" endpoint hashkv -w json "$@" | sed -E 's/.*"hash":([0-9]+).*/\1/'; }

@@ -8,6 +8,9 @@
 # quorate. The script writes one key. The new member stops with the script, which can cost the
 # quorum: set REMOVE_MEMBER=1 to remove it first, which takes etcd 5 s.
 set -euo pipefail
+# shellcheck source=tests/harness/lib.sh
+. "$(dirname "$0")/lib.sh"
+need_member
 # shellcheck source=tests/kubernetes/check.sh
 . "$(dirname "$0")/../kubernetes/check.sh"
 ctl=$1 endpoint=$2 server=$3 client_url=$4 peer_url=$5
@@ -36,10 +39,9 @@ hashes_match() {
 }
 
 within 60 add
-"$server" --name added --data-dir "$work/data" --initial-cluster-state existing \
+"$MEMBER_BIN" run --server "$server" --name added --data-dir "$work/data" --client-url "$client_url" --peer-url "$peer_url" \
   --initial-cluster "$(sed -n 's/^ETCD_INITIAL_CLUSTER="\(.*\)"$/\1/p' "$work/added")" \
-  --listen-client-urls "$client_url" --advertise-client-urls "$client_url" \
-  --listen-peer-urls "$peer_url" --initial-advertise-peer-urls "$peer_url" "$@" >"$work/log" 2>&1 &
+  -- --initial-cluster-state existing "$@" >"$work/log" 2>&1 &
 pid=$!
 within 120 at "$client_url" get member-added
 # Compares a new revision, because a member may return a cached hash for the revision of a compaction.

@@ -14,6 +14,16 @@ need() {
   done
 }
 
+# Exports MEMBER_BIN, the absolute path of the `member` command, which starts members and waits for
+# them. The default is the debug build. Call this before changing the working directory.
+need_member() {
+  local target=${CARGO_TARGET_DIR:-target}
+  [[ $target = /* ]] || target=$(dirname "${BASH_SOURCE[0]}")/../../$target
+  MEMBER_BIN=$(realpath -m "${MEMBER_BIN:-$target/debug/member}")
+  [ -x "$MEMBER_BIN" ] || die "$MEMBER_BIN does not exist; run \`cargo build --workspace --bins\` or set MEMBER_BIN"
+  export MEMBER_BIN
+}
+
 # Network namespaces, mounts and cgroups need root with CAP_SYS_ADMIN, which a plain container does not have.
 need_namespaces() {
   [ "$(id -u)" = 0 ] || die "needs root: it makes network namespaces"

@@ -67,6 +67,7 @@ up() {
   local outer pid='' tenths namespaces=(--mount --pid --fork --kill-child --mount-proc)
   need_namespaces
   need openssl curl setsid flock
+  [ -n "${LAB_STORE:-}${LAB_ENDPOINTS:-}" ] || need_member
   if [ "$LAB_CONTROLLERS" = 1 ]; then
     need containerd runc iptables python3
     [ -x /usr/lib/cni/bridge ] || die "needs /usr/lib/cni/bridge (Debian package containernetworking-plugins); run scripts/setup.sh containernetworking-plugins"

@@ -6,6 +6,7 @@
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../harness/lib.sh"
+need_member
 . "$here/check.sh"
 quorate=$(realpath "${LAB_SERVER:?names the quorate program}")
 ctl=$(dirname "$quorate")/quoratectl
@@ -32,9 +33,8 @@ server() {
   shift 2
   for i in "$@"; do cluster+="${cluster:+,}$name-$i=$(url "$i" 2380)"; done
   for i in "$@"; do
-    printf '%s --name %s --data-dir %s --listen-client-urls %s --advertise-client-urls %s --listen-peer-urls %s --initial-advertise-peer-urls %s --initial-cluster %s --initial-cluster-token %s' \
-      "$program" "$name-$i" "$store/$name-$i" "$(url "$i" 2379)" "$(url "$i" 2379)" "$(url "$i" 2380)" "$(url "$i" 2380)" "$cluster" "$name"
-    echo
+    echo "$MEMBER_BIN run --server $program --name $name-$i --data-dir $store/$name-$i --client-url $(url "$i" 2379)" \
+      "--peer-url $(url "$i" 2380) --initial-cluster $cluster -- --initial-cluster-token $name"
   done
 }
 # The gateway's other half: whom it leads to. The first store runs with it.
@@ -85,7 +85,7 @@ check "load" within 60 made_more 20
 listed=$(lists)
 
 server new "$quorate" 21 22 23 | run_servers
-check "three members of Quorate run" within 30 lab exec "$ctl" --endpoints "$new" endpoint health
+check "three members of Quorate run" lab exec "$MEMBER_BIN" wait --seconds 30 "$new"
 check "etcd's state is handed over" move "$old" "$new"
 check "the gateway leads to Quorate" lead_to "$new"
 check "the load goes on" within 60 made_more $(($(cat "$LAB_RUN/made") + 20))
@@ -96,7 +96,7 @@ check "a snapshot for the way back" lab exec "$ctl" --endpoints "${new%%,*}" sna
 check "an etcd is made of it" "$etcd/etcdutl" snapshot restore "$LAB_RUN/back.db" --data-dir "$store/last-31" --name last-31 \
   --initial-cluster "last-31=$(url 31 2380)" --initial-cluster-token last --initial-advertise-peer-urls "$(url 31 2380)"
 server last "$etcd/etcd" 31 | run_servers
-check "it runs" within 30 lab exec "$ctl" --endpoints "$last" endpoint health
+check "it runs" lab exec "$MEMBER_BIN" wait --seconds 30 "$last"
 check "Quorate's state is handed over" move "$new" "$last"
 check "the gateway leads to etcd" lead_to "$last"
 check "the load goes on" within 60 made_more $(($(cat "$LAB_RUN/made") + 20))

@@ -113,10 +113,9 @@ define_store() {
   for i in $(seq "$LAB_MEMBERS"); do cluster+="${cluster:+,}store-$i=$scheme://127.0.0.$i:2380"; done
   STORE_ENDPOINTS=
   for i in $(seq "$LAB_MEMBERS"); do
-    define "store-$i" "$LAB_RUN/path/etcd" --name "store-$i" --data-dir "$LAB_RUN/store/$i" \
-      --listen-client-urls "$scheme://127.0.0.$i:2379" --advertise-client-urls "$scheme://127.0.0.$i:2379" \
-      --listen-peer-urls "$scheme://127.0.0.$i:2380" --initial-advertise-peer-urls "$scheme://127.0.0.$i:2380" \
-      --initial-cluster "$cluster" --initial-cluster-token quorate-lab --initial-cluster-state new "${tls[@]}"
+    define "store-$i" "$MEMBER_BIN" run --server "$LAB_RUN/path/etcd" --name "store-$i" --data-dir "$LAB_RUN/store/$i" \
+      --client-url "$scheme://127.0.0.$i:2379" --peer-url "$scheme://127.0.0.$i:2380" \
+      --initial-cluster "$cluster" -- --initial-cluster-token quorate-lab --initial-cluster-state new "${tls[@]}"
     STORE_ENDPOINTS+="${STORE_ENDPOINTS:+,}$scheme://127.0.0.$i:2379"
   done
 }

@@ -6,18 +6,18 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-NAMES = "subjectAltName=DNS:localhost,DNS:quorate.example.com,IP:127.0.0.1"
+from processes import MEMBER_BIN
+
+HOSTS = "localhost,quorate.example.com,127.0.0.1"
 
 
 @functools.cache
 def directory():
     """Creates NAME.crt, NAME.key and NAME.pem (both in one file), with NAME as the common name."""
     path = Path(tempfile.mkdtemp())
-    signed = ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE", "-addext", NAMES]
-    for name in ("ca", "server", "proxy", "root"):
-        command = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
-        command += ["-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.crt"]
-        subprocess.run(command + ([] if name == "ca" else signed), cwd=path, check=True, capture_output=True)
+    names = ("server", "proxy", "root")
+    subprocess.run([MEMBER_BIN, "certificates", path, *(f"{name}={HOSTS}" for name in names)], check=True)
+    for name in names:
         (path / f"{name}.pem").write_text((path / f"{name}.crt").read_text() + (path / f"{name}.key").read_text())
     return path
 

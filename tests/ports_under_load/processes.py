@@ -13,6 +13,7 @@ import messages
 from raw_http2 import HANG_SECONDS, Connection
 
 QUORATE = Path(os.environ["PORTS_BIN_DIR"]) / "quorate"
+MEMBER_BIN = os.environ["MEMBER_BIN"]
 DEFAULT_LIMIT_MIB = 128
 
 # The network namespace is private, so every port below the ephemeral range is free.
@@ -99,10 +100,10 @@ class Process:
 class QuorateProcess(Process):
     """A process that serves etcd's API. `metadata` authenticates a call after `enable_auth`."""
 
-    def start_quorate(self, arguments):
+    def start_quorate(self, command):
         self.metadata = {}
         limit = [f"--memory-limit={self.limit_mib}MiB"] if self.limit_mib else []
-        self.start([QUORATE, *arguments, *limit])
+        self.start([*command, *limit])
         self.wait_until_ready(lambda: self._try_call(messages.RANGE, messages.get(b"ready")).grpc_status == messages.OK)
 
     def call(self, path, message):
@@ -147,13 +148,12 @@ class Member(QuorateProcess):
         self.metrics_port = allocate_port()
         self.start_quorate(
             [
-                "--name=member",
-                "--data-dir=data",
-                f"--listen-client-urls={','.join([url(self.port), *client_urls])}",
-                f"--advertise-client-urls={url(self.port)}",
-                f"--listen-peer-urls={','.join([url(self.peer_port), *peer_urls])}",
-                f"--initial-advertise-peer-urls={url(self.peer_port)}",
-                f"--initial-cluster=member={url(self.peer_port)}",
+                *[MEMBER_BIN, "run", f"--server={QUORATE}", "--name=member", "--data-dir=data"],
+                f"--client-url={','.join([url(self.port), *client_urls])}",
+                f"--advertise-client-url={url(self.port)}",
+                f"--peer-url={','.join([url(self.peer_port), *peer_urls])}",
+                f"--advertise-peer-url={url(self.peer_port)}",
+                "--",
                 f"--listen-metrics-urls={url(self.metrics_port)}",
                 *flags,
             ]
@@ -164,5 +164,5 @@ class GrpcProxy(QuorateProcess):
     def __init__(self, member):
         super().__init__("grpc-proxy", allocate_port(), DEFAULT_LIMIT_MIB)
         self.start_quorate(
-            ["grpc-proxy", "start", f"--endpoints=127.0.0.1:{member.port}", f"--listen-addr=127.0.0.1:{self.port}"]
+            [QUORATE, "grpc-proxy", "start", f"--endpoints=127.0.0.1:{member.port}", f"--listen-addr=127.0.0.1:{self.port}"]
         )

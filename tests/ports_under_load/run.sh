@@ -15,6 +15,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../harness/lib.sh"
+need_member
 
 MAX_RUN_SECONDS=600
 MIN_OPEN_FILES=8192
@@ -50,6 +51,6 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$here"
 # Debian's Python modules are installed for /usr/bin/python3 only.
-env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin TMPDIR="$work" PYTHONDONTWRITEBYTECODE=1 PORTS_BIN_DIR="$bin" \
+env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin TMPDIR="$work" PYTHONDONTWRITEBYTECODE=1 PORTS_BIN_DIR="$bin" MEMBER_BIN="$MEMBER_BIN" \
   PORTS_MAX_WAIT_SECONDS="${PORTS_MAX_WAIT_SECONDS:-5}" \
   timeout --foreground $MAX_RUN_SECONDS /usr/bin/python3 -m unittest --verbose "$@"

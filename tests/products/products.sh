@@ -18,6 +18,7 @@ install_packages() {
 isolate() {
   if [ -z "${PRODUCT_PACKAGES:-}" ]; then
     need_namespaces
+    need_member
     "$here/../../scripts/setup.sh" python3-pip postgresql >/dev/null || exit 1
     PRODUCT_PACKAGES=$(once products "$(key_of "$here/requirements.txt")" install_packages) || exit 1
     PRODUCT_WORK=$(mktemp -d)
@@ -38,9 +39,7 @@ isolate() {
 
 # member I: starts member I of three.
 member() {
-  local client=http://127.0.0.$1:2379 peer=http://127.0.0.$1:2380
-  "$bin/quorate" --name "m$1" --enable-v2 --listen-client-urls "$client" --advertise-client-urls "$client" \
-    --listen-peer-urls "$peer" --initial-advertise-peer-urls "$peer" \
-    --initial-cluster m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380 >>"m$1.log" 2>&1 </dev/null &
+  "$MEMBER_BIN" run --server "$bin/quorate" --name "m$1" --client-url "http://127.0.0.$1:2379" --peer-url "http://127.0.0.$1:2380" \
+    --initial-cluster m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380 -- --enable-v2 >>"m$1.log" 2>&1 </dev/null &
   echo $! >"m$1.pid"
 }

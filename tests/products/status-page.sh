@@ -5,6 +5,7 @@
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../harness/lib.sh"
+need_member
 [ $# -ge 1 ] || { echo "usage: status-page.sh BIN [OUT]" >&2; exit 2; }
 bin=$(realpath "$1") out=$(realpath -m "${2:-/nonexistent}")
 if [ -z "${PAGE_NAMESPACE:-}" ]; then
@@ -26,17 +27,13 @@ ip link set lo up
 for n in 1 2 3; do ip address add "10.0.0.$n/32" dev lo; done
 
 list=m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380
-start() {
-  "$bin/quorate" --name "m$1" --data-dir "$work/m$1" --listen-client-urls "http://10.0.0.$1:2379" --advertise-client-urls "http://10.0.0.$1:2379" \
-    --listen-peer-urls "http://10.0.0.$1:2380" --initial-advertise-peer-urls "http://10.0.0.$1:2380" --initial-cluster "$list" \
-    --listen-metrics-urls "http://10.0.0.$1:2381" >"$work/m$1.log" 2>&1 </dev/null &
-  pids[$1]=$!
-}
-declare -A pids
-for n in 1 2 3; do start "$n"; done
-healthy() { "$bin/quoratectl" --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 endpoint health; }
+for n in 1 2 3; do
+  "$MEMBER_BIN" run --server "$bin/quorate" --name "m$n" --data-dir "$work/m$n" --client-url "http://10.0.0.$n:2379" --peer-url "http://10.0.0.$n:2380" \
+    --initial-cluster "$list" -- --listen-metrics-urls "http://10.0.0.$n:2381" >"$work/m$n.log" 2>&1 </dev/null &
+  pids[n]=$!
+done
 shows() { local name=$1; shift; mkdir -p "$work/$name" && node "$work/check.mjs" http://10.0.0.1:2381/ "$work/$name" "$@" && cp "$work/$name/status-page-light.png" "$out/$name-light.png" && cp "$work/$name/status-page-dark.png" "$out/$name-dark.png"; }
-check "three members serve" within 30 healthy
+check "three members serve" "$MEMBER_BIN" wait --seconds 30 http://10.0.0.{1..3}:2379
 check "a healthy cluster" shows healthy "The cluster is healthy" "leader" "10.0.0.3:2379"
 kill -9 "${pids[3]}"
 check "a member is down" shows one-down "The cluster is available, with 2 warnings" "If one more fails" "m3 is unreachable"

@@ -6,6 +6,8 @@
 # seconds, and the most memory that the step's program took. BIN is the folder of the programs, optimised.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../harness/lib.sh"
+need_member
 bin=$(realpath "${1:?usage: large-backup.sh BIN [GB]}") size=${2:-200}
 value=131072
 keys=$((size * 1000000000 / value))
@@ -30,10 +32,9 @@ told() { jq -r ".$1" "$work/backup.json"; }
 mkdir "$work"/{bucket,scratch}
 python3 "$here/sparse_s3.py" 7070 "$work/bucket" >"$work/bucket.log" 2>&1 & running+=($!)
 # While it is filled its log is nobody's: no follower wants it, and no power cut is waited for.
-"$bin/quorate" --unsafe-no-fsync --snapshot-catchup-entries 10 --name m --data-dir "$work/member" --quota-backend-bytes $((size * 2000000000)) --max-request-bytes 16777216 \
-  --listen-client-urls http://127.0.0.1:7379 --advertise-client-urls http://127.0.0.1:7379 --listen-peer-urls http://127.0.0.1:7380 \
-  --initial-advertise-peer-urls http://127.0.0.1:7380 --initial-cluster m=http://127.0.0.1:7380 >"$work/member.log" 2>&1 & running+=($!)
-until "$bin/quoratectl" --endpoints http://127.0.0.1:7379 endpoint health >/dev/null 2>&1; do sleep 1; done
+"$MEMBER_BIN" run --server "$bin/quorate" --data-dir "$work/member" --client-url http://127.0.0.1:7379 --peer-url http://127.0.0.1:7380 -- --unsafe-no-fsync \
+  --snapshot-catchup-entries 10 --quota-backend-bytes $((size * 2000000000)) --max-request-bytes 16777216 >"$work/member.log" 2>&1 & running+=($!)
+"$MEMBER_BIN" wait http://127.0.0.1:7379
 
 export AWS_ACCESS_KEY_ID=anybody AWS_SECRET_ACCESS_KEY=anything
 store=(--bucket backups --s3-endpoint http://127.0.0.1:7070)

@@ -6,6 +6,7 @@ set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=tests/harness/lib.sh
 . "$here/../harness/lib.sh"
+need_member
 # shellcheck source=tests/kubernetes/check.sh
 . "$here/../kubernetes/check.sh"
 bin=$(realpath "${1:?usage: large-migration.sh BIN [GB]}") gigabytes=${2:-5}
@@ -25,10 +26,9 @@ ctl() { "$bin/quoratectl" --command-timeout 10m --endpoints "$@"; }
 revision() { ctl $from get none -w json | jq .header.revision; }
 load() { "$bin/quorate-bench" load --value-size 8000 --key-space $((gigabytes * 125000)) --seconds 3600 "$@"; }
 
-"$ETCD_DIR/etcd" --data-dir source "$quota" >source.log 2>&1 &
-"$bin/quorate" --data-dir destination "$quota" --listen-client-urls $to --advertise-client-urls $to \
-  --listen-peer-urls http://127.0.0.2:2380 --initial-advertise-peer-urls http://127.0.0.2:2380 >destination.log 2>&1 &
-check "both clusters start" within 30 ctl $from,$to endpoint health
+"$MEMBER_BIN" run --server "$ETCD_DIR/etcd" --data-dir source -- "$quota" >source.log 2>&1 &
+"$MEMBER_BIN" run --server "$bin/quorate" --data-dir destination --client-url $to --peer-url http://127.0.0.2:2380 -- "$quota" >destination.log 2>&1 &
+check "both clusters start" "$MEMBER_BIN" wait --seconds 30 $from $to
 check "the source is filled with $gigabytes GB" load fill --clients 4
 load put --rate 100 --ops 360000 >load.log 2>&1 &
 # Each compaction removes all history, so only a watch that keeps up survives it.

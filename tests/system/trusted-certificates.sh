@@ -4,6 +4,9 @@
 # Checks which chains the client listener, the peer listener, CTL and the backup agent accept.
 # etcd and etcdctl pass this test too.
 set -uo pipefail
+# shellcheck source=tests/harness/lib.sh
+. "$(dirname "$0")/../harness/lib.sh"
+need_member
 # shellcheck source=tests/kubernetes/check.sh
 . "$(dirname "$0")/../kubernetes/check.sh"
 server=$1 ctl=$2 client_url=https://127.0.0.1:$3 peer_url=https://127.0.0.1:$4 operator=${5:-}
@@ -54,9 +57,8 @@ get_as() { curl -fsSk --http1.1 -m 10 --noproxy '*' --cert "$1.crt" --key "$1.ke
 # serve NAME FLAG...: starts a member that presents the certificate NAME.
 serve() {
   stop
-  "$server" --data-dir "$1.data" --unsafe-no-fsync --listen-client-urls "$client_url" --advertise-client-urls "$client_url" \
-    --listen-peer-urls "$peer_url" --cert-file "$1.crt" --key-file "$1.key" \
-    --peer-cert-file by-ca.crt --peer-key-file by-ca.key "${@:2}" >log 2>&1 &
+  "$MEMBER_BIN" run --server "$server" --data-dir "$1.data" --client-url "$client_url" --peer-url "$peer_url" -- --unsafe-no-fsync \
+    --cert-file "$1.crt" --key-file "$1.key" --peer-cert-file by-ca.crt --peer-key-file by-ca.key "${@:2}" >log 2>&1 &
   pid=$!
   within 60 get_as by-ca "$client_url" || { cat log; exit 1; }
 }

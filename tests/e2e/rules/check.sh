@@ -9,5 +9,5 @@ cd "$(dirname "$0")"
 . ../../harness/lib.sh
 need go cc
 only=()
-[ "${1:-}" != build ] || only=(-run '^$')
+if [ "${1:-}" = build ]; then only=(-run '^$'); else need_member; fi
 GOFLAGS=-mod=readonly GOWORK=off go test -count=1 -timeout 5m "${only[@]}" ./...

@@ -127,12 +127,12 @@ func (c *cluster) start(m *member) {
 		c.t.Fatal(err)
 	}
 	defer log.Close()
-	flags := []string{
-		"--name", m.name, "--data-dir", m.dir, "--metrics", "extensive",
-		"--listen-client-urls", m.url, "--advertise-client-urls", m.url,
-		"--listen-peer-urls", m.peer, "--initial-advertise-peer-urls", m.peer,
+	launcher := os.Getenv("MEMBER_BIN")
+	if launcher == "" {
+		c.t.Fatal("MEMBER_BIN is not set; run these tests with check.sh")
 	}
-	m.process = exec.Command(program(c.t), slices.Concat(flags, c.flags, m.flags)...)
+	run := []string{"run", "--server", program(c.t), "--name", m.name, "--data-dir", m.dir, "--client-url", m.url, "--peer-url", m.peer}
+	m.process = exec.Command(launcher, slices.Concat(run, []string{"--", "--metrics", "extensive"}, c.flags, m.flags)...)
 	m.process.Env = append(os.Environ(), c.env...)
 	m.process.Stderr = log
 	// Should this test itself be ended.
