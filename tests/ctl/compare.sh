@@ -197,7 +197,7 @@ changed txn word
 
 # --- leases -----------------------------------------------------------------------------------------------------------------
 for w in simple fields json table bogus; do
-  leased lease grant 100 -w $w
+  leased lease grant 3600 -w $w
 done
 LEASE=$(ctl theirs lease grant 500 | cut -d' ' -f2)
 ctl theirs put l1 v --lease "$LEASE" >/dev/null
