@@ -62,7 +62,7 @@ images() {
   lab node 1 exec ctr -n k8s.io images import "$work/kube.tar"
   rm -rf "$work/kube" "$work/kube.tar"
   [ "$tier" = full ] || return 0
-  mkdir -p "$work/s3" && cp "$("$here/../s3/build.sh")" "$work/s3/versitygw" && "$here/../kubernetes/image.sh" localhost/s3:e2e "$work/s3" "$work/s3.tar" /versitygw || return 1
+  mkdir -p "$work/s3" && cp "$("$here/../harness/s3/build.sh")" "$work/s3/versitygw" && "$here/../kubernetes/image.sh" localhost/s3:e2e "$work/s3" "$work/s3.tar" /versitygw || return 1
   for i in 1 2 3; do lab node "$i" exec ctr -n k8s.io images import "$work/s3.tar" || return 1; done
   rm -rf "$work/s3" "$work/s3.tar"
 }

@@ -5,7 +5,8 @@
 # the new endpoints after each hand-over. Prints a line per check and "N passed, N failed"; the status is 0 only if none failed.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
+need_member
 . "$here/check.sh"
 quorate=$(realpath "${LAB_SERVER:?names the quorate program}")
 ctl=$(dirname "$quorate")/quoratectl
@@ -32,9 +33,8 @@ server() {
   shift 2
   for i in "$@"; do cluster+="${cluster:+,}$name-$i=$(url "$i" 2380)"; done
   for i in "$@"; do
-    printf '%s --name %s --data-dir %s --listen-client-urls %s --advertise-client-urls %s --listen-peer-urls %s --initial-advertise-peer-urls %s --initial-cluster %s --initial-cluster-token %s' \
-      "$program" "$name-$i" "$store/$name-$i" "$(url "$i" 2379)" "$(url "$i" 2379)" "$(url "$i" 2380)" "$(url "$i" 2380)" "$cluster" "$name"
-    echo
+    echo "$MEMBER_BIN run --server $program --name $name-$i --data-dir $store/$name-$i --client-url $(url "$i" 2379)" \
+      "--peer-url $(url "$i" 2380) --initial-cluster $cluster -- --initial-cluster-token $name"
   done
 }
 # The gateway's other half: whom it leads to. The first store runs with it.
@@ -85,18 +85,18 @@ check "load" within 60 made_more 20
 listed=$(lists)
 
 server new "$quorate" 21 22 23 | run_servers
-check "three members of Quorate run" within 30 lab exec "$ctl" --endpoints "$new" endpoint health
+check "three members of Quorate run" lab exec "$MEMBER_BIN" wait --seconds 30 "$new"
 check "etcd's state is handed over" move "$old" "$new"
 check "the gateway leads to Quorate" lead_to "$new"
 check "the load goes on" within 60 made_more $(($(cat "$LAB_RUN/made") + 20))
 check "no watch of the API server began anew" no_lists "$listed"
-check "an added member gets the same data" lab exec env REMOVE_MEMBER=1 "$here/../add-member.sh" "$ctl" "${new%%,*}" "$quorate" "$(url 24 2379)" "$(url 24 2380)"
+check "an added member gets the same data" lab exec env REMOVE_MEMBER=1 "$here/../harness/add-member.sh" "$ctl" "${new%%,*}" "$quorate" "$(url 24 2379)" "$(url 24 2380)"
 
 check "a snapshot for the way back" lab exec "$ctl" --endpoints "${new%%,*}" snapshot save "$LAB_RUN/back.db"
 check "an etcd is made of it" "$etcd/etcdutl" snapshot restore "$LAB_RUN/back.db" --data-dir "$store/last-31" --name last-31 \
   --initial-cluster "last-31=$(url 31 2380)" --initial-cluster-token last --initial-advertise-peer-urls "$(url 31 2380)"
 server last "$etcd/etcd" 31 | run_servers
-check "it runs" within 30 lab exec "$ctl" --endpoints "$last" endpoint health
+check "it runs" lab exec "$MEMBER_BIN" wait --seconds 30 "$last"
 check "Quorate's state is handed over" move "$new" "$last"
 check "the gateway leads to etcd" lead_to "$last"
 check "the load goes on" within 60 made_more $(($(cat "$LAB_RUN/made") + 20))
@@ -104,5 +104,5 @@ check "no watch of the API server began anew" no_lists "$listed"
 rm "$LAB_RUN/load" && wait "$loading"
 check "every object is there" all_there
 check "a client's watch told of each once" within 20 watched_once
-check "an added member gets the same data" lab exec "$here/../add-member.sh" "$ctl" "$last" "$etcd/etcd" "$(url 32 2379)" "$(url 32 2380)"
+check "an added member gets the same data" lab exec "$here/../harness/add-member.sh" "$ctl" "$last" "$etcd/etcd" "$(url 32 2379)" "$(url 32 2380)"
 if verdict; then down && rm -rf --one-file-system "$LAB_RUN"; else echo "logs: $LAB_RUN/log" && exit 1; fi

@@ -14,7 +14,8 @@
 # spend much of their time waiting for the server's timers.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-. "$here/../lib.sh"
+. "$here/../harness/lib.sh"
+need_member
 
 MAX_RUN_SECONDS=600
 MIN_OPEN_FILES=8192
@@ -26,7 +27,7 @@ shift
 
 if [ -z "${PORTS_NAMESPACE:-}" ]; then
   [ "$(id -u)" = 0 ] || die "needs root to install packages and to create namespaces"
-  "$here/../setup.sh" >/dev/null
+  "$here/../../scripts/setup.sh" python3-hpack python3-grpcio haproxy nginx-light >/dev/null
   need_namespaces
   export PORTS_NAMESPACE=1
   isolated=(unshare --net --pid --fork --kill-child --mount-proc "$here/run.sh" "$bin")
@@ -50,6 +51,6 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$here"
 # Debian's Python modules are installed for /usr/bin/python3 only.
-env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin TMPDIR="$work" PYTHONDONTWRITEBYTECODE=1 PORTS_BIN_DIR="$bin" \
+env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin TMPDIR="$work" PYTHONDONTWRITEBYTECODE=1 PORTS_BIN_DIR="$bin" MEMBER_BIN="$MEMBER_BIN" \
   PORTS_MAX_WAIT_SECONDS="${PORTS_MAX_WAIT_SECONDS:-5}" \
   timeout --foreground $MAX_RUN_SECONDS /usr/bin/python3 -m unittest --verbose "$@"

@@ -6,8 +6,8 @@
 # In: QUORATE_BIN, the server; else the one in target/debug.
 set -euo pipefail
 cd "$(dirname "$0")"
-. ../../lib.sh
+. ../../harness/lib.sh
 need go cc
 only=()
-[ "${1:-}" != build ] || only=(-run '^$')
+if [ "${1:-}" = build ]; then only=(-run '^$'); else need_member; fi
 GOFLAGS=-mod=readonly GOWORK=off go test -count=1 -timeout 5m "${only[@]}" ./...

@@ -10,8 +10,18 @@ die() { echo "$(basename "$0"): $*" >&2; exit 1; }
 need() {
   local program
   for program in "$@"; do
-    command -v "$program" >/dev/null || die "needs \`$program\`, which is not in PATH; tests/setup.sh installs what Debian packages offer, Go comes from go.dev"
+    command -v "$program" >/dev/null || die "needs \`$program\`, which is not in PATH; install its Debian package with scripts/setup.sh PACKAGE, or Go from go.dev"
   done
+}
+
+# Exports MEMBER_BIN, the absolute path of the `member` command, which starts members and waits for
+# them. The default is the debug build. Call this before changing the working directory.
+need_member() {
+  local target=${CARGO_TARGET_DIR:-target}
+  [[ $target = /* ]] || target=$(dirname "${BASH_SOURCE[0]}")/../../$target
+  MEMBER_BIN=$(realpath -m "${MEMBER_BIN:-$target/debug/member}")
+  [ -x "$MEMBER_BIN" ] || die "$MEMBER_BIN does not exist; run \`cargo build --workspace --bins\` or set MEMBER_BIN"
+  export MEMBER_BIN
 }
 
 # Network namespaces, mounts and cgroups need root with CAP_SYS_ADMIN, which a plain container does not have.
