@@ -12,7 +12,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{Tra
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
-use ports::Port;
+use harness::Port;
 use quorate_client::proto::etcdserverpb::kv_client::KvClient;
 use quorate_client::proto::etcdserverpb::request_op::Request as Operation;
 use quorate_client::proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest};

@@ -1,6 +1,6 @@
 //! A cluster of real members for tests: each with its own folder, node, peer room and listener on loopback.
 
-use ports::Port;
+use harness::Port;
 use quorate::api::{MemberError, Membership};
 use quorate::engine::RocksOptions;
 use quorate::env::files::RealFiles;

@@ -2,7 +2,7 @@
 
 use std::process::{Child, Command, Stdio};
 
-use ports::Port;
+use harness::Port;
 use tempfile::TempDir;
 
 /// A member; it is killed when this is dropped, and its data go with it.

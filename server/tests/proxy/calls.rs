@@ -10,7 +10,7 @@ use super::harness::*;
 /// Connections reach a member although others of the list do not answer.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_gateway_passes_over_the_dead() {
-    let (member, nobody) = (Member::start().await, ports::Port::free());
+    let (member, nobody) = (Member::start().await, harness::Port::free());
     let gateway = Process::proxy("gateway", &format!("{},{}", nobody.url(), member.process.url()), &["--retry-delay=1h"]);
     for n in 0..4 {
         put(&gateway.client(), "a", &n.to_string()).await;

@@ -3,7 +3,7 @@
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use ports::Port;
+use harness::Port;
 use quorate_client::proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchResponse};
 use quorate_client::{Client, Config, Credentials, WatchStream, page};
 use rustix::process::{Pid, Signal, kill_process};

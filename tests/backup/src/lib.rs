@@ -13,7 +13,7 @@ pub use buckets::Bucket;
 use futures::TryStreamExt;
 use object_store::local::LocalFileSystem;
 use object_store::{ObjectStore, ObjectStoreExt};
-use ports::Port;
+use harness::Port;
 use quorate_client::proto::etcdserverpb as pb;
 use quorate_client::{Client, Config};
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use ports::Port;
+use harness::Port;
 
 use crate::group::Group;
 use crate::server::program;

@@ -5,7 +5,7 @@
 //! Invariant: a process started here is gone when its group is, whatever the test does.
 
 use crate::server::{PATIENCE, program};
-use ports::Port;
+use harness::Port;
 use quorate_proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -3,7 +3,7 @@
 //! In: a data directory and what is to be armed. Out: an endpoint, the exit status, the log. Invariant: a process started here is
 //! gone when its handle is, whatever the test does.
 
-use ports::Port;
+use harness::Port;
 use std::fs::File;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crash_tests::server::program;
-use ports::Port;
+use harness::Port;
 
 #[test]
 fn trusted_certificate_issues_others_only_within_its_constraints() {

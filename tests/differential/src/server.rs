@@ -7,7 +7,7 @@
 //! Invariant: the process ends when this value is dropped, however that comes about.
 
 use crate::generate::MAX_TXN_OPS;
-use ports::Port;
+use harness::Port;
 use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use std::path::PathBuf;
 use std::process::Stdio;

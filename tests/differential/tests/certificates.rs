@@ -8,7 +8,7 @@
 //! ```
 //! Proves: each server gives each caller the same answers, whatever the member was told about certificates. `--nocapture` shows them.
 
-use ports::Port;
+use harness::Port;
 use quorate_client::{Client, Config, Credentials, Pem, Result, TlsConfig};
 use quorate_proto::authpb::{Permission, permission::Type};
 use quorate_proto::etcdserverpb as pb;

@@ -4,7 +4,7 @@
 
 pub mod name_server;
 
-use ports::Port;
+use harness::Port;
 use quorate_client::proto::etcdserverpb::{MemberListRequest, PutRequest};
 use quorate_client::{Client, Config};
 use std::fs::File;

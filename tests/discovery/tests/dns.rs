@@ -88,7 +88,7 @@ async fn proxies_find_a_cluster() {
     let port: u16 = member.endpoint.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port");
     let dns = name_server::start(&[("_etcd-client._tcp.plain.test.", &[port])]);
     for kind in ["gateway", "grpc-proxy"] {
-        let listen = ports::Port::free();
+        let listen = harness::Port::free();
         let address = format!("127.0.0.1:{}", listen.number());
         let proxy = |arguments: &[&str]| {
             let mut command = Command::new(program("quorate", "QUORATE_BIN"));

@@ -3,7 +3,7 @@
 //! In: `QUORATE_BIN`, the server program (default: `quorate` in the folder that cargo built the tests in). The numbers are etcd's
 //! issues; ../README.md lists all, with the tests of those that need three members.
 
-use ports::Port;
+use harness::Port;
 use quorate_client::{Client, Config, Error, FROM_KEY_END, WatchStream};
 use quorate_proto::etcdserverpb as pb;
 use quorate_proto::mvccpb::event::EventType;

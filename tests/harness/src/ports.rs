@@ -3,8 +3,9 @@
 //! A port that the kernel names for a bind to port 0 is one of those it also gives to outgoing connections, so a server that stops
 //! may find it taken when it starts again. The ports here lie below that range, and a lock says which test holds which.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Permissions};
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering};
 
@@ -21,7 +22,12 @@ pub struct Port {
 
 /// Takes the lock of one port among all processes of this machine, unless it is held.
 fn lock(folder: &Path, number: u16) -> Option<File> {
-    let file = OpenOptions::new().create(true).append(true).open(folder.join(number.to_string())).ok()?;
+    let path = folder.join(number.to_string());
+    if let Ok(created) = File::create_new(&path) {
+        created.set_permissions(Permissions::from_mode(0o644)).ok()?;
+    }
+    // Read access is sufficient for a lock, so the file may belong to another user.
+    let file = File::open(path).ok()?;
     file.try_lock().is_ok().then_some(file)
 }
 
@@ -32,6 +38,8 @@ impl Port {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let folder = std::env::temp_dir().join("quorate-test-ports");
         std::fs::create_dir_all(&folder).expect("a folder for the locks of ports");
+        // All users share the directory. This call fails, harmlessly, for all but its owner.
+        let _ = std::fs::set_permissions(&folder, Permissions::from_mode(0o1777));
         // Processes that start together begin at places apart.
         let base = (std::process::id() % u32::from(COUNT / 16)) as u16 * 16;
         for _ in 0..COUNT {
