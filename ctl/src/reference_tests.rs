@@ -1,6 +1,5 @@
 //! Generates docs/reference/quoratectl.md, and checks that the committed page is up to date.
 
-#[path = "../../tests/markdown.rs"]
 mod markdown;
 
 use self::markdown::{assert_fresh, code, table, text, title};

@@ -1,11 +1,9 @@
 //! The audit log of a real member.
 
-mod member;
-
 use std::path::Path;
 use std::time::Duration;
 
-use member::Member;
+use harness::Member;
 use quorate::api::Method;
 use quorate_client::proto::etcdserverpb as pb;
 use quorate_client::{Client, Config, Credentials};
@@ -18,12 +16,12 @@ const SECRET: &str = "s3cr3t";
 
 fn client(member: &Member, user: Option<&str>) -> Client {
     let credentials = user.map(|user| Credentials::Password { user: user.into(), password: SECRET.into() });
-    Client::new(Config { timeout: Some(TIMEOUT), credentials, ..Config::new([member.port.url()]) }).unwrap()
+    Client::new(Config { timeout: Some(TIMEOUT), credentials, ..Config::new([member.client.clone()]) }).unwrap()
 }
 
 async fn start(log: &Path, flags: &[&str]) -> Member {
     let own = ["--unsafe-no-fsync", "--enable-v2", "--bcrypt-cost=4", "--audit-log-path", log.to_str().unwrap()];
-    let member = Member::start(1, &[flags, &own].concat()).remove(0);
+    let member = Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 1, &[flags, &own].concat()).remove(0);
     client(&member, None).range(pb::RangeRequest { key: "ready".into(), ..Default::default() }).await.unwrap();
     member
 }
@@ -33,7 +31,7 @@ fn put(key: impl Into<bytes::Bytes>) -> pb::PutRequest {
 }
 
 async fn http(member: &Member, line: &str, headers: &str, body: &str) -> String {
-    let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", member.port.number())).await.unwrap();
+    let mut stream = tokio::net::TcpStream::connect(member.client_address()).await.unwrap();
     let request =
         format!("{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len());
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -64,7 +62,7 @@ async fn every_method_is_logged() {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("audit.log");
     let member = start(&log, &[]).await;
-    let mut grpc = tonic::client::Grpc::new(Endpoint::from_shared(member.port.url()).unwrap().connect_lazy());
+    let mut grpc = tonic::client::Grpc::new(Endpoint::from_shared(member.client.clone()).unwrap().connect_lazy());
     for method in Method::ALL {
         let (service, name, _) = method.labels();
         grpc.ready().await.unwrap();
@@ -155,7 +153,7 @@ async fn records_show_users_keys_and_results_but_no_secret() {
         "{record}"
     );
 
-    let mut watch = pb::watch_client::WatchClient::connect(member.port.url()).await.unwrap();
+    let mut watch = pb::watch_client::WatchClient::connect(member.client.clone()).await.unwrap();
     let create = pb::watch_request::RequestUnion::CreateRequest(pb::WatchCreateRequest { key: "w".into(), ..Default::default() });
     let stream = watch.watch(tokio_stream::once(pb::WatchRequest { request_union: Some(create) })).await.unwrap();
     find(&log, json!({"event": "create", "user": "", "keys": [{"op": "watch", "key": "w"}], "result": "PermissionDenied"})).await;

@@ -1,22 +1,18 @@
 //! Traces of real members, as a collector that speaks OTLP's published protocol gets them.
 
-mod member;
-
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use member::Member;
+use harness::{Member, Port};
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
-use harness::Port;
 use quorate_client::proto::etcdserverpb::kv_client::KvClient;
 use quorate_client::proto::etcdserverpb::request_op::Request as Operation;
 use quorate_client::proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest};
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::Notify;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::{Channel, Server};
@@ -76,7 +72,7 @@ impl Collector {
 
 /// A client of a member, once that serves.
 async fn client(member: &Member) -> KvClient<Channel> {
-    let endpoint = Channel::from_shared(member.port.url()).expect("an address");
+    let endpoint = Channel::from_shared(member.client.clone()).expect("an address");
     let wait = async {
         loop {
             if let Ok(channel) = endpoint.connect().await {
@@ -93,8 +89,7 @@ async fn client(member: &Member) -> KvClient<Channel> {
 
 /// Tells a member to end, and waits until it has.
 fn end(mut member: Member) {
-    kill_process(Pid::from_child(&member.child), Signal::TERM).expect("it runs");
-    assert!(member.child.wait().expect("it ends").success());
+    assert!(member.stop().success());
 }
 
 /// A request of a caller whose trace has this number.
@@ -150,7 +145,7 @@ async fn requests_are_followed_to_the_disk() {
     let port = Port::free();
     let collector = Collector::start(&port).await;
     let address = format!("--distributed-tracing-address=127.0.0.1:{}", port.number());
-    let members = Member::start(3, &["--enable-distributed-tracing", &address]);
+    let members = Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 3, &["--enable-distributed-tracing", &address]);
     let mut wanted = BTreeSet::new();
     for (member, id) in members.iter().zip([1, 3, 5]) {
         let mut client = client(member).await;
@@ -194,7 +189,11 @@ async fn a_part_of_the_others_is_followed() {
     let address = format!("--distributed-tracing-address=127.0.0.1:{}", port.number());
     let names = ["--distributed-tracing-service-name=store", "--distributed-tracing-instance-id=m-0"];
     let rate = "--distributed-tracing-sampling-rate=1000000";
-    let mut members = Member::start(1, &["--enable-distributed-tracing", &address, rate, names[0], names[1]]);
+    let mut members = Member::start_cluster(
+        env!("CARGO_BIN_EXE_quorate"),
+        1,
+        &["--enable-distributed-tracing", &address, rate, names[0], names[1]],
+    );
     let member = members.remove(0);
     let mut client = client(&member).await;
     client.put(traced(put("unsampled"), 0x99, "00")).await.expect("a put");
@@ -222,7 +221,7 @@ async fn a_part_of_the_others_is_followed() {
 async fn a_collector_may_come_later() {
     let port = Port::free();
     let address = format!("--distributed-tracing-address=127.0.0.1:{}", port.number());
-    let members = Member::start(1, &["--enable-distributed-tracing", &address]);
+    let members = Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 1, &["--enable-distributed-tracing", &address]);
     let mut client = client(&members[0]).await;
     client.put(traced(put("a"), 7, "01")).await.expect("a put");
     assert_eq!(tree(&Collector::start(&port).await.trace(7).await, &CALLER), WRITE);
@@ -235,7 +234,8 @@ async fn off_means_off() {
     let listener = TcpListener::bind(("127.0.0.1", port.number())).expect("a listener");
     listener.set_nonblocking(true).expect("a listener that does not wait");
     let address = format!("--distributed-tracing-address=127.0.0.1:{}", port.number());
-    let mut members = Member::start(1, &[&address, "--distributed-tracing-sampling-rate=1000000"]);
+    let mut members =
+        Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 1, &[&address, "--distributed-tracing-sampling-rate=1000000"]);
     let member = members.remove(0);
     client(&member).await.put(traced(put("a"), 9, "01")).await.expect("a put");
     end(member);

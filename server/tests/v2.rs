@@ -1,14 +1,12 @@
 //! The v2 keys API of a real member over HTTP: the examples of etcd's documentation, with their numbers.
 
-mod member;
-
 use std::time::Duration;
 
+use harness::Member;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
-use member::Member;
 use quorate_client::proto::authpb::Permission;
 use quorate_client::proto::etcdserverpb as pb;
 use quorate_client::{Client, Config, Credentials};
@@ -29,18 +27,19 @@ struct Answer {
 impl Alone {
     /// Returns when it serves.
     async fn start(flags: &[&str]) -> Self {
-        let alone = Self(Member::start(1, &[flags, &["--unsafe-no-fsync"]].concat()).remove(0));
+        let alone =
+            Self(Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 1, &[flags, &["--unsafe-no-fsync"]].concat()).remove(0));
         alone.client(None).range(pb::RangeRequest { key: "ready".into(), ..Default::default() }).await.expect("it serves");
         alone
     }
 
     fn client(&self, user: Option<&str>) -> Client {
         let credentials = user.map(|user| Credentials::Password { user: user.into(), password: "pw".into() });
-        Client::new(Config { timeout: Some(PATIENCE), credentials, ..Config::new([self.0.port.url()]) }).expect("a client")
+        Client::new(Config { timeout: Some(PATIENCE), credentials, ..Config::new([self.0.client.clone()]) }).expect("a client")
     }
 
     async fn send(&self, method: Method, path: &str, form: &str, user: Option<&str>) -> Response<Incoming> {
-        let stream = tokio::net::TcpStream::connect(("127.0.0.1", self.0.port.number())).await.expect("a connection");
+        let stream = tokio::net::TcpStream::connect(self.0.client_address()).await.expect("a connection");
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.expect("HTTP");
         tokio::spawn(connection);
         let mut request = Request::builder().method(method).uri(format!("/v2/keys{path}")).header("host", "localhost");
@@ -333,7 +332,7 @@ async fn off_by_default() {
 #[tokio::test]
 async fn clients_discover_the_members_and_the_leader() {
     let member = Alone::start(&["--enable-v2"]).await;
-    let url = member.0.port.url();
+    let url = member.0.client.clone();
     let config = Config::new([url.clone()]);
     let page = async |path| quorate_client::page(&config, &url, path).await.expect("a page");
     let json = async |path| serde_json::from_str::<Value>(&page(path).await).expect("JSON");

@@ -1,39 +1,38 @@
 //! One member and proxies before it, as processes, and clients of either.
 
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use harness::Port;
+use harness::{Port, Signal};
 use quorate_client::proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchResponse};
 use quorate_client::{Client, Config, Credentials, WatchStream, page};
-use rustix::process::{Pid, Signal, kill_process};
-use tempfile::TempDir;
+use tempfile::NamedTempFile;
 
 /// How long anything may take on a machine that does other things.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A process of the server's program; it is killed when this is dropped.
 pub struct Process {
-    child: Child,
-    args: Vec<String>,
+    running: harness::Process,
+    command: Command,
+    log: NamedTempFile,
     pub port: Port,
 }
 
 impl Process {
-    fn run(args: Vec<String>, port: Port) -> Self {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        let child = program.env_clear().args(&args).stdin(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-        Self { child, args, port }
+    pub fn run(mut command: Command, port: Port) -> Self {
+        let log = NamedTempFile::new().expect("a log file");
+        Self { running: harness::Process::spawn(&mut command, log.path()).expect("it starts"), command, log, port }
     }
 
     /// A proxy of this kind on a port of its own. `{listen}` in the flags stands for its address.
     pub fn proxy(kind: &str, endpoints: &str, flags: &[&str]) -> Self {
         let port = Port::free();
         let listen = format!("127.0.0.1:{}", port.number());
-        let mut args =
-            vec![kind.to_owned(), "start".into(), "--endpoints".into(), endpoints.into(), "--listen-addr".into(), listen.clone()];
-        args.extend(flags.iter().map(|flag| flag.replace("{listen}", &listen)));
-        Self::run(args, port)
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+        command.env_clear().args([kind, "start", "--endpoints", endpoints, "--listen-addr", &listen]);
+        command.args(flags.iter().map(|flag| flag.replace("{listen}", &listen)));
+        Self::run(command, port)
     }
 
     pub fn url(&self) -> String {
@@ -52,18 +51,16 @@ impl Process {
     /// Ends it at once and starts it again on its port.
     pub fn restart(&mut self) {
         self.kill();
-        let mut program = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        self.child = program.env_clear().args(&self.args).stdin(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+        self.running = harness::Process::spawn(&mut self.command, self.log.path()).expect("it starts");
     }
 
     /// Suspends the process. Its connections stay open.
     pub fn freeze(&self) {
-        kill_process(Pid::from_child(&self.child), Signal::STOP).expect("the process runs");
+        self.running.signal(Signal::STOP);
     }
 
     pub fn kill(&mut self) {
-        let _ = self.child.kill();
-        self.child.wait().expect("it ended");
+        self.running.kill();
     }
 
     /// A number on one of its pages of metrics.
@@ -87,17 +84,11 @@ impl Process {
     }
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
 /// A member alone, its data in a folder that goes with it.
 pub struct Member {
     pub process: Process,
-    _dir: TempDir,
-    _peers: Port,
+    /// Holds the data directory and the peer port.
+    _config: harness::Member,
 }
 
 impl Member {
@@ -108,21 +99,10 @@ impl Member {
 
     /// Starts a member with the additional flags `extra` and returns when it serves.
     pub async fn start_with(extra: &[(&str, &str)]) -> Self {
-        let (port, peers, dir) = (Port::free(), Port::free(), TempDir::new().expect("a folder"));
-        let data = dir.path().join("data").display().to_string();
-        let flags = [
-            ("--data-dir", data),
-            ("--name", "m".into()),
-            ("--listen-client-urls", port.url()),
-            ("--advertise-client-urls", port.url()),
-            ("--listen-peer-urls", peers.url()),
-            ("--initial-advertise-peer-urls", peers.url()),
-            ("--initial-cluster", format!("m={}", peers.url())),
-            ("--unsafe-no-fsync", "true".into()),
-        ];
-        let extra = extra.iter().map(|&(flag, value)| (flag, value.to_owned()));
-        let args = flags.into_iter().chain(extra).map(|(flag, value)| format!("{flag}={value}")).collect();
-        let member = Self { process: Process::run(args, port), _dir: dir, _peers: peers };
+        let (mut config, port) = (harness::Member::new(env!("CARGO_BIN_EXE_quorate"), "m"), Port::free());
+        config.client = port.url();
+        config.args(["--unsafe-no-fsync"]).args(extra.iter().map(|(flag, value)| format!("{flag}={value}")));
+        let member = Self { process: Process::run(config.command(), port), _config: config };
         get(&member.process.client(), "ready", false).await;
         member
     }

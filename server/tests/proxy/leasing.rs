@@ -1,15 +1,15 @@
 //! Linearizable reads from memory: proxies with one `--experimental-leasing-prefix` respect each other.
 
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use harness::Port;
+use quorate_client::Client;
 use quorate_client::proto::etcdserverpb::{
     DeleteRangeRequest, LeaseGrantRequest, PutRequest, RequestOp, TxnRequest, request_op::Request,
 };
-use quorate_client::{Client, Config};
 
 use super::harness::*;
 
@@ -124,15 +124,6 @@ async fn reads_are_linearizable() {
     race([(one.client(), 2), (two.client(), 2)]).await;
 }
 
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// etcd's own proxy and this one share a prefix. `ETCD_DIR` names the folder of a real etcd.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a real etcd"]
@@ -143,8 +134,9 @@ async fn beside_etcds_proxy() {
     let listen = format!("127.0.0.1:{}", port.number());
     let mut command = Command::new(program);
     command.args(["grpc-proxy", "start", "--endpoints", &member.process.url(), "--listen-addr", &listen, LEASING[0]]);
-    let _theirs = Killed(command.current_dir(dir.path()).stderr(Stdio::null()).spawn().expect("it starts"));
-    let theirs = Client::new(Config { timeout: Some(PATIENCE), ..Config::new([port.url()]) }).expect("a client");
+    command.current_dir(dir.path());
+    let etcd_proxy = Process::run(command, port);
+    let theirs = etcd_proxy.client();
     let (client, direct) = (ours.client(), member.process.client());
     put(&client, "a", "1").await;
     own(&client, &direct, "a").await;

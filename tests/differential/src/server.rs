@@ -7,12 +7,10 @@
 //! Invariant: the process ends when this value is dropped, however that comes about.
 
 use crate::generate::MAX_TXN_OPS;
-use harness::Port;
+use harness::Member;
 use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use std::path::PathBuf;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
-use tokio::process::{Child, Command};
 use tonic::transport::{Channel, Endpoint};
 
 /// Longest wait for a server to answer its first read, and for one to end after SIGTERM.
@@ -28,65 +26,32 @@ pub struct Program {
 }
 
 pub struct Server {
-    program: Program,
-    /// The cluster's folder.
-    dir: PathBuf,
-    /// Its number among the members, from 0.
-    index: usize,
-    members: usize,
-    port: Port,
-    child: Option<Child>,
+    label: &'static str,
+    member: Member,
 }
 
 impl Server {
     /// Starts the member with this number of a cluster whose folder is empty at first.
     pub async fn start(program: &Program, dir: PathBuf, index: usize, members: usize) -> Result<Self, String> {
         std::fs::create_dir_all(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
-        let mut server = Self { program: program.clone(), dir, index, members, port: Port::free(), child: None };
-        server.spawn()?;
-        Ok(server)
-    }
-
-    fn spawn(&mut self) -> Result<(), String> {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(self.log_path()).map_err(|e| e.to_string())?;
-        let mut command = Command::new(&self.program.binary);
         let peer = |n: usize| format!("unix://m{n}.peer:1");
-        let cluster: Vec<String> = (0..self.members).map(|n| format!("m{n}={}", peer(n))).collect();
-        let flags = [
-            ("name", format!("m{}", self.index)),
-            ("data-dir", self.dir.join(format!("data-{}", self.index)).display().to_string()),
-            ("listen-client-urls", self.port.url()),
-            ("listen-peer-urls", peer(self.index)),
-            ("advertise-client-urls", format!("http://127.0.0.1:{}", 2379 + 10 * self.index)),
-            ("initial-advertise-peer-urls", peer(self.index)),
-            ("initial-cluster", cluster.join(",")),
-            ("initial-cluster-token", "differential".into()),
-            ("heartbeat-interval", "50".into()),
-            ("election-timeout", "500".into()),
-            ("quota-backend-bytes", (8_u64 << 30).to_string()),
-            ("max-txn-ops", MAX_TXN_OPS.to_string()),
-        ];
-        for (name, value) in flags {
-            command.arg(format!("--{name}={value}"));
-        }
-        if !self.program.fsync {
-            command.arg("--unsafe-no-fsync");
-        }
-        command.env_clear().current_dir(&self.dir).stdin(Stdio::null()).kill_on_drop(true);
-        command.stdout(log.try_clone().map_err(|e| e.to_string())?).stderr(log);
-        let child = command.spawn().map_err(|e| format!("{}: {e}", self.program.binary.display()))?;
-        self.child = Some(child);
-        Ok(())
-    }
-
-    fn log_path(&self) -> PathBuf {
-        self.dir.join(format!("log-{}", self.index))
+        let mut member = Member::new(&program.binary, &format!("m{index}"));
+        member.dir = dir.join(format!("data-{index}"));
+        member.log_file = dir.join(format!("log-{index}"));
+        member.working_dir = Some(dir);
+        member.peer = peer(index);
+        member.client_advertised = Some(format!("http://127.0.0.1:{}", 2379 + 10 * index));
+        member.initial_cluster = Some((0..members).map(|n| format!("m{n}={}", peer(n))).collect::<Vec<_>>().join(","));
+        member.args(["--initial-cluster-token=differential", "--heartbeat-interval=50", "--election-timeout=500"]);
+        member.args([format!("--quota-backend-bytes={}", 8_u64 << 30), format!("--max-txn-ops={MAX_TXN_OPS}")]);
+        member.args((!program.fsync).then_some("--unsafe-no-fsync"));
+        member.try_start().map_err(|e| e.to_string())?;
+        Ok(Self { label: program.label, member })
     }
 
     /// The last lines the server wrote, or those from its last panic on, for a report.
     pub fn log_tail(&self) -> String {
-        let text = std::fs::read(self.log_path()).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
+        let text = self.member.full_log();
         let lines: Vec<&str> = text.lines().collect();
         let panic = lines.iter().rposition(|l| l.contains("panic"));
         let from = panic.unwrap_or(lines.len().saturating_sub(15));
@@ -95,12 +60,12 @@ impl Server {
 
     /// Waits for the first linearizable answer; the channel that gave it.
     pub async fn ready(&mut self) -> Result<Channel, String> {
-        let endpoint = Endpoint::from_shared(self.port.url()).map_err(|e| e.to_string())?;
+        let endpoint = Endpoint::from_shared(self.member.client.clone()).map_err(|e| e.to_string())?;
         let endpoint = endpoint.initial_stream_window_size(8 << 20).initial_connection_window_size(16 << 20).tcp_nodelay(true);
         let deadline = Instant::now() + PATIENCE;
         loop {
             if let Some(status) = self.exited() {
-                return Err(format!("{} ended at its start: {status}\n{}", self.program.label, self.log_tail()));
+                return Err(format!("{} ended at its start: {status}\n{}", self.label, self.log_tail()));
             }
             if let Ok(channel) = endpoint.connect().await {
                 let probe = pb::RangeRequest { key: "probe".into(), ..Default::default() };
@@ -109,7 +74,7 @@ impl Server {
                 }
             }
             if Instant::now() > deadline {
-                return Err(format!("{} did not answer within {PATIENCE:?}\n{}", self.program.label, self.log_tail()));
+                return Err(format!("{} did not answer within {PATIENCE:?}\n{}", self.label, self.log_tail()));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -117,27 +82,28 @@ impl Server {
 
     /// How the process ended, if it has.
     pub fn exited(&mut self) -> Option<String> {
-        self.child.as_mut()?.try_wait().ok().flatten().map(|s| s.to_string())
+        self.member.exit_status().map(|status| status.to_string())
     }
 
     /// Ends the process, by SIGKILL or SIGTERM, and waits for it.
     pub async fn stop(&mut self, kill: bool) -> Result<(), String> {
-        let Some(mut child) = self.child.take() else { return Ok(()) };
         if kill {
-            return child.kill().await.map_err(|e| e.to_string());
+            self.member.kill();
         }
-        if let Some(pid) = child.id() {
-            let sent = Command::new("kill").arg("-TERM").arg(pid.to_string()).status().await;
-            sent.map_err(|e| format!("kill: {e}"))?;
+        // The wait is asynchronous so that both clusters can stop at the same time.
+        self.member.process().stop(Duration::ZERO);
+        let deadline = Instant::now() + PATIENCE;
+        while self.exited().is_none() {
+            if Instant::now() > deadline {
+                return Err(format!("{} did not end within {PATIENCE:?} of SIGTERM\n{}", self.label, self.log_tail()));
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        match tokio::time::timeout(PATIENCE, child.wait()).await {
-            Ok(ended) => ended.map(|_| ()).map_err(|e| e.to_string()),
-            Err(_) => Err(format!("{} did not end within {PATIENCE:?} of SIGTERM\n{}", self.program.label, self.log_tail())),
-        }
+        Ok(())
     }
 
     /// Starts the stopped process again on its data.
     pub fn restart(&mut self) -> Result<(), String> {
-        self.spawn()
+        self.member.try_start().map_err(|e| e.to_string())
     }
 }

@@ -7,6 +7,7 @@ mod certificates;
 mod member;
 mod ports;
 mod process;
+pub mod sandbox;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -13,6 +13,8 @@ use crate::{Port, Process, Signal, TIMEOUT};
 
 /// Quorate and etcd both log this message.
 const READY_MESSAGE: &str = "ready to serve client requests";
+/// A fail point applies only where a test sets it, so [`Member::start`] does not inherit this variable.
+const FAILPOINT_VARIABLE: &str = "QUORATE_FAILPOINT";
 
 /// A member. Changes to its fields apply at the next start. Dropping it kills its process.
 #[derive(Default)]
@@ -91,6 +93,12 @@ impl Member {
         self.scratch.as_ref().expect("the member has a temporary directory").path()
     }
 
+    /// Returns `HOST:PORT` of a member that has one client URL.
+    #[must_use]
+    pub fn client_address(&self) -> &str {
+        self.client.split_once("://").expect("the client URL has a scheme").1
+    }
+
     /// Appends to [`Member::flags`].
     pub fn args(&mut self, flags: impl IntoIterator<Item = impl AsRef<str>>) -> &mut Self {
         self.flags.extend(flags.into_iter().map(|flag| flag.as_ref().to_owned()));
@@ -135,7 +143,11 @@ impl Member {
     /// Starts the server without waiting for it. Kills the previous process if it still runs.
     pub fn try_start(&mut self) -> io::Result<()> {
         self.kill();
-        self.process = Some(Process::spawn(&mut self.command(), &self.log_file)?);
+        let mut command = self.command();
+        if self.environment.iter().all(|(name, _)| *name != FAILPOINT_VARIABLE) {
+            command.env_remove(FAILPOINT_VARIABLE);
+        }
+        self.process = Some(Process::spawn(&mut command, &self.log_file)?);
         Ok(())
     }
 

@@ -2,8 +2,8 @@
 
 use crate::key_groups::collapse_pairs;
 use crate::member::{Members, endpoint, leader, status};
-use crate::sandbox::{Ground, MEMBERS};
 use crate::traffic::Shared;
+use harness::sandbox::{Ground, MEMBERS};
 use quorate_client::Client;
 use quorate_proto::etcdserverpb as pb;
 use std::path::PathBuf;

@@ -3,8 +3,8 @@
 use crate::key_groups::{PointRead, collapse_response, expand};
 use crate::member::endpoint;
 use crate::requests::send_with_retries;
-use crate::sandbox::MEMBERS;
 use crate::traffic::Shared;
+use harness::sandbox::MEMBERS;
 use quorate_proto::entry::command::Op;
 use sim::ops::Response;
 use sim::rng::Rng;

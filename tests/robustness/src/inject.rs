@@ -4,10 +4,11 @@
 
 use crate::cluster::Cluster;
 use crate::faults::Fault;
-use crate::member::{Signal, client, endpoint, leader, peer, status};
+use crate::member::{client, endpoint, leader, peer, status};
 use crate::requests::{ask, send_with_retries};
-use crate::sandbox::MEMBERS;
 use crate::traffic::value;
+use harness::Signal;
+use harness::sandbox::MEMBERS;
 use quorate_client::{Code, Error};
 use quorate_proto::entry::command::Op;
 use quorate_proto::entry::{Compact, Put};
@@ -65,7 +66,7 @@ impl Cluster {
             Fault::KillLeader => self.killed(self.leading().await, seconds(chance, 0, 4)).await,
             Fault::KillAll => {
                 for at in 0..MEMBERS {
-                    self.members.signal(at, Signal::Kill)?;
+                    self.members.signal(at, Signal::KILL)?;
                 }
                 for at in 0..MEMBERS {
                     self.members.wait(at)?;
@@ -195,7 +196,7 @@ impl Cluster {
     /// A member's older build must not take up what it does not know: it ends, and says that a newer one is needed.
     async fn too_old(&mut self, at: usize) -> Result<(), String> {
         let (older, newer) = (self.older()?, self.builds.newer.clone());
-        self.members.signal(at, Signal::Term)?;
+        self.members.signal(at, Signal::TERM)?;
         self.members.wait(at)?;
         let from = std::fs::metadata(self.members.log(at)).map_or(0, |m| m.len() as usize);
         self.members.set_program(at, &older);
@@ -222,7 +223,7 @@ impl Cluster {
 
     /// Stops a member as a host would, starts it again and waits until all are at rest.
     async fn restart(&mut self, at: usize) -> Result<(), String> {
-        self.members.signal(at, Signal::Term)?;
+        self.members.signal(at, Signal::TERM)?;
         let end = self.members.wait(at)?;
         self.members.start(&self.ground, at, true)?;
         if !end.success() {
@@ -240,9 +241,9 @@ impl Cluster {
     }
 
     async fn paused(&mut self, at: usize, time: Duration) -> Result<(), String> {
-        self.members.signal(at, Signal::Stop)?;
+        self.members.signal(at, Signal::STOP)?;
         sleep(time).await;
-        self.members.signal(at, Signal::Cont)
+        self.members.signal(at, Signal::CONT)
     }
 
     async fn cut(&mut self, at: usize, time: Duration) -> Result<(), String> {

@@ -6,8 +6,8 @@
 use crate::member::endpoint;
 use crate::renewals::{KEY_PREFIX, Renewal, StreamProgress, record_renewal};
 use crate::requests::ask;
-use crate::sandbox::MEMBERS;
 use crate::traffic::{Shared, lease_id, value};
+use harness::sandbox::MEMBERS;
 use parking_lot::Mutex;
 use quorate_proto::entry::command::Op;
 use quorate_proto::entry::{LeaseGrant, Put};

@@ -26,7 +26,6 @@ mod member;
 mod renewals;
 mod report;
 mod requests;
-mod sandbox;
 mod traffic;
 mod watch_clients;
 
@@ -37,6 +36,7 @@ use clap::Parser;
 use cluster::{Builds, Cluster};
 use coverage::Coverage;
 use faults::{Fault, UPGRADE, schedule};
+use harness::sandbox;
 use history::Book;
 use keep_alive::LeaseKeeper;
 use large_deletions::Deleter;

@@ -1,12 +1,12 @@
 //! The members' processes: started, stopped, killed and paused by number, and what each says of itself.
 
-use crate::sandbox::{Ground, MEMBERS, address, inside};
+use harness::sandbox::{Ground, MEMBERS, address, wrapper};
+use harness::{Member, Signal};
 use quorate_client::{Client, Config};
 use quorate_proto::etcdserverpb as pb;
-use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
+use std::process::ExitStatus;
+use std::time::Duration;
 
 /// Entries kept for followers. Few, so that a member that was away for a while needs a snapshot.
 const KEPT: &str = "100";
@@ -18,7 +18,7 @@ pub struct Members {
     programs: Vec<PathBuf>,
     logs: PathBuf,
     memory_limit_mib: u64,
-    children: Vec<Option<Child>>,
+    running: Vec<Option<Member>>,
 }
 
 /// Where clients reach a member.
@@ -29,15 +29,6 @@ pub fn endpoint(at: usize) -> String {
 /// Where members reach a member.
 pub fn peer(at: usize) -> String {
     format!("http://{}:2380", address(at))
-}
-
-/// Signals by name.
-#[derive(Clone, Copy)]
-pub enum Signal {
-    Kill,
-    Term,
-    Stop,
-    Cont,
 }
 
 /// A client of every member, with this time limit for its calls.
@@ -51,7 +42,7 @@ pub fn client(limit: Duration) -> Result<Client, String> {
 impl Members {
     pub fn new(program: &Path, logs: &Path, memory_limit_mib: u64) -> Self {
         let programs = vec![program.to_path_buf(); MEMBERS];
-        Self { programs, logs: logs.to_path_buf(), memory_limit_mib, children: (0..MEMBERS).map(|_| None).collect() }
+        Self { programs, logs: logs.to_path_buf(), memory_limit_mib, running: (0..MEMBERS).map(|_| None).collect() }
     }
 
     /// What a member runs from its next start on.
@@ -75,71 +66,51 @@ impl Members {
 
     /// Starts a member: of a cluster that is to be formed, or of one that exists and lists `members`.
     pub fn start(&mut self, ground: &Ground, at: usize, existing: bool) -> Result<(), String> {
-        let log = OpenOptions::new().create(true).append(true).open(self.log(at)).map_err(|e| format!("log: {e}"))?;
         let all: Vec<_> = (0..MEMBERS).map(|m| format!("m{}={}", m + 1, peer(m))).collect();
-        let errors = log.try_clone().map_err(|e| format!("log: {e}"))?;
-        let program = self.programs[at].display().to_string();
-        let child = inside(at, &program)
-            .args(["--name", &format!("m{}", at + 1), "--data-dir", &ground.disk(at).join("data").display().to_string()])
-            .args(["--listen-client-urls", &endpoint(at), "--advertise-client-urls", &endpoint(at)])
-            .args(["--listen-peer-urls", &peer(at), "--initial-advertise-peer-urls", &peer(at)])
-            .args(["--initial-cluster", &all.join(","), "--initial-cluster-token", "robustness"])
-            .args(["--initial-cluster-state", if existing { "existing" } else { "new" }])
+        let data_dir = ground.disk(at).join("data");
+        let mut member = Member::with_urls(&self.programs[at], &format!("m{}", at + 1), data_dir, endpoint(at), peer(at));
+        member.initial_cluster = Some(all.join(","));
+        member.log_file = self.log(at);
+        member.wrapper = wrapper(at);
+        member.inherits_environment = true;
+        member
+            .args(["--initial-cluster-token", "robustness", "--initial-cluster-state", if existing { "existing" } else { "new" }])
             .args(["--memory-limit", &(self.memory_limit_mib << 20).to_string(), "--snapshot-catchup-entries", KEPT])
             .args(["--watch-progress-notify-interval", "1s", "--max-request-bytes", "1572864"])
-            .stdin(Stdio::null())
-            .stdout(log)
-            .stderr(errors)
-            .spawn()
-            .map_err(|e| format!("{program}: {e}"))?;
-        self.children[at] = Some(child);
+            .try_start()
+            .map_err(|e| e.to_string())?;
+        self.running[at] = Some(member);
         Ok(())
     }
 
     pub fn signal(&self, at: usize, signal: Signal) -> Result<(), String> {
-        let Some(child) = &self.children[at] else { return Err(format!("member {} does not run", at + 1)) };
-        let name = match signal {
-            Signal::Kill => "-KILL",
-            Signal::Term => "-TERM",
-            Signal::Stop => "-STOP",
-            Signal::Cont => "-CONT",
-        };
-        let status = Command::new("kill").args([name, &child.id().to_string()]).status().map_err(|e| format!("kill: {e}"))?;
-        status.success().then_some(()).ok_or_else(|| format!("member {} is gone", at + 1))
+        let Some(member) = &self.running[at] else { return Err(format!("member {} does not run", at + 1)) };
+        member.signal(signal);
+        Ok(())
     }
 
     /// Kills a member at once and waits until it is gone.
     pub fn kill(&mut self, at: usize) -> Result<(), String> {
-        self.signal(at, Signal::Kill)?;
+        self.signal(at, Signal::KILL)?;
         self.wait(at).map(|_| ())
     }
 
     /// Waits until a member has ended by itself, or by a signal it was sent.
     pub fn wait(&mut self, at: usize) -> Result<ExitStatus, String> {
-        let Some(mut child) = self.children[at].take() else { return Err(format!("member {} does not run", at + 1)) };
-        let began = Instant::now();
-        loop {
-            if let Some(status) = child.try_wait().map_err(|e| e.to_string())? {
-                return Ok(status);
-            }
-            if began.elapsed() > STOPS {
-                let _ = child.kill();
-                return Err(format!("member {} did not stop within {} s", at + 1, STOPS.as_secs()));
-            }
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        let Some(mut member) = self.running[at].take() else { return Err(format!("member {} does not run", at + 1)) };
+        member.process().wait(STOPS).ok_or_else(|| format!("member {} did not stop within {} s", at + 1, STOPS.as_secs()))
     }
 
     /// How a member ended that nobody stopped; `None` while it runs.
     pub fn ended(&mut self, at: usize) -> Option<ExitStatus> {
-        let status = self.children[at].as_mut()?.try_wait().ok()??;
-        self.children[at] = None;
+        let status = self.running[at].as_mut()?.exit_status()?;
+        self.running[at] = None;
         Some(status)
     }
 
     /// Whether a member was started and has not been seen to end since.
     pub fn is_up(&self, at: usize) -> bool {
-        self.children[at].is_some()
+        self.running[at].is_some()
     }
 
     /// How many snapshots a member has installed, by its log.
@@ -161,11 +132,7 @@ impl Members {
 
     /// Stops everyone, the last thing in a run.
     pub fn end(&mut self) {
-        for child in self.children.iter_mut().filter_map(Option::take) {
-            let mut child = child;
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.running.fill_with(|| None);
     }
 }
 

@@ -6,9 +6,9 @@
 use crate::history::Book;
 use crate::member::endpoint;
 use crate::requests::send_with_retries;
-use crate::sandbox::MEMBERS;
 use crate::watch_clients::WAYS;
 use bytes::Bytes;
+use harness::sandbox::MEMBERS;
 use quorate::state::{ApplyResult, TxnOpOutcome};
 use quorate_client::Client;
 use quorate_proto::RawKv;

@@ -5,9 +5,9 @@
 
 use crate::history::told;
 use crate::member::endpoint;
-use crate::sandbox::MEMBERS;
 use crate::traffic::{PODS_END, PODS_PREFIX, Shared};
 use bytes::Bytes;
+use harness::sandbox::MEMBERS;
 use quorate::types::KeyRange;
 use quorate::watch::Filters;
 use quorate_client::{Error, FROM_KEY_END, WatchStream};

@@ -1,0 +1,129 @@
+//! One server process: its folder, its ports, its environment, and how it ended.
+//!
+//! In: a data directory and what is to be armed. Out: an endpoint, the exit status, the log. Invariant: a process started here is
+//! gone when its handle is, whatever the test does.
+
+use harness::{Member, Signal};
+pub use harness::{TIMEOUT as PATIENCE, quorate as program};
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+/// How a server is to be started.
+#[derive(Clone, Debug, Default)]
+pub struct Start {
+    pub data_dir: PathBuf,
+    /// Fail points, as `QUORATE_FAILPOINT` takes them.
+    pub failpoint: Option<String>,
+    /// Small deltas and segments.
+    pub small: bool,
+    /// Library to preload and the journal it writes, with the folder it watches.
+    pub power: Option<(PathBuf, PathBuf, PathBuf)>,
+    /// The sync at whose beginning that library ends the process, as `power.c` takes it.
+    pub fatal_sync: Option<String>,
+    /// The sync that it has fail.
+    pub failing_sync: Option<String>,
+    /// User to run as; the caller must be root.
+    pub user: Option<u32>,
+    pub arguments: Vec<String>,
+    /// A program and its arguments that run the server as theirs, such as `ip netns exec`.
+    pub wrapper: Vec<String>,
+}
+
+impl Start {
+    #[must_use]
+    pub fn at(data_dir: &Path) -> Self {
+        Self { data_dir: data_dir.to_path_buf(), ..Self::default() }
+    }
+
+    #[must_use]
+    pub fn small(mut self) -> Self {
+        self.small = true;
+        self
+    }
+
+    #[must_use]
+    pub fn with(mut self, arguments: &[&str]) -> Self {
+        self.arguments.extend(arguments.iter().map(ToString::to_string));
+        self
+    }
+}
+
+/// A process, running or ended.
+pub struct Server {
+    member: Member,
+    pub endpoint: String,
+}
+
+impl Server {
+    /// Starts the program; it may not serve yet.
+    #[must_use]
+    pub fn spawn(start: &Start) -> Self {
+        let mut member = Member::new(program(), "one");
+        member.dir = start.data_dir.clone();
+        // The member ID depends on the advertised peer URL, so that URL is the same at every start.
+        member.peer_advertised = Some("http://127.0.0.1:2380".into());
+        member.initial_cluster = Some(harness::initial_cluster([&member]));
+        member.inherits_environment = true;
+        member.wrapper = start.wrapper.clone();
+        member.user = start.user;
+        member.args(["--log-format", "console"]).args(&start.arguments);
+        if start.small {
+            member.env("QUORATE_TEST_SIZES", "delta=49152,segment=32768").args(["--snapshot-catchup-entries", "20"]);
+        }
+        if let Some((library, root, journal)) = &start.power {
+            let paths = [("LD_PRELOAD", library), ("POWER_ROOT", root), ("POWER_JOURNAL", journal)];
+            member.environment.extend(paths.map(|(name, path)| (name, path.display().to_string())));
+        }
+        let faults =
+            [("QUORATE_FAILPOINT", &start.failpoint), ("POWER_DIE", &start.fatal_sync), ("POWER_FAIL", &start.failing_sync)];
+        member.environment.extend(faults.into_iter().filter_map(|(name, value)| Some((name, value.clone()?))));
+        member.start();
+        Self { endpoint: member.client.clone(), member }
+    }
+
+    /// Waits until clients are served; gives how the process ended when it did before that.
+    pub fn wait_ready(&mut self) -> Result<(), ExitStatus> {
+        self.member.wait_ready()
+    }
+
+    /// Starts the program and waits until it serves.
+    #[must_use]
+    pub fn start(start: &Start) -> Self {
+        let mut server = Self::spawn(start);
+        server.member.assert_ready();
+        server
+    }
+
+    /// How it ended, if it did.
+    pub fn ended(&mut self) -> Option<ExitStatus> {
+        self.member.exit_status()
+    }
+
+    /// Waits for the end, which someone else brings.
+    pub fn wait(&mut self) -> ExitStatus {
+        self.member.wait()
+    }
+
+    /// Ends it as a crash would.
+    pub fn kill(&mut self) -> ExitStatus {
+        self.member.process().kill()
+    }
+
+    /// Asks it to end and waits.
+    pub fn stop(&mut self) -> ExitStatus {
+        self.member.stop()
+    }
+
+    /// What it said so far.
+    #[must_use]
+    pub fn log(&self) -> String {
+        self.member.log()
+    }
+}
+
+/// Whether the process was ended by SIGKILL.
+#[must_use]
+pub fn was_killed(status: ExitStatus) -> bool {
+    status.signal() == Some(Signal::KILL.as_raw())
+}

@@ -1,0 +1,268 @@
+//! A disk without space: writes wait, nothing is torn, and everything goes on once there is space.
+//!
+//! The disk is a small tmpfs in a mount namespace of its own; its files are reached through the namespace's holder.
+
+use bytes::Bytes;
+use quorate_core::engine::{Batch, ColumnFamilyId, Engine, EngineError, RocksEngine, RocksOptions};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use system_tests::crash::check::Ledger;
+use system_tests::crash::group::{Group, Writer, written};
+use system_tests::crash::load::{self, Ask, Client, End, Load, Record, Request};
+use system_tests::crash::server::{Server, Start};
+
+/// A mount namespace with a small file system, held by a process that reads from us; it ends when we do.
+struct Small {
+    holder: Child,
+    mount: tempfile::TempDir,
+}
+
+impl Small {
+    /// Panics if the caller may not create a mount namespace.
+    fn new(size: &str) -> Self {
+        let mount = tempfile::tempdir().expect("a temporary folder");
+        let script = format!("mount -t tmpfs -o size={size} none {} && echo mounted && exec cat", mount.path().display());
+        let mut holder = Command::new("unshare")
+            .args(["--mount", "--propagation", "private", "sh", "-c", &script])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("unshare runs");
+        let mut line = String::new();
+        let _ = BufReader::new(holder.stdout.as_mut().expect("a pipe")).read_line(&mut line);
+        let small = Self { holder, mount };
+        assert_eq!(line.trim(), "mounted", "this test needs root with CAP_SYS_ADMIN to mount a tmpfs");
+        small
+    }
+
+    fn path(&self) -> &Path {
+        self.mount.path()
+    }
+
+    /// The same place as seen from outside.
+    fn outside(&self, name: &str) -> PathBuf {
+        let inside = self.path().strip_prefix("/").expect("an absolute path").join(name);
+        Path::new("/proc").join(self.holder.id().to_string()).join("root").join(inside)
+    }
+
+    fn start(&self) -> Start {
+        let target = self.holder.id().to_string();
+        let wrapper = ["nsenter", "--target", &target, "--mount", "--"].map(str::to_owned).to_vec();
+        Start { wrapper, ..Start::at(&self.path().join("data")).small() }
+    }
+
+    /// Takes all space that is left.
+    fn fill(&self) {
+        let mut filler = std::fs::File::create(self.outside("filler")).expect("a file");
+        let block = vec![1; 64 << 10];
+        while filler.write_all(&block).is_ok() {}
+        // The last page as well.
+        while filler.write_all(&block[..512]).is_ok() {}
+    }
+
+    fn free(&self) {
+        std::fs::remove_file(self.outside("filler")).expect("the filler is there");
+    }
+}
+
+impl Drop for Small {
+    fn drop(&mut self) {
+        let _ = self.holder.kill();
+        let _ = self.holder.wait();
+        if let Some(mut out) = self.holder.stdout.take() {
+            let _ = out.read_to_end(&mut Vec::new());
+        }
+    }
+}
+
+fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !holds() {
+        assert!(Instant::now() < deadline, "waited in vain for {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Asks until it is answered, and adds every try to the record.
+async fn insist(server: &Server, client: &mut Client, record: &mut Record, tick: &mut u64, ask: Ask) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let end = client.ask(&ask).await;
+        let answered = matches!(end, End::Answered(_));
+        record.requests.push(Request { client: 99, sent: *tick, done: *tick + 1, ask: ask.clone(), end });
+        *tick += 2;
+        if answered {
+            return;
+        }
+        assert!(Instant::now() < deadline, "no answer to {ask:?}: {:?}; the log:\n{}", record.requests.last(), server.log());
+    }
+}
+
+#[test]
+#[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
+fn a_full_disk() {
+    let small = Small::new("24m");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let mut ledger = Ledger::default();
+    let load = Load { clients: 4, requests: 60, keys: 30, value: 1500, life: 1, compact_to: 0 };
+    let mut server = Server::start(&small.start());
+    let record = runtime.block_on(load::run(&server.endpoint, load, 1));
+    runtime.block_on(ledger.check(&server.endpoint, &record)).expect("life with space");
+
+    // Writes wait, reads do not, and the log says why.
+    small.fill();
+    let mut record = runtime.block_on(load::run(&server.endpoint, Load { life: 2, requests: 500, ..load }, 1));
+    assert!(
+        record.requests.iter().any(|r| matches!(r.end, End::Unanswered(_))),
+        "the disk never was full: {} answers",
+        record.answered()
+    );
+    wait_for("a word on the full disk", || server.log().contains("the disk is full"));
+    assert!(server.ended().is_none(), "a full disk ended the server; its log:\n{}", server.log());
+    runtime.block_on(async {
+        let mut client = Client::connect(&server.endpoint).await.expect("it serves");
+        let end = client.ask(&Ask::Read { key: Bytes::from_static(b"key-001") }).await;
+        assert!(matches!(end, End::Answered(_)), "a read on a full disk: {end:?}");
+    });
+
+    // With space again, what waited goes on; deletions and compactions too.
+    small.free();
+    let mut tick = 1 << 40;
+    runtime.block_on(async {
+        let mut client = Client::connect(&server.endpoint).await.expect("it serves");
+        insist(
+            &server,
+            &mut client,
+            &mut record,
+            &mut tick,
+            Ask::Put { key: "key-001".into(), value: "there is space".into(), lease: 0 },
+        )
+        .await;
+        for number in 2..10 {
+            insist(&server, &mut client, &mut record, &mut tick, Ask::Delete { key: format!("key-{number:03}").into() }).await;
+        }
+        let revision = ledger.revision() - 1;
+        insist(&server, &mut client, &mut record, &mut tick, Ask::Compact { revision }).await;
+    });
+    wait_for("the compaction", || server.log().contains("finished scheduled compaction"));
+    server.kill();
+    let mut server = Server::start(&small.start());
+    runtime.block_on(ledger.check(&server.endpoint, &record)).expect("after the full disk");
+
+    // Killed on a full disk, started on it: it serves or says why not; with space it serves.
+    small.fill();
+    let record = runtime.block_on(load::run(&server.endpoint, Load { life: 3, requests: 500, ..load }, 1));
+    server.kill();
+    let mut again = Server::spawn(&small.start());
+    if let Err(status) = again.wait_ready() {
+        let log = again.log();
+        assert_eq!(status.code(), Some(5), "the log:\n{log}");
+        assert!(log.contains("o space left"), "the log does not say that the disk is full:\n{log}");
+        println!("on a full disk: {}", log.lines().last().unwrap_or_default());
+    }
+    again.kill();
+    small.free();
+    let server = Server::start(&small.start());
+    runtime.block_on(ledger.check(&server.endpoint, &record)).expect("after a death on a full disk");
+}
+
+/// Three members whose disks run full and get space again serve again, though nobody starts them anew, and have all that was
+/// acknowledged, in memory and on disk.
+#[test]
+#[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
+fn full_disks_of_a_whole_cluster() {
+    let disks = (0..3).map(|_| Small::new("24m")).collect::<Vec<_>>();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let mut group = Group::new(3);
+    let list = group.list(&[0, 1, 2]);
+    // With the log elsewhere it is the rows, and so RocksDB, that find no space.
+    let logs: Vec<_> = (0..3).map(|at| group.scratch.path().join(format!("log{at}")).display().to_string()).collect();
+    let start = |group: &mut Group| {
+        (0..3).for_each(|at| group.spawn(at, &["--initial-cluster", &list, "--wal-dir", &logs[at]], None));
+        (0..3).for_each(|at| group.ready(at));
+    };
+    disks.iter().enumerate().for_each(|(at, disk)| group.places[at].dir = disk.outside("data"));
+    start(&mut group);
+    let endpoints: Vec<_> = group.places.iter().map(|place| place.client.clone()).collect();
+    let writer = Writer::start(endpoints.clone(), 0);
+    writer.more(100);
+    disks.iter().for_each(Small::fill);
+    (0..3).for_each(|at| wait_for("a word on the full disk", || group.log(at).contains("the disk is full")));
+    disks.iter().for_each(Small::free);
+    for at in 0..3 {
+        wait_for("rows that are written again", || {
+            let log = group.log(at);
+            assert!(!log.contains("stopping this member"), "m{at} ended itself; its log:\n{log}");
+            log.contains("checkpoints resumed after the disk was full")
+        });
+    }
+    writer.more(500);
+    let told = writer.finish();
+    let check = || {
+        for endpoint in &endpoints {
+            let found = runtime.block_on(written(endpoint, true));
+            let lost: Vec<_> = told.iter().filter(|(number, revision)| found.get(number) != Some(revision)).collect();
+            assert!(lost.is_empty(), "acknowledged, and not at {endpoint}: {lost:?}");
+        }
+    };
+    check();
+    (0..3).for_each(|at| group.kill(at));
+    start(&mut group);
+    check();
+}
+
+/// A member that is asked to stop while its disk is full stops, whether one delta waits for its checkpoint or so many that apply stands
+/// still, and whether its log has space or not. Started with space again it has everything that was acknowledged.
+#[test]
+#[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
+fn stopping_on_a_full_disk() {
+    // With the log elsewhere, so many writes of each of four clients: one delta is frozen, or apply waits for room for the third.
+    for (log_apart, requests) in [(true, 11), (true, 100), (false, 200)] {
+        let small = Small::new("24m");
+        let apart = tempfile::tempdir().expect("a temporary folder");
+        let start = match log_apart {
+            true => small.start().with(&["--wal-dir", apart.path().to_str().expect("a readable path")]),
+            false => small.start(),
+        };
+        let case = format!("log apart: {log_apart}, requests: {requests}");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let mut ledger = Ledger::default();
+        let load = Load { clients: 4, requests: 5, keys: 30, value: 1500, life: 1, compact_to: 0 };
+        let mut server = Server::start(&start);
+        let record = runtime.block_on(load::run(&server.endpoint, load, 1));
+        runtime.block_on(ledger.check(&server.endpoint, &record)).expect("life with space");
+        small.fill();
+        let record = runtime.block_on(load::run(&server.endpoint, Load { life: 2, requests, ..load }, 1));
+        wait_for("a word on the full disk", || server.log().contains("the disk is full"));
+        let status = server.stop();
+        assert!(status.success(), "{case}: it ended with {status}; its log:\n{}", server.log());
+        drop(server);
+        small.free();
+        let server = Server::start(&start);
+        runtime.block_on(ledger.check(&server.endpoint, &record)).unwrap_or_else(|e| panic!("{case}: {e}"));
+    }
+}
+
+#[test]
+#[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
+fn database_resumes_while_flushes_are_retried() {
+    let small = Small::new("24m");
+    let options = RocksOptions { write_buffer: 1 << 20, ..RocksOptions::default() };
+    let engine = RocksEngine::open(&small.outside("db"), options).expect("a database");
+    let mut batch = Batch::default();
+    batch.put(ColumnFamilyId::Latest, "key", "value");
+    engine.write(batch).expect("a write to the memtable");
+
+    small.fill();
+    for _ in 0..3 {
+        assert!(matches!(engine.flush(), Err(EngineError::NoSpace(_))));
+    }
+    small.free();
+    wait_for("a successful flush", || engine.flush().is_ok());
+
+    drop(engine);
+    let engine = RocksEngine::open(&small.outside("db"), options).expect("a database");
+    assert_eq!(engine.get(ColumnFamilyId::Latest, b"key").expect("a read").as_deref(), Some(&b"value"[..]));
+}

@@ -1,0 +1,256 @@
+//! Quotas and leader priorities of real member processes.
+
+use quorate_proto::authpb::Permission;
+use quorate_proto::backup::{self, backup_client::BackupClient};
+use quorate_proto::etcdserverpb::{self as pb, auth_client::AuthClient, maintenance_client::MaintenanceClient};
+use quorate_proto::insight::{self, insight_client::InsightClient};
+use std::io::{Read, Write};
+use system_tests::crash::client::Client;
+use system_tests::crash::group::{Group, offline, until};
+use tonic::{Code, Status};
+
+fn put_request(key: &str, bytes: usize) -> pb::PutRequest {
+    pb::PutRequest { key: key.to_owned().into(), value: vec![b'x'; bytes].into(), ..Default::default() }
+}
+
+fn put(client: &Client, key: &str, bytes: usize) -> Result<(), Status> {
+    client.call(client.kv().put(put_request(key, bytes))).map(drop)
+}
+
+/// Returns the size of the live keys that `du` finds under `prefix`, and the usage of its quota.
+fn du(client: &Client, prefix: &'static str) -> (u64, u64) {
+    let request =
+        insight::UsageRequest { grouping: Some(insight::Grouping { prefix: prefix.into(), ..Default::default() }), limit: 1 };
+    let mut stream = client.call(InsightClient::new(client.channel.clone()).usage(request)).unwrap();
+    let usage =
+        until("the result of du", || client.runtime.block_on(stream.message()).unwrap().filter(|usage| usage.total.is_some()));
+    (usage.total.unwrap().bytes, usage.quotas[0].usage_bytes)
+}
+
+fn page(url: &str, path: &str) -> String {
+    let (mut stream, mut text) = (std::net::TcpStream::connect(url.trim_start_matches("http://")).unwrap(), String::new());
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+    stream.read_to_string(&mut text).unwrap();
+    text
+}
+
+/// Returns a cluster whose quota file has `rules`, and the flags of its members.
+fn with_rules(members: usize, rules: &str) -> (Group, [String; 3]) {
+    let mut group = Group::new(members);
+    let file = group.scratch.path().join("quotas");
+    std::fs::write(&file, rules).unwrap();
+    let list = group.list(&(0..members).collect::<Vec<_>>());
+    let flags = [
+        format!("--prefix-quota-file={}", file.display()),
+        format!("--initial-cluster={list}"),
+        "--snapshot-catchup-entries=5".into(),
+    ];
+    (0..members).for_each(|at| group.spawn(at, &flags.each_ref().map(String::as_str), None));
+    (0..members).for_each(|at| group.ready(at));
+    (group, flags)
+}
+
+#[test]
+fn full_prefix_rejects_only_its_own_growth_and_follows_its_file() {
+    let (group, _) = with_rules(1, "\u{feff}/flood/ 100KiB\r\n");
+    let (url, file) = (&group.places[0].client, group.scratch.path().join("quotas"));
+    let client = Client::new(url);
+    assert_eq!((0..100).take_while(|n| put(&client, &format!("/flood/{n}"), 10_000).is_ok()).count(), 10);
+    let error = put(&client, "/flood/more", 10_000).unwrap_err();
+    let text = "etcdserver: mvcc: database space exceeded: prefix \"/flood/\" has reached its quota of 102 kB";
+    assert_eq!((error.code(), error.message()), (Code::ResourceExhausted, text));
+    let operation = |request| pb::RequestOp { request: Some(request) };
+    let nested = pb::TxnRequest {
+        failure: vec![operation(pb::request_op::Request::RequestPut(put_request("/flood/t", 9000)))],
+        ..Default::default()
+    };
+    let txn = pb::TxnRequest { success: vec![operation(pb::request_op::Request::RequestTxn(nested))], ..Default::default() };
+    assert_eq!(client.call(client.kv().txn(txn)).unwrap_err().message(), text);
+    put(&client, "/other", 500_000).unwrap();
+    (0..30).for_each(|_| put(&client, "/flood/0", 10_000).expect("history does not count"));
+    assert_eq!((1..100).take_while(|n| put(&client, "/flood/0", 10_000 + n * 1000).is_ok()).count(), 7, "the reserve is 5%");
+    client.delete_prefix("/flood/0").unwrap();
+    put(&client, "/flood/more", 10_000).expect("a deletion frees space at once");
+
+    std::fs::write(&file, "/flood/ 1Mi\n/broken/ much\n").unwrap();
+    until("the report of the broken file", || page(url, "/metrics").contains("\nquorate_prefix_quota_file_broken 1").then_some(()));
+    assert!(group.log(0).contains("line 2: expected a prefix") && page(url, "/status").contains("line 2: expected a prefix"));
+    assert_eq!(put(&client, "/flood/again", 10_000).unwrap_err().message(), text);
+    assert!(
+        page(url, "/metrics").contains(&format!("quorate_prefix_usage_bytes{{prefix=\"/flood/\"}} {}\n", du(&client, "/flood/").0))
+    );
+    let check = offline(&["--check-config", "--prefix-quota-file", file.to_str().unwrap()]);
+    assert!(!check.status.success() && String::from_utf8_lossy(&check.stderr).contains("line 2"), "{check:?}");
+
+    std::fs::write(&file, "/flood/ 50Ki\n").unwrap();
+    until("the lower limit", || {
+        page(url, "/metrics").contains("quorate_prefix_quota_bytes{prefix=\"/flood/\"} 51200").then_some(())
+    });
+    put(&client, "/flood/1", 10_500).expect("an object far above the limit can still be marked as deleted");
+    std::fs::write(&file, "").unwrap();
+    until("the removal of the rule", || put(&client, "/flood/again", 500_000).ok());
+    until("a forecast", || page(url, "/metrics").contains("quorate_quota_exhaustion_seconds{resource=\"/flood/\"}").then_some(()));
+    assert!(page(url, "/status").contains("The fastest-growing resource is /flood/"));
+}
+
+#[test]
+fn usage_matches_du_after_crashes_snapshots_and_a_restore() {
+    let (mut group, flags) = with_rules(3, "/a/ 1Gi\n");
+    let flags = flags.each_ref().map(String::as_str);
+    let matches = |url: &str| {
+        let client = Client::new(url);
+        client.count("/a/", 0).unwrap();
+        until("a usage that matches du", || Some(du(&client, "/a/")).filter(|(found, counted)| found == counted)).0
+    };
+    let mut expected = 0;
+    for round in 0..3 {
+        let leader = group.leader();
+        let (client, follower) = (Client::new(&group.places[leader].client), (leader + 1) % 3);
+        for n in 0..300 {
+            if n == 50 * round {
+                group.kill(follower);
+            }
+            put(&client, &format!("/a/{}", n * 7 % 101), n * 31 + round).unwrap();
+        }
+        let deleted = client.delete_prefix(&format!("/a/{}", round + 1)).unwrap();
+        client
+            .call(client.kv().compact(pb::CompactionRequest { revision: deleted.header.unwrap().revision, physical: true }))
+            .unwrap();
+        group.spawn(follower, &flags, None);
+        group.ready(follower);
+        expected = matches(&group.places[leader].client);
+        assert!(expected > 100_000 && group.places.iter().all(|place| matches(&place.client) == expected));
+    }
+    let (client, backup) = (Client::new(&group.places[0].client), group.scratch.path().join("backup"));
+    let (mut stream, mut bytes) =
+        (client.call(MaintenanceClient::new(client.channel.clone()).snapshot(pb::SnapshotRequest {})).unwrap(), Vec::new());
+    while let Some(chunk) = client.runtime.block_on(stream.message()).unwrap() {
+        bytes.extend(chunk.blob);
+    }
+    std::fs::write(&backup, bytes).unwrap();
+    let mut restored = Group::new(1);
+    let (place, list) = (&restored.places[0], restored.list(&[0]));
+    let (backup, directory) = (backup.to_str().unwrap(), place.dir.to_str().unwrap());
+    let member = ["--name", "m0", "--initial-cluster", &list, "--initial-advertise-peer-urls", &place.peer];
+    let output = offline(&[&["snapshot", "restore", backup, "--data-dir", directory], &member[..]].concat());
+    assert!(output.status.success(), "{output:?}");
+    restored.spawn(0, &flags[..1], None);
+    restored.ready(0);
+    assert_eq!(matches(&restored.places[0].client), expected);
+    restored.assert_added_member_agrees(0);
+}
+
+#[test]
+fn quota_errors_reveal_nothing_to_a_user_without_permission() {
+    let (group, _) = with_rules(1, "/ 1\n");
+    let client = Client::new(&group.places[0].client);
+    let mut auth = AuthClient::new(client.channel.clone());
+    for name in ["root", "app"] {
+        client
+            .call(auth.user_add(pb::AuthUserAddRequest { name: name.into(), password: "pw".into(), ..Default::default() }))
+            .unwrap();
+        client.call(auth.role_add(pb::AuthRoleAddRequest { name: name.into() })).unwrap();
+        client.call(auth.user_grant_role(pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() })).unwrap();
+    }
+    let perm = Some(Permission { perm_type: 1, key: "/app".into(), ..Default::default() });
+    client.call(auth.role_grant_permission(pb::AuthRoleGrantPermissionRequest { name: "app".into(), perm })).unwrap();
+    client.call(auth.auth_enable(pb::AuthEnableRequest {})).unwrap();
+    let token =
+        client.call(auth.authenticate(pb::AuthenticateRequest { name: "app".into(), password: "pw".into() })).unwrap().token;
+    for (key, code) in [("/app", Code::ResourceExhausted), ("/secret", Code::PermissionDenied)] {
+        let mut request = tonic::Request::new(put_request(key, 10));
+        request.metadata_mut().insert("token", token.parse().unwrap());
+        assert_eq!(client.call(client.kv().put(request)).unwrap_err().code(), code);
+    }
+}
+
+#[test]
+fn protection_flag_decides_between_compaction_and_the_alarm() {
+    let mut group = Group::new(1);
+    let client = Client::new(&group.places[0].client);
+    let alarms =
+        || client.call(MaintenanceClient::new(client.channel.clone()).alarm(pb::AlarmRequest::default())).unwrap().alarms.len();
+    let list = format!("--initial-cluster={}", group.list(&[0]));
+    group.spawn(0, &[&list, "--quota-backend-bytes=4000000", "--quota-protection=off"], None);
+    group.ready(0);
+    put(&client, "compact_rev_key", 1).unwrap();
+    assert!((0..100).any(|_| put(&client, "hot", 100_000).is_err()) && alarms() == 1);
+    client.delete_prefix("compact_rev_key").unwrap();
+    group.stop(0);
+    group.spawn(0, &[&list, "--quota-backend-bytes=4000000", "--quota-protection=on"], None);
+    group.ready(0);
+    until("the end of the old alarm", || put(&client, "hot", 100_000).ok());
+    (0..100).for_each(|_| put(&client, "hot", 100_000).unwrap());
+    assert_eq!(alarms(), 0);
+}
+
+/// Returns a cluster with quota protection and a quota of 4 MB.
+fn protected(members: usize) -> Group {
+    let mut group = Group::new(members);
+    let list = format!("--initial-cluster={}", group.list(&(0..members).collect::<Vec<_>>()));
+    (0..members).for_each(|at| group.spawn(at, &[&list, "--quota-backend-bytes=4000000", "--quota-protection=on"], None));
+    (0..members).for_each(|at| group.ready(at));
+    group
+}
+
+#[test]
+fn nearly_full_store_keeps_the_recent_history_that_fits() {
+    let group = protected(1);
+    let client = Client::new(&group.places[0].client);
+    (0..92).for_each(|n| put(&client, &format!("live/{n}"), 40_000).unwrap());
+    let listed_at = client.put("hot", 0).unwrap();
+    for _ in 0..50 {
+        put(&client, "hot", 4000).unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(100));
+    }
+    assert_eq!(client.count("live/", listed_at).unwrap().count, 92);
+    assert!(!group.log(0).contains("compacted the history"));
+
+    (0..200).for_each(|_| until("room for a put", || put(&client, "hot", 4000).ok()));
+    assert_eq!(client.count("live/", listed_at).unwrap_err().code(), Code::OutOfRange);
+}
+
+#[test]
+fn follower_compacts_the_history_that_blocks_its_large_write() {
+    let group = protected(3);
+    let follower = Client::new(&group.places[(group.leader() + 1) % 3].client);
+    (0..30).for_each(|_| put(&follower, "hot", 100_000).unwrap());
+    until("room for the large write", || put(&follower, "large", 1_400_000).ok());
+}
+
+#[test]
+fn stalled_backup_does_not_fill_a_protected_store_and_gets_an_error_for_its_gap() {
+    // With three members, the backup holds the leader's history while a follower receives the writes.
+    for members in [1, 3] {
+        let group = protected(members);
+        let leader = group.leader();
+        let (client, writer) =
+            (Client::new(&group.places[leader].client), Client::new(&group.places[(leader + 1) % members].client));
+        let agent = || BackupClient::new(client.channel.clone());
+        let is_held = || client.call(agent().stored(backup::StoredRequest { holder: "agent".into(), revision: 1 })).unwrap().held;
+        assert!(is_held());
+        (0..40).for_each(|_| until("room for a put", || put(&writer, "hot", 300_000).ok()));
+        assert!(!is_held());
+        let request = backup::DeltasRequest { holder: "agent".into(), from_revision: 2, cluster: 0 };
+        let error =
+            client.call(agent().deltas(request)).and_then(|mut stream| client.runtime.block_on(stream.message())).unwrap_err();
+        assert!(error.code() == Code::OutOfRange && error.message().contains("incomplete"), "{error:?}");
+    }
+}
+
+#[test]
+fn leadership_follows_the_priority_flag_and_file() {
+    let mut group = Group::new(3);
+    let (list, file) = (format!("--initial-cluster={}", group.list(&[0, 1, 2])), group.scratch.path().join("priority"));
+    for (at, flag) in
+        [format!("--leader-priority-file={}", file.display()), "--leader-priority=-1".into(), "--leader-priority=2".into()]
+            .iter()
+            .enumerate()
+    {
+        group.spawn(at, &[&list, flag], None);
+    }
+    (0..3).for_each(|at| group.ready(at));
+    until("the leader with the highest flag", || (group.leader() == 2).then_some(()));
+    std::fs::write(&file, "3\r\n").unwrap();
+    until("the leader with the file", || (group.leader() == 0).then_some(()));
+}

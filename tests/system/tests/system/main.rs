@@ -1,0 +1,37 @@
+//! Tests that run real server processes.
+
+mod backup {
+    mod store;
+    mod temporary_server;
+}
+mod certificates;
+mod crash {
+    mod boundary_values;
+    mod damage;
+    mod fixtures;
+    mod full;
+    mod kill;
+    mod large_deletions;
+    mod leaderless;
+    mod leases;
+    mod linearizable_reads;
+    mod measures;
+    mod migration;
+    mod mixed;
+    mod partial_restore;
+    mod peer_links;
+    mod power;
+    mod quotas;
+    mod ready;
+    mod recover;
+    mod removed;
+    mod runbooks;
+    mod sectors;
+    mod stop;
+    mod trusted_certificates;
+}
+mod discovery {
+    mod dns;
+    mod token;
+}
+mod known_bugs;
