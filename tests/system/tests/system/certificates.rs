@@ -66,7 +66,7 @@ struct Server(Member);
 
 impl Server {
     async fn start(program: &str, files: &Files, flags: &[&str]) -> Self {
-        let mut member = Member::new(harness::required_path(program), "default");
+        let mut member = Member::new(harness::required_path(program), "m0");
         member.client = member.client.replace("http:", "https:");
         member.working_dir = Some(files.0.path().into());
         member.args(["--cert-file=server.crt", "--key-file=server.key", "--unsafe-no-fsync", "--bcrypt-cost=4"]).args(flags);

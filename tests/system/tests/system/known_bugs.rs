@@ -19,7 +19,7 @@ struct Server {
 impl Server {
     /// A fresh member that answers.
     async fn start() -> Self {
-        let mut member = Member::new(harness::quorate(), "default");
+        let mut member = Member::new(harness::quorate(), "m0");
         member.args(["--watch-progress-notify-interval", "100ms"]).start();
         let mut config = Config::new([member.client.clone()]);
         config.timeout = Some(Duration::from_secs(60));
