@@ -21,7 +21,7 @@ fn pages() -> Vec<(PathBuf, String)> {
         "tests",
         "tests/e2e",
         "tests/conformance",
-        "tests/crash/fixtures",
+        "tests/released",
         "tests/kubernetes",
     ];
     let mut found = Vec::new();

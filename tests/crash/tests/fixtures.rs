@@ -1,7 +1,7 @@
-//! Data of earlier builds, kept in `fixtures/`: each is opened by this build, for ever, and answers as the build that wrote it did.
+//! Data of earlier builds, kept in `tests/released`: each is opened by this build, for ever, and answers as the build that wrote it did.
 //!
 //! Proves: every format that was ever written can be read: the log's segments, the tables of rows, identities with and without a
-//! stamp, the stream of a snapshot. A fixture is never changed; a new format adds one. See `fixtures/README.md`.
+//! stamp, the stream of a snapshot. A fixture is never changed; a new format adds one. See `tests/released/README.md`.
 
 use crash_tests::client::Client;
 use crash_tests::describe::describe;
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 fn fixtures() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../released")
 }
 
 fn runtime() -> tokio::runtime::Runtime {
@@ -85,8 +85,8 @@ fn members_of_level_3() {
 }
 
 #[test]
-fn data_of_both_releases_opens() {
-    for release in ["2790dfe", "d2b5dd8"] {
+fn data_of_every_release_opens() {
+    for release in ["2790dfe", "d2b5dd8", "10a6b1c"] {
         opens(&format!("{release}-killed"), |_| Vec::new());
         opens(&format!("{release}-stamped"), ticket);
         restores(&format!("{release}-snapshot")).assert_added_member_agrees(0);
@@ -203,7 +203,7 @@ async fn add_users(endpoint: &str) {
 
 /// Makes the fixtures anew with the program in `QUORATE_BIN`; run by hand, once for each format, never for one that is kept already.
 #[test]
-#[ignore = "writes the fixtures; see fixtures/README.md"]
+#[ignore = "writes the fixtures; see tests/released/README.md"]
 fn make() {
     let level = std::env::var("FIXTURE_LEVEL").expect("FIXTURE_LEVEL names what is made, such as level-1");
     for kind in ["killed", "stamped"] {
@@ -242,7 +242,7 @@ fn make() {
 /// Kills a build that lets writes overtake a deletion while it does so. The expected responses are
 /// those of the same build after a restart.
 #[test]
-#[ignore = "writes a fixture; see fixtures/README.md"]
+#[ignore = "writes a fixture; see tests/released/README.md"]
 fn make_overtaken_deletion() {
     let mut group = Group::new(1);
     group.places[0].peer_advertised = Some(PEER.into());
