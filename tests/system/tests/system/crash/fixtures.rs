@@ -1,7 +1,7 @@
-//! Data of earlier builds, kept in `fixtures/`: each is opened by this build, for ever, and answers as the build that wrote it did.
+//! Data of earlier builds, kept in `tests/released`: each is opened by this build, for ever, and answers as the build that wrote it did.
 //!
 //! Proves: every format that was ever written can be read: the log's segments, the tables of rows, identities with and without a
-//! stamp, the stream of a snapshot. A fixture is never changed; a new format adds one. See `fixtures/README.md`.
+//! stamp, the stream of a snapshot. A fixture is never changed; a new format adds one. See `tests/released/README.md`.
 
 use system_tests::crash::client::Client;
 use system_tests::crash::describe::describe;
@@ -85,8 +85,8 @@ fn members_of_level_3() {
 }
 
 #[test]
-fn data_of_both_releases_opens() {
-    for release in ["2790dfe", "d2b5dd8"] {
+fn data_of_every_release_opens() {
+    for release in ["2790dfe", "d2b5dd8", "10a6b1c"] {
         opens(&format!("{release}-killed"), |_| Vec::new());
         opens(&format!("{release}-stamped"), ticket);
         restores(&format!("{release}-snapshot")).assert_added_member_agrees(0);
