@@ -62,7 +62,7 @@ func disk(t *testing.T, dir string) string {
 	return library
 }
 
-// port takes one that no other test has, by the locks that the Rust tests take too (tests/ports): below those of outgoing connections.
+// port takes one that no other test has, by the locks that the Rust tests take too (tests/harness): below those of outgoing connections.
 func port(t *testing.T) int {
 	dir := filepath.Join(os.TempDir(), "quorate-test-ports")
 	if err := os.MkdirAll(dir, 0o755); err != nil {

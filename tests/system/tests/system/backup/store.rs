@@ -380,7 +380,7 @@ async fn in_a_folder() {
 }
 
 #[tokio::test]
-#[ignore = "needs S3_SERVER, which tests/s3/build.sh builds"]
+#[ignore = "needs S3_SERVER, which tests/harness/s3/build.sh builds"]
 async fn on_an_s3_server() {
     let dir = tempfile::tempdir().unwrap();
     let s3 = Bucket::s3(dir.path()).await;
@@ -395,7 +395,7 @@ mod gcs {
     use super::{Bucket, whole_life};
 
     #[tokio::test]
-    #[ignore = "needs GCS_SERVER, which tests/gcs/build.sh builds"]
+    #[ignore = "needs GCS_SERVER, which tests/harness/gcs/build.sh builds"]
     async fn on_google_cloud_storage() {
         let dir = tempfile::tempdir().unwrap();
         let bucket = Bucket::gcs(dir.path()).await;
@@ -404,7 +404,7 @@ mod gcs {
 }
 
 #[tokio::test]
-#[ignore = "needs AZURITE, which tests/azure/build.sh installs, and Node.js"]
+#[ignore = "needs AZURITE, which tests/harness/azure/build.sh installs, and Node.js"]
 async fn on_azure_blob_storage() {
     let dir = tempfile::tempdir().unwrap();
     let bucket = Bucket::azure(dir.path()).await;
