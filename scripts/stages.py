@@ -105,12 +105,16 @@ def run_stage(stage: Stage, full: bool, results: Path) -> Result:
 
 
 def makefile(stages: list[Stage], command: str) -> str:
-    """Returns a makefile that runs `command NAME` for each stage, after its prerequisites."""
+    """Returns a makefile that runs `command NAME` for each stage, in the order of `stages`.
+
+    All prerequisites finish before any test starts, so that no build disturbs a test's timing.
+    """
     names = " ".join(stage.name for stage in stages)
+    prerequisites = [stage.name for stage in stages if stage.tier == "prerequisite"]
     first = [stage.name for stage in stages if stage.first]
     rules = [f".PHONY: .all {names}", f".all: {names}"]
     for stage in stages:
-        after = first if stage.tier in TIERS and not stage.first else []
+        after = [] if stage.tier == "prerequisite" else prerequisites + ([] if stage.first else first)
         rules.append(f"{stage.name}: {' '.join([*stage.needs, *after])}\n\t@{command.replace('$', '$$')} $@")
     return "\n".join([".DEFAULT_GOAL := .all", *rules, ""])
 
