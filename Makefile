@@ -47,7 +47,7 @@ fix: ## formats
 	cargo fmt --all
 
 unit: python
-	@ONLY=unit $(STAGES) quick
+	@ONLY='unit interleavings doctests' $(STAGES) quick
 
 sim: setup ## clusters in virtual time from SEEDS (1..2000); ARGS=--trace shows one seed
 	$(CARGO) run -p sim -- --seeds $(SEEDS) $(ARGS)
@@ -104,10 +104,11 @@ packages-arm64: ## the same for arm64, built here; packages/ may hold both
 	@scripts/packages.sh $(TARGET)/aarch64-unknown-linux-gnu/dist packages arm64
 
 olm-bundle: ## a bundle of the operator for the Operator Lifecycle Manager, in olm-bundle/; IMAGE= is the image in a registry
-	@scripts/setup.sh python3-yaml
+	@scripts/setup.sh python3-yaml jq busybox-static
 	@HELM=$${HELM:-$$(tests/kubernetes/build.sh)/helm} scripts/olm-bundle.py $(IMAGE) olm-bundle
 
 charts: setup ## the charts: schema, lint, golden renderings
+	@scripts/setup.sh jq busybox-static
 	@tests/e2e/charts.sh
 
 e2e: build ## the operator in a Kubernetes on this machine, step by step (root)

@@ -18,6 +18,8 @@ case ${1:-} in
     for file in cargo binaries; do mv "$metadata/$file.json.$$" "$metadata/$file.json"; done
     ;;
   run | list)
+    # Some tests hold thousands of descriptors, and the usual soft limit is 1,024.
+    ulimit -n "$(ulimit -Hn)"
     exec "$nextest" nextest "$1" --cargo-metadata="$metadata/cargo.json" --binaries-metadata="$metadata/binaries.json" "${@:2}"
     ;;
   *) echo "usage: nextest.sh build | run|list [OPTION...]" >&2; exit 2 ;;

@@ -56,6 +56,9 @@ def execute(stage: Stage, full: bool, exports: dict[str, str]) -> Result:
     binaries = TARGET / "debug"
     paths = {"BIN": binaries, "QUORATE_BIN": binaries / "quorate", "MEMBER_BIN": binaries / "member", "LOGS": LOGS}
     environment = {**os.environ, **{name: str(path) for name, path in paths.items()}, **exports}
+    if stage.tier == "manual" and "QUORATE_BIN" in os.environ:
+        # A fixture writer runs the server of the release that it records.
+        environment["QUORATE_BIN"] = os.environ["QUORATE_BIN"]
     for name in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL", "ONLY"):
         environment.pop(name, None)
     if os.environ.get("CI"):

@@ -6,7 +6,7 @@ set -euo pipefail
 
 unpack() {
   cd "$1"
-  apt-get download -qq etcd-server || { apt-get update -qq && apt-get download -qq etcd-server; }
+  apt-get download -qq etcd-server || { flock "$(command -v apt-get)" apt-get update -qq && apt-get download -qq etcd-server; }
   dpkg-deb -x etcd-server_*.deb .
   usr/bin/etcd --version | grep '^etcd Version: 3[.]4[.]' || die "this distribution's etcd is not 3.4"
 }

@@ -23,13 +23,11 @@ older_release_upgraded() {
   local CLUSTER=elder KEYS before result
   image_of_older && helm install quorate-operator "$OLDER/charts/quorate-operator" -n quorate-system --wait --timeout 120s --set image.repository=localhost/quorate,image.tag=older,image.pullPolicy=Never &&
     older_cluster replicas=3 && fill 1 50 && store_here && backed_up elder-before && fill 51 60 && before=$(pods -o 'jsonpath={.items[*].metadata.uid}') || return 1
-  [ -z "${CERT_MANAGER:-}" ] || { cert_manager_up && (CLUSTER=issued && older_cluster 'replicas=3,tls.mode=CertManager,tls.issuerRef.name=own' && fill 1 10); } || return 1
+  cert_manager_up && (CLUSTER=issued && older_cluster 'replicas=3,tls.mode=CertManager,tls.issuerRef.name=own' && fill 1 10) || return 1
   helm upgrade quorate-operator "$here/../../charts/quorate-operator" -n quorate-system --wait --timeout 120s --set image.repository=localhost/quorate,image.tag=e2e,image.pullPolicy=Never &&
     tr ' ' '\n' <<<"$before" > "$work/uids" && pods_follow_the_upgrade "$before" && within 90 settled 3 && is localhost/quorate:older images_used && rejects 2380 elder-client-tls && fill 61 70 && is 70 keys_held || { shown quoratecluster elder; return 1; }
-  if [ -n "${CERT_MANAGER:-}" ]; then
-    (CLUSTER=issued KEYS=$work/keys-issued && within 60 is Steady rotation && within 60 settled 3 && is 10 keys_held && take_keys && is 10 keys_held && drop)
-    cert_manager_down $? || return 1
-  fi
+  (CLUSTER=issued KEYS=$work/keys-issued && within 60 is Steady rotation && within 60 settled 3 && is 10 keys_held && take_keys && is 10 keys_held && drop)
+  cert_manager_down $? || return 1
   change '{"image":{"tag":"e2e"}}' && within 240 is localhost/quorate:e2e images_used && within 120 settled 3 && is 70 keys_held && within 30 hashes_match || { shown quoratecluster elder; return 1; }
   (CLUSTER=again && own replicas=3,bootstrap.restore.backupRef.name=elder-before && take_keys && is 50 keys_held && added_members_agree && drop) && drop && k delete quoratebackup elder-before
   result=$?

@@ -9,7 +9,7 @@
 #
 #   BIN            folder of the release programs (default target/release), quorate-operator and e2e among them
 #   E2E_KEEP       1 leaves the lab running at the end; LAB_RUN=... tests/kubernetes/lab.sh down ends it
-#   CERT_MANAGER, CERT_MANAGER_CRDS   cert-manager's controller, and the folder of its definitions, for cert-manager
+#   CERT_MANAGER, CERT_MANAGER_CRDS   cert-manager's controller, and the folder of its definitions, for cert-manager and upgrade
 #   OLDER          an older release: its programs in bin/, its charts in charts/, for upgrade
 #   E2E_ONLY       a pattern: of the steps that work on the running cluster, only those whose name matches
 # Needs what tests/kubernetes needs: root with CAP_SYS_ADMIN, containerd, runc, Go.
@@ -18,8 +18,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 tier=${1:-full}
 case $tier in
   short|full) ;;
+  upgrade) : "${OLDER:?must name the directory of an older release}" ;&
   cert-manager) : "${CERT_MANAGER:?must name the controller}" "${CERT_MANAGER_CRDS:?must name the directory of its CRDs}" ;;
-  upgrade) : "${OLDER:?must name the directory of an older release}" ;;
   *) echo "usage: run.sh [short|full|cert-manager|upgrade]" >&2; exit 2 ;;
 esac
 . "$here/../kubernetes/check.sh"

@@ -15,4 +15,4 @@ trap 'lab down; rm -rf --one-file-system "$LAB_RUN"' EXIT
 lab up
 lab exec kubectl create serviceaccount default >/dev/null 2>&1 || true
 lab exec kubectl apply --server-side -f "$here/decode.yaml" >/dev/null
-lab exec python3 "$here/decode.py" "$ctl"
+lab exec /usr/bin/python3 "$here/decode.py" "$ctl"

@@ -206,6 +206,7 @@ async fn add_users(endpoint: &str) {
 #[ignore = "writes the fixtures; see tests/released/README.md"]
 fn make() {
     let level = std::env::var("FIXTURE_LEVEL").expect("FIXTURE_LEVEL names what is made, such as level-1");
+    assert!(!fixtures().join(format!("{level}-killed.tar.gz")).exists(), "{level} exists, and fixtures are never regenerated");
     for kind in ["killed", "stamped"] {
         let name = format!("{level}-{kind}");
         let mut group = Group::new(1);
@@ -244,6 +245,7 @@ fn make() {
 #[test]
 #[ignore = "writes a fixture; see tests/released/README.md"]
 fn make_overtaken_deletion() {
+    assert!(!fixtures().join("d2b5dd8-deleting.tar.gz").exists(), "the fixture exists, and fixtures are never regenerated");
     let mut group = Group::new(1);
     group.places[0].peer_advertised = Some(PEER.into());
     group.places[0].environment = vec![("QUORATE_TEST_SIZES", "delta=49152,segment=32768".into())];
