@@ -8,7 +8,7 @@ import shlex
 from dataclasses import dataclass
 
 TIERS = ("quick", "system", "full")
-KEYS = {"tier", "needs", "packages", "run", "full", "tests", "ignored", "threads", "files", "export", "first"}
+KEYS = {"tier", "needs", "packages", "run", "full", "tests", "ignored", "threads", "files", "export", "alone"}
 
 
 class StageError(Exception):
@@ -28,7 +28,7 @@ class Stage:
     threads: int
     files: list[str]
     export: str
-    first: bool
+    alone: bool
 
     def command(self, full: bool) -> str:
         """Returns the stage's Bash script. `full` selects the long variant, if there is one."""
@@ -54,7 +54,7 @@ def parse_stage(name: str, section: configparser.SectionProxy) -> Stage:
         threads=section.getint("threads", 2),
         files=section.get("files", "").split(),
         export=section.get("export", ""),
-        first=section.getboolean("first", False),
+        alone=section.getboolean("alone", False),
     )
     if stage.tier not in (*TIERS, "manual", "prerequisite"):
         raise StageError(f"stage {name} has the unknown tier '{stage.tier}'")

@@ -114,10 +114,11 @@ def makefile(stages: list[Stage], command: str) -> str:
     """
     names = " ".join(stage.name for stage in stages)
     prerequisites = [stage.name for stage in stages if stage.tier == "prerequisite"]
-    first = [stage.name for stage in stages if stage.first]
+    alone = [stage.name for stage in stages if stage.alone]
     rules = [f".PHONY: .all {names}", f".all: {names}"]
     for stage in stages:
-        after = [] if stage.tier == "prerequisite" else prerequisites + ([] if stage.first else first)
+        earlier = alone[: alone.index(stage.name)] if stage.alone else alone
+        after = [] if stage.tier == "prerequisite" else prerequisites + earlier
         rules.append(f"{stage.name}: {' '.join([*stage.needs, *after])}\n\t@{command.replace('$', '$$')} $@")
     return "\n".join([".DEFAULT_GOAL := .all", *rules, ""])
 

@@ -28,6 +28,13 @@ run = false
 [plain]
 tier = quick
 run = true
+[after-exclusive]
+tier = manual
+run = test -e "$LOGS/exclusive-done"
+[exclusive]
+tier = manual
+alone = yes
+run = sleep 1; touch "$LOGS/exclusive-done"
 [skips]
 tier = quick
 needs = absent
@@ -97,6 +104,9 @@ class Runner(TemporaryDirectoryTest):
         self.assertFalse(built.exists())
         self.check("quick", {"ONLY": "uses-tool"}, 0, "stages: 1 passed, 0 failed, 0 skipped")
         self.assertTrue(built.exists())
+
+    def test_other_stages_wait_for_a_stage_that_runs_alone(self):
+        self.check("quick", {"ONLY": "after-exclusive exclusive"}, 0, "stages: 2 passed, 0 failed, 0 skipped")
 
     def test_full_tier_continues_after_failures_and_omits_manual_stages(self):
         failures = "failed fails-early: exit status 1", "failed uses-broken: its prerequisite broken failed"
