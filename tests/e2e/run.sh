@@ -129,13 +129,12 @@ step "snapshots of volumes" 5 volumes_snapshotted
 step "peers accept only peers" 5 peers_accept_only_peers
 step "a mistyped storage class, and back" 5 mistyped_class_removes_no_member
 step "a rejected spec, and back" 8 rejected_spec_leaves_the_last_valid_one
-step "scale 3 to 5" 5 grows
-step "scale 5 to 3" 8 shrinks
-step "roll a change, leader last" 5 rolls
-step "delete a volume and its pod" 8 volume_lost
-step "recover a lost quorum from one member" 5 quorum_recovered
-step "restore in place, and give a restore up" 5 restored_in_place
-if [ "$tier" = full ]; then
+if [ "$tier" = short ]; then
+  step "scale 3 to 5" 5 grows
+  step "scale 5 to 3" 8 shrinks
+  step "roll a change, leader last" 5 rolls
+  step "delete a volume and its pod" 8 volume_lost
+else
   step "clusters that share an issuer" 5 shared_issuer_keeps_clusters_apart
   step "revoked credentials, also after a restore" 5 revoked_credentials_stay_revoked
   step "members that do not start say why" 5 members_that_do_not_start_say_why
@@ -146,6 +145,9 @@ if [ "$tier" = full ]; then
   step "an adopted claim that is pending is kept" 5 pending_adopted_claim_is_kept
   step "OpenShift assigns the IDs" 5 openshift_assigns_the_ids
   step "a watched namespace with a user is deleted" 5 watched_namespace_with_a_user_is_deleted
+  step "scale 3 to 5" 5 grows
+  step "scale 5 to 3" 8 shrinks
+  step "roll a change, leader last" 5 rolls
   step "a change waits for its window" 5 waits_for_its_window
   step "other processors, in place" 5 resized_in_place
   step "another storage class, and back" 8 volumes_move
@@ -155,6 +157,7 @@ if [ "$tier" = full ]; then
   step "a change of the authority is announced" 5 authority_change_begins
   step "tasks: compact, reclaim, move the leader" 5 asked_to_compact_and_lead
   step "scale 3 to 1 to 3" 8 one_and_three
+  step "delete a volume and its pod" 8 volume_lost
   step "damage a volume" 15 volume_damaged
   step "cut a member's node" 20 node_lost cut heal
   step "switch a member's node off and on" 20 node_lost kill start
@@ -167,6 +170,8 @@ if [ "$tier" = full ]; then
   step "deltas to S3, and a cluster as of a revision" 5 flowed_and_restored
   step "tenants: an API server and three members each, one bucket" 5 tenants_served
   step "a schedule of volume snapshots, and back to one in place" 5 back_to_a_volume_snapshot
+  step "recover a lost quorum from one member" 5 quorum_recovered
+  step "restore in place, and give a restore up" 5 restored_in_place
   step "kill the operator while it recovers a quorum" 5 killed_while_recovering
   step "kill the operator while it restores in place" 5 killed_while_restoring
   step "a full store, maintenance windows, a larger volume" 5 full_store_healed
@@ -195,6 +200,11 @@ if [ "$tier" = full ]; then
   operator_log > "$work/operator-last.log" 2>/dev/null
   check "delete a cluster whose operator is gone" deleted_without_operator
 else
+  # These use clusters of their own, and finish sooner without the clients' load.
+  if [ -z "${E2E_ONLY:-}" ]; then
+    check "recover a lost quorum from one member" quorum_recovered
+    check "restore in place, and give a restore up" restored_in_place
+  fi
   operator_log > "$work/operator-last.log" 2>/dev/null
   check "helm uninstalls the cluster" helm uninstall "$CLUSTER" -n demo --wait --timeout 90s
 fi
