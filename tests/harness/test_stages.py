@@ -11,8 +11,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "scripts"))
 
-import stage_table  # noqa: E402
-import unstaged_tests  # noqa: E402
+import stage_table
+import unstaged_tests
 
 TABLE = """
 [tool]
