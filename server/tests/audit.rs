@@ -41,7 +41,11 @@ async fn http(member: &Member, line: &str, headers: &str, body: &str) -> String 
 }
 
 fn records(log: &Path) -> Vec<Value> {
-    let text = std::fs::read_to_string(log).unwrap();
+    let text = match std::fs::read_to_string(log) {
+        // Rotation renames the file before it creates the next one.
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Vec::new(),
+        text => text.unwrap(),
+    };
     text.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(|line| serde_json::from_str(line).expect(line)).collect()
 }
 
