@@ -59,6 +59,7 @@ def execute(stage: Stage, full: bool, exports: dict[str, str]) -> Result:
     if stage.tier == "manual" and "QUORATE_BIN" in os.environ:
         # A fixture writer runs the server of the release that it records.
         environment["QUORATE_BIN"] = os.environ["QUORATE_BIN"]
+    # A stage may call make itself, and must not inherit this run's selection or job server.
     for name in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL", "ONLY"):
         environment.pop(name, None)
     if os.environ.get("CI"):

@@ -23,7 +23,6 @@ ip link set lo up
 ctl=$bin/quoratectl
 ours() { "$ctl" --endpoints 127.0.0.1:2379 "$@"; }
 theirs() { "$ctl" --endpoints 127.0.0.2:2379 "$@"; }
-is() { local want=$1 got; shift; got=$("$@") && [ "$got" = "$want" ] || { echo "wanted $want, got $got"; return 1; }; }
 
 "$MEMBER_BIN" run --server "$bin/quorate" --data-dir ours >ours.log 2>&1 &
 "$MEMBER_BIN" run --server "$etcd/etcd" --data-dir theirs --client-url http://127.0.0.2:2379 --peer-url http://127.0.0.2:2380 >theirs.log 2>&1 &

@@ -4,7 +4,6 @@
 # KEYS is the folder of its clients' files, HISTORY what they did.
 CLUSTER=kv KEYS=$work/keys HISTORY=$work/history
 
-lab() { "$here/../kubernetes/lab.sh" "$@"; }
 k() { lab exec kubectl -n demo "$@"; }
 helm() { lab exec helm "$@"; }
 milliseconds() { date +%s%3N; }
@@ -36,7 +35,6 @@ ready_pods() { pods -o json | jq '[.items[] | select(.metadata.deletionTimestamp
 uid_of() { k get "$1" "$2" -o 'jsonpath={.metadata.uid}'; }
 node_of() { k get pod "$1" -o 'jsonpath={.spec.nodeName}'; }
 volumes() { k get pvc -o json | jq -r --arg start "data-$CLUSTER-" '.items[] | select(.metadata.name | startswith($start)) | "\(.metadata.name) \(.metadata.uid)"' | sort; }
-is() { local want=$1 got; shift; got=$("$@") && [ "$got" = "$want" ] || { echo "got: $got, want: $want"; return 1; }; }
 gone() { ! k get "$1" "$2" >/dev/null 2>&1; }
 
 # --- its members, asked as a client
@@ -83,7 +81,7 @@ leader() {
 # shellcheck disable=SC2046
 start_load() {
   rm -f "$work/stop"
-  lab node 1 exec "$E2E" load --endpoints "$(endpoints)" $(keys) --history "$HISTORY" --stop "$work/stop" >"$work/load.log" 2>&1 &
+  lab node 1 exec "$E2E" load --endpoints "$(endpoints)" $(keys) --period "$([ "${tier:-}" = short ] && echo 100 || echo 20)" --history "$HISTORY" --stop "$work/stop" >"$work/load.log" 2>&1 &
   load=$!
 }
 # The clients say when their last line is on file; whoever asks need not be their parent.

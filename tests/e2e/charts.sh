@@ -23,13 +23,8 @@ as_kept() {
   chart=$(basename "$case"); chart=${chart%%.*}
   diff -u "$case.golden.yaml" <(render "$chart" "$case.values.yaml")
 }
-# refused TEXT CHART ARGUMENT...: rendering fails and says TEXT.
-refused() {
-  local text=$1 chart=$2 output
-  shift 2
-  if output=$(helm template trial "$charts/$chart" "$@" 2>&1); then echo "not refused"; return 1; fi
-  grep -qF -- "$text" <<<"$output" || { echo "$output"; return 1; }
-}
+# unrenderable TEXT CHART ARGUMENT...: rendering fails and says TEXT.
+unrenderable() { refused "$1" helm template trial "$charts/$2" "${@:3}"; }
 definitions() { helm template trial "$charts/quorate-operator" "$@" | grep -c '^kind: CustomResourceDefinition'; }
 definitions_kept() {
   local want kept
@@ -106,20 +101,20 @@ for values in "$here"/charts/*.values.yaml; do
 done
 check "definitions come with the operator, kept unless told otherwise" definitions_kept
 check "who edits a namespace does not write the status" editors_leave_the_status
-check "refused: a value that nobody reads" refused "additional properties 'replica'" quorate-operator --set replica=2
-check "refused: two operators without a lease" refused leaderElection quorate-operator --set replicas=2,leaderElection=false
-check "refused: a digest that is none" refused digest quorate-operator --set image.digest=latest
-check "refused: no service account at all" refused 'serviceAccount.name is needed' quorate-operator --set serviceAccount.create=false
-check "refused: a field that a QuorateCluster does not have" refused "additional properties 'sise'" quorate-cluster --set storage.sise=1Gi
-check "refused: an unknown policy" refused whenDeleted quorate-cluster --set storage.whenDeleted=Maybe
-check "refused: a name that is too long" refused 'maxLength' quorate-cluster --set nameOverride=a-name-that-is-longer-than-forty-characters-is
-check "refused: a registry with a scheme" refused registry quorate-operator --set image.registry=https://mirror.example.com
-check "refused: environment that the chart sets itself" refused extraEnv quorate-operator --set 'extraEnv[0].name=RUST_LOG,extraEnv[0].value=debug'
-check "refused: a name that no object may have" refused fullnameOverride quorate-operator --set fullnameOverride=Not_This
+check "refused: a value that nobody reads" unrenderable "additional properties 'replica'" quorate-operator --set replica=2
+check "refused: two operators without a lease" unrenderable leaderElection quorate-operator --set replicas=2,leaderElection=false
+check "refused: a digest that is none" unrenderable digest quorate-operator --set image.digest=latest
+check "refused: no service account at all" unrenderable 'serviceAccount.name is needed' quorate-operator --set serviceAccount.create=false
+check "refused: a field that a QuorateCluster does not have" unrenderable "additional properties 'sise'" quorate-cluster --set storage.sise=1Gi
+check "refused: an unknown policy" unrenderable whenDeleted quorate-cluster --set storage.whenDeleted=Maybe
+check "refused: a name that is too long" unrenderable 'maxLength' quorate-cluster --set nameOverride=a-name-that-is-longer-than-forty-characters-is
+check "refused: a registry with a scheme" unrenderable registry quorate-operator --set image.registry=https://mirror.example.com
+check "refused: environment that the chart sets itself" unrenderable extraEnv quorate-operator --set 'extraEnv[0].name=RUST_LOG,extraEnv[0].value=debug'
+check "refused: a name that no object may have" unrenderable fullnameOverride quorate-operator --set fullnameOverride=Not_This
 for value in replicas=2 replicas=-1 storage.size=abc storage.size=-1Gi storage.size=0Gi tls.mode=Secret tls.mode=CertManager tls.issuerRef.name=ca image.digest=latest 'config.extraArgs={--data-dir=/x}' \
   config.autoCompaction.mode=periodic,config.autoCompaction.retention=soon bootstrap.fromVolumes=false bootstrap.restore.location=a/ \
   bootstrap.restore.backupRef.name=b,bootstrap.restore.time=yesterday nameOverride=kv.x nameOverride=1kv; do
-  check "refused: $value, as by the API server" refused "${value%%[.=]*}" quorate-cluster --set "$value"
+  check "refused: $value, as by the API server" unrenderable "${value%%[.=]*}" quorate-cluster --set "$value"
 done
 check "refused: a release whose name cannot be a cluster's" release_refused 1kv
 for value in replicas=0 storage.size=1.5Ti storage.size=100e9 tls.mode=CertManager,tls.issuerRef.name=ca 'config.extraArgs={--pre-vote=true}' bootstrap.fromVolumes=true \

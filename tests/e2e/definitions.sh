@@ -9,7 +9,6 @@ set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../kubernetes/check.sh"
 export LAB_CONTROLLERS=0 LAB_RUN=${LAB_RUN:-$(mktemp -d /var/tmp/quorate-definitions.XXXXXX)}
-lab() { "$here/../kubernetes/lab.sh" "$@"; }
 k() { lab exec kubectl -n default "$@"; }
 trap 'lab down; rm -rf --one-file-system "$LAB_RUN"' EXIT
 

@@ -24,13 +24,6 @@ resources_are_guarded() {
   refused 'use 1, 3, 5 or 7' change '{"replicas":2}' && refused 'cannot be reduced' change '{"storage":{"size":"1Mi"}}' &&
     k get "quoratecluster/$CLUSTER" | grep -q True && k scale "quoratecluster/$CLUSTER" --replicas=3
 }
-# refused TEXT COMMAND...: the command fails and says TEXT.
-refused() {
-  local text=$1 output
-  shift
-  if output=$("$@" 2>&1); then echo "not refused: $output"; return 1; fi
-  grep -qF -- "$text" <<<"$output" || { echo "$output"; return 1; }
-}
 
 # --- a kube-apiserver on it
 guest_up() {

@@ -11,11 +11,7 @@ bin=$(realpath "${1:?usage: packages.sh BIN [ARCH]}")
 own=$(dpkg --print-architecture) arch=${2:-$(dpkg --print-architecture)}
 scripts/setup.sh debootstrap help2man rpm jq || exit 1
 work=$(mktemp -d /var/tmp/quorate-packages.XXXXXX)
-passed=0 failed=0
-check() { # NAME COMMAND...
-  local name=$1; shift
-  if "$@" >"$work/log" 2>&1; then passed=$((passed + 1)); echo "ok    $name"; else failed=$((failed + 1)); echo "FAIL  $name"; tail -n 20 "$work/log"; fi
-}
+. tests/kubernetes/check.sh
 # A namespace of their own, so that members of other roots and of this machine do not meet; its end is theirs.
 inside() { unshare --net --pid --mount --fork --kill-child --mount-proc="$1/proc" sh -c 'ip link set lo up; exec chroot "$@"' sh "$@"; }
 emulator=

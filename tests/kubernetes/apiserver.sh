@@ -8,20 +8,10 @@ set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/check.sh"
 export LAB_CONTROLLERS=0 LAB_RUN=${LAB_RUN:-$(mktemp -d /var/tmp/quorate-apiserver.XXXXXX)}
-lab() { "$here/lab.sh" "$@"; }
-k() { lab exec kubectl "$@"; }
 work=$(mktemp -d)
 trap 'lab down; rm -rf "$work"' EXIT
 
 field() { k get "$1" "$2" -o "jsonpath={$3}"; }
-is() { local want=$1; shift; [ "$("$@")" = "$want" ] || { echo "got: $("$@" 2>&1)"; return 1; }; }
-# refused TEXT COMMAND...: the command must fail and say TEXT.
-refused() {
-  local text=$1 output
-  shift
-  if output=$("$@" 2>&1); then echo "not refused: $output"; return 1; fi
-  grep -qF -- "$text" <<<"$output" || { echo "$output"; return 1; }
-}
 gone() { refused 'not found' k get "$1" "$2"; }
 
 # An update that names an older resourceVersion must be refused as a conflict: the API server's compare-and-swap.

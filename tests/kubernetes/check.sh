@@ -2,6 +2,9 @@
 #
 # To be sourced. The caller must not set errexit: a failing check is counted, and the next one runs.
 passed=0 failed=0
+lab_script=$(realpath "$(dirname "${BASH_SOURCE[0]}")/lab.sh")
+lab() { "$lab_script" "$@"; }
+k() { lab exec kubectl "$@"; }
 
 # check NAME COMMAND...: counts it; what a failing command said is shown below its line.
 check() {
@@ -22,6 +25,15 @@ within() {
     sleep 0.2
   done
   "$@"
+}
+# is WANT COMMAND...: the command succeeds and prints WANT.
+is() { local want=$1 got; shift; got=$("$@") && [ "$got" = "$want" ] || { echo "got: $got, want: $want"; return 1; }; }
+# refused TEXT COMMAND...: the command fails and prints TEXT.
+refused() {
+  local text=$1 output
+  shift
+  if output=$("$@" 2>&1); then echo "not refused: $output"; return 1; fi
+  grep -qF -- "$text" <<<"$output" || { echo "$output"; return 1; }
 }
 # established DEFINITION...: the API server serves them. Until it has written a new one's status, kubectl ends with an error instead of waiting.
 established() { within 30 k wait --for=condition=Established crd "$@" --timeout=10s; }

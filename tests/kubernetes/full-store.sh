@@ -10,10 +10,8 @@ ctl=$(realpath "${1:?usage: full-store.sh QUORATECTL}")
 quota=$((32 << 20))
 LAB_RUN=$(mktemp -d /var/tmp/quorate-full.XXXXXX)
 export LAB_RUN LAB_CONTROLLERS=0 ETCD_QUOTA_BACKEND_BYTES=$quota LAB_API_FLAGS=--disable-admission-plugins=ServiceAccount
-lab() { "$here/lab.sh" "$@"; }
 trap 'lab down; rm -rf --one-file-system "$LAB_RUN"' EXIT
 lab up && cd "$LAB_RUN" || exit 1
-k() { lab exec kubectl "$@"; }
 # map NAME BYTES: prints a ConfigMap with random data.
 map() { printf '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s"},"data":{"v":"%s"}}' "$1" "$(openssl rand -hex $(($2 / 2)))"; }
 create() { map "$@" | k create --raw /api/v1/namespaces/default/configmaps -f - >/dev/null; }

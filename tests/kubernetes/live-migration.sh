@@ -14,8 +14,6 @@ etcd=$("$here/../conformance/etcd.sh") || exit 1
 export LAB_RUN=${LAB_RUN:-$(mktemp -d /var/tmp/quorate-live.XXXXXX)} LAB_CONTROLLERS=0 LAB_TLS=0
 export LAB_SERVER=$etcd/etcd LAB_API_FLAGS='--watch-cache=true'
 store=$LAB_RUN/store
-lab() { "$here/lab.sh" "$@"; }
-k() { lab exec kubectl "$@"; }
 # The lab ends its own programs; the clusters beside its store are this script's.
 down() {
   local servers

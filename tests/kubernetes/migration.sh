@@ -11,8 +11,6 @@ quorate=$(realpath "${LAB_SERVER:?names the quorate program}")
 etcd=$("$here/../conformance/etcd.sh") || exit 1
 export LAB_SERVER=$etcd/etcd LAB_CONTROLLERS=0 LAB_MEMBERS=${LAB_MEMBERS:-3} LAB_TLS=${LAB_TLS:-1}
 export LAB_RUN=${LAB_RUN:-$(mktemp -d /var/tmp/quorate-migration.XXXXXX)}
-lab() { "$here/lab.sh" "$@"; }
-k() { lab exec kubectl "$@"; }
 trap 'lab down' EXIT
 members=$(seq "$LAB_MEMBERS")
 scheme=http tls=()

@@ -11,7 +11,6 @@ work=$(mktemp -d /var/tmp/quorate-prefix.XXXXXX)
 export LAB_RUN=$work/lab LAB_CONTROLLERS=0 ETCD_QUOTA_BACKEND_BYTES=$((32 << 20)) QUORATE_PREFIX_QUOTA_FILE=$work/quotas
 widgets=/registry/example.com/widgets/
 printf '%s 4Mi\n/tenant/ 6Mi\n' "$widgets" >"$work/quotas"
-lab() { "$here/lab.sh" "$@"; }
 trap '[ ! -f "$work/tenant.pid" ] || kill -KILL "$(cat "$work/tenant.pid")"; lab down; rm -rf --one-file-system "$work"' EXIT
 lab up || exit 1
 keys=$LAB_RUN/keys
@@ -21,7 +20,6 @@ lab exec sh -c 'echo $$ >"$0"; exec "$@"' "$work/tenant.pid" kube-apiserver --et
   --bind-address=127.0.0.1 --advertise-address=10.90.0.1 --secure-port=6444 --cert-dir="$work/certs" --token-auth-file="$keys/tokens.csv" \
   --service-account-issuer=tenant --service-account-signing-key-file="$keys/accounts.key" --service-account-key-file="$keys/accounts.pub" \
   --service-cluster-ip-range=10.96.0.0/24 >"$work/tenant.log" 2>&1 &
-k() { lab exec kubectl "$@"; }
 tenant() { k --kubeconfig /dev/null --server https://127.0.0.1:6444 --token admin-token --insecure-skip-tls-verify "$@"; }
 # create CLIENT API_PATH VERSION KIND NAME: creates an object of 500 kB.
 create() {

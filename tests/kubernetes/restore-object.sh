@@ -9,7 +9,6 @@ here=$(cd "$(dirname "$0")" && pwd)
 ctl=$(realpath "${1:?usage: restore-object.sh QUORATECTL}")
 LAB_RUN=$(mktemp -d /var/tmp/quorate-objects.XXXXXX)
 export LAB_RUN LAB_CONTROLLERS=0 LAB_API_FLAGS=--feature-gates=CBORServingAndStorage=true
-lab() { "$here/lab.sh" "$@"; }
 trap 'lab down; rm -rf --one-file-system "$LAB_RUN"' EXIT
 lab up && cd "$LAB_RUN" || exit 1
 k() { lab exec kubectl -n shop "$@"; }

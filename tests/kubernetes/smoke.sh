@@ -9,8 +9,6 @@ here=$(cd "$(dirname "$0")" && pwd)
 export LAB_NODES=${LAB_NODES:-3} LAB_RUN=${LAB_RUN:-$(mktemp -d /var/tmp/quorate-smoke.XXXXXX)}
 LAB_BIN=${LAB_BIN:-$("$here/build.sh")} || exit 1
 export LAB_BIN
-lab() { "$here/lab.sh" "$@"; }
-k() { lab exec kubectl "$@"; }
 trap 'lab down' EXIT
 
 # Every fact is asked in one function, so that checks read as sentences.
@@ -24,7 +22,6 @@ restarts_of() { k get pod "$1" -o 'jsonpath={.status.containerStatuses[0].restar
 condition_of() { k get node "$1" -o 'jsonpath={.status.conditions[?(@.type=="Ready")].status}'; }
 fetches() { [ "$(k exec "$1" -- timeout 5 wget -qO- "$2")" = "$3" ]; }
 front_answers() { [[ $(k exec web-0 -- timeout 5 wget -qO- http://web-front/name) == web-* ]]; }
-is() { local want=$1; shift; [ "$("$@")" = "$want" ]; }
 
 api_from_pod() {
   local token

@@ -24,7 +24,7 @@ import urllib.request
 API, CA_FILE, FOLDER = sys.argv[1:4]
 PROVISIONER = "quorate.test/folder"
 SNAPSHOTS = "/apis/snapshot.storage.k8s.io/v1"
-POLL = 0.3
+POLL = 1
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 TLS = ssl.create_default_context(cafile=CA_FILE)
 # Python's newest default wants an authority key id, which the lab's short-lived certificates do not carry.

@@ -67,14 +67,7 @@ impl Server {
             .member_update(pb::MemberUpdateRequest { id, peer_urls: vec![self.member.peer.clone()] })
             .await
             .expect("an update");
-        let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../harness/add-member.sh"))
-            .arg(server().with_file_name("quoratectl"))
-            .arg(&self.endpoint)
-            .arg(server())
-            .args([loopback(), loopback()])
-            .output()
-            .expect("add-member.sh runs");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        crate::crash::added_member::assert_added_member_agrees(&self.member, None);
     }
 
     /// Writes one key; returns the revision.

@@ -2,29 +2,28 @@
 
 use std::process::Command;
 
-use harness::Port;
+use harness::{Member, Port};
 
 use crate::crash::group::Group;
-use crate::crash::server::program;
+
+/// Adds an empty member to the cluster of `member`, and asserts that both have the same HashKV.
+/// The new member then stops, so a single-member cluster is left without a quorum. `user` is `NAME:PASSWORD`.
+pub fn assert_added_member_agrees(member: &Member, user: Option<&str>) {
+    let ports = [Port::free(), Port::free()];
+    let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../harness/add-member.sh"))
+        .arg(harness::quorate().with_file_name("quoratectl"))
+        .arg(&member.client)
+        .arg(&member.program)
+        .args(ports.each_ref().map(Port::url))
+        .envs(user.map(|user| ("ETCDCTL_USER", user)))
+        .output()
+        .expect("add-member.sh runs");
+    assert!(output.status.success(), "{}: {}", member.name, String::from_utf8_lossy(&output.stderr));
+}
 
 impl Group {
-    /// Adds an empty member to the cluster of member `at`, and asserts that both have the same HashKV.
-    /// The new member then stops, so a single-member cluster is left without a quorum.
+    /// Calls [`assert_added_member_agrees`] for member `at`.
     pub fn assert_added_member_agrees(&self, at: usize) {
-        self.assert_added_member_agrees_as(at, None);
-    }
-
-    /// Works like [`Group::assert_added_member_agrees`], and authenticates as `user` (`NAME:PASSWORD`).
-    pub fn assert_added_member_agrees_as(&self, at: usize, user: Option<&str>) {
-        let (place, ports) = (&self.places[at], [Port::free(), Port::free()]);
-        let output = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../harness/add-member.sh"))
-            .arg(program().with_file_name("quoratectl"))
-            .arg(&place.client)
-            .arg(&place.program)
-            .args(ports.each_ref().map(Port::url))
-            .envs(user.map(|user| ("ETCDCTL_USER", user)))
-            .output()
-            .expect("add-member.sh runs");
-        assert!(output.status.success(), "{}: {}", place.name, String::from_utf8_lossy(&output.stderr));
+        assert_added_member_agrees(&self.places[at], None);
     }
 }

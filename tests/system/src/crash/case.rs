@@ -6,8 +6,9 @@
 use crate::crash::check::{self, Ledger};
 use crate::crash::image::{Disk, Losses, Mercy};
 use crate::crash::load::{self, Load, Record};
-use crate::crash::server::{self, Server, Start};
+use crate::crash::server::{self, Start};
 use crate::crash::tree;
+use crate::runtime;
 use rand::Rng;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -84,7 +85,7 @@ struct Run {
 /// When a promise is broken; the text has the seed.
 #[must_use]
 pub fn run(plan: &Plan) -> Sum {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = runtime();
     let scratch = tempfile::tempdir().expect("a temporary folder");
     let disk = scratch.path().join("disk-0");
     std::fs::create_dir(&disk).expect("a folder");
@@ -107,7 +108,7 @@ pub fn run(plan: &Plan) -> Sum {
 }
 
 impl Run {
-    fn start(&mut self, failpoint: Option<String>) -> Server {
+    fn start(&mut self, failpoint: Option<String>) -> harness::Member {
         self.before = tree::read(&self.disk).expect("the disk can be read");
         let mut start = Start::at(&self.disk.join("data")).small();
         match failpoint.as_deref().and_then(|place| place.strip_prefix(SYNC)) {
@@ -118,7 +119,7 @@ impl Run {
             let _ = std::fs::remove_file(self.journal());
             start.power = Some((shim("power"), self.disk.clone(), self.journal()));
         }
-        Server::spawn(&start)
+        start.spawn()
     }
 
     fn journal(&self) -> PathBuf {
@@ -141,7 +142,7 @@ impl Run {
             return Ok(());
         }
         let last = std::mem::take(&mut self.last);
-        if let Err(why) = runtime.block_on(self.ledger.check(&server.endpoint, &last)) {
+        if let Err(why) = runtime.block_on(self.ledger.check(&server.client, &last)) {
             let Some(status) = died(&mut server) else { return Err(why) };
             if point.is_none() || !server::was_killed(status) {
                 return Err(format!("{why}; the server ended with {status}; its log:\n{}", server.log()));
@@ -156,20 +157,20 @@ impl Run {
         let fuse = Duration::from_millis(chance.random_range(30..1500));
         let seed = self.plan.seed;
         let record = runtime.block_on(async {
-            let endpoint = server.endpoint.clone();
+            let endpoint = server.client.clone();
             let work = load::run(&endpoint, load, seed);
             tokio::pin!(work);
             if point.is_none() {
                 tokio::select! {
                     record = &mut work => return record,
-                    () = tokio::time::sleep(fuse) => drop(server.kill()),
+                    () = tokio::time::sleep(fuse) => drop(server.process().kill()),
                 }
             }
             work.await
         });
         // A checkpoint or a purge may still be under way behind the last answer.
         let by_itself = point.is_some() && died(&mut server).is_some();
-        let status = server.kill();
+        let status = server.process().kill();
         if !server::was_killed(status) {
             return Err(format!("the server ended with {status} by itself; its log:\n{}", server.log()));
         }
@@ -205,23 +206,23 @@ impl Run {
         let mut server = self.start(None);
         server.wait_ready().map_err(|status| format!("the last start ended with {status}; its log:\n{}", server.log()))?;
         let last = std::mem::take(&mut self.last);
-        runtime.block_on(self.ledger.check(&server.endpoint, &last))?;
+        runtime.block_on(self.ledger.check(&server.client, &last))?;
         self.sum.revisions = self.ledger.revision() as u64 - 1;
-        let before = runtime.block_on(check::hash(&server.endpoint, self.ledger.revision()))?;
+        let before = runtime.block_on(check::hash(&server.client, self.ledger.revision()))?;
         let status = server.stop();
         if !status.success() {
             return Err(format!("a clean stop ended with {status}; its log:\n{}", server.log()));
         }
         let mut server = self.start(None);
         server.wait_ready().map_err(|status| format!("after a clean stop: {status}; its log:\n{}", server.log()))?;
-        runtime.block_on(self.ledger.check(&server.endpoint, &Record::default()))?;
-        let after = runtime.block_on(check::hash(&server.endpoint, self.ledger.revision()))?;
+        runtime.block_on(self.ledger.check(&server.client, &Record::default()))?;
+        let after = runtime.block_on(check::hash(&server.client, self.ledger.revision()))?;
         if before != after {
             return Err(format!("the hash was {before:?} and is {after:?} after a clean restart"));
         }
         let second = tempfile::tempdir().map_err(|e| e.to_string())?;
-        let twin = Server::start(&Start::at(&second.path().join("data")).with(&["--unsafe-no-fsync"]));
-        let again = runtime.block_on(self.ledger.write_again(&twin.endpoint))?;
+        let twin = Start::at(&second.path().join("data")).with(&["--unsafe-no-fsync"]).serve();
+        let again = runtime.block_on(self.ledger.write_again(&twin.client))?;
         if again != after {
             return Err(format!("the hash is {after:?}; the same history on an empty server gives {again:?}"));
         }
@@ -230,9 +231,9 @@ impl Run {
 }
 
 /// How the process ended, when it does within a moment.
-fn died(server: &mut Server) -> Option<std::process::ExitStatus> {
+fn died(server: &mut harness::Member) -> Option<std::process::ExitStatus> {
     for _ in 0..100 {
-        if let Some(status) = server.ended() {
+        if let Some(status) = server.exit_status() {
             return Some(status);
         }
         std::thread::sleep(Duration::from_millis(5));

@@ -1,6 +1,7 @@
 //! A blocking client for tests that drive members from plain threads.
 
 use crate::crash::server::PATIENCE;
+use crate::runtime;
 use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient};
 use tokio::runtime::Runtime;
 use tonic::Status;
@@ -32,7 +33,7 @@ pub fn revision_of(header: Option<pb::ResponseHeader>) -> i64 {
 impl Client {
     #[must_use]
     pub fn new(url: &str) -> Self {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = runtime();
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a valid URL").timeout(PATIENCE);
         let channel = runtime.block_on(async { endpoint.connect_lazy() });
         Self { runtime, channel }

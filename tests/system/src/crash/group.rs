@@ -5,6 +5,7 @@
 //! Invariant: a process started here is gone when its group is, whatever the test does.
 
 use crate::crash::server::{PATIENCE, program};
+use crate::runtime;
 use harness::Member;
 use quorate_proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
@@ -84,7 +85,7 @@ impl Group {
     /// on a Tokio runtime.
     #[must_use]
     pub fn leader(&self) -> usize {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = runtime();
         let is_leader = |place: &Member| {
             let status = runtime.block_on(async {
                 pb::maintenance_client::MaintenanceClient::new(channel(&place.client)).status(pb::StatusRequest::default()).await
@@ -186,7 +187,7 @@ impl Writer {
             }
         };
         let thread = std::thread::spawn(move || {
-            tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(write);
+            runtime().block_on(write);
         });
         Self { stop, told, thread: Some(thread) }
     }

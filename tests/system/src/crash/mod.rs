@@ -8,7 +8,7 @@
 //! seeds are run for each one of the short run; `CRASH_SEED`, the one seed to run, printed by each failure. Everything written lies
 //! in temporary folders.
 
-mod added_member;
+pub mod added_member;
 pub mod case;
 pub mod check;
 pub mod client;

@@ -1,7 +1,4 @@
-//! One server process: its folder, its ports, its environment, and how it ended.
-//!
-//! In: a data directory and what is to be armed. Out: an endpoint, the exit status, the log. Invariant: a process started here is
-//! gone when its handle is, whatever the test does.
+//! Configures a single member with fail points, small sizes or a simulated power loss.
 
 use harness::{Member, Signal};
 pub use harness::{TIMEOUT as PATIENCE, quorate as program};
@@ -47,78 +44,38 @@ impl Start {
         self.arguments.extend(arguments.iter().map(ToString::to_string));
         self
     }
-}
 
-/// A process, running or ended.
-pub struct Server {
-    member: Member,
-    pub endpoint: String,
-}
-
-impl Server {
-    /// Starts the program; it may not serve yet.
+    /// Starts the server without waiting for it.
     #[must_use]
-    pub fn spawn(start: &Start) -> Self {
+    pub fn spawn(&self) -> Member {
         let mut member = Member::new(program(), "one");
-        member.dir = start.data_dir.clone();
-        // The member ID depends on the advertised peer URL, so that URL is the same at every start.
+        member.dir = self.data_dir.clone();
+        // The member ID depends on the advertised peer URL, so that URL is the same at every self.
         member.peer_advertised = Some("http://127.0.0.1:2380".into());
         member.initial_cluster = Some(harness::initial_cluster([&member]));
         member.inherits_environment = true;
-        member.wrapper = start.wrapper.clone();
-        member.user = start.user;
-        member.args(["--log-format", "console"]).args(&start.arguments);
-        if start.small {
+        member.wrapper = self.wrapper.clone();
+        member.user = self.user;
+        member.args(["--log-format", "console"]).args(&self.arguments);
+        if self.small {
             member.env("QUORATE_TEST_SIZES", "delta=49152,segment=32768").args(["--snapshot-catchup-entries", "20"]);
         }
-        if let Some((library, root, journal)) = &start.power {
+        if let Some((library, root, journal)) = &self.power {
             let paths = [("LD_PRELOAD", library), ("POWER_ROOT", root), ("POWER_JOURNAL", journal)];
             member.environment.extend(paths.map(|(name, path)| (name, path.display().to_string())));
         }
-        let faults =
-            [("QUORATE_FAILPOINT", &start.failpoint), ("POWER_DIE", &start.fatal_sync), ("POWER_FAIL", &start.failing_sync)];
+        let faults = [("QUORATE_FAILPOINT", &self.failpoint), ("POWER_DIE", &self.fatal_sync), ("POWER_FAIL", &self.failing_sync)];
         member.environment.extend(faults.into_iter().filter_map(|(name, value)| Some((name, value.clone()?))));
         member.start();
-        Self { endpoint: member.client.clone(), member }
+        member
     }
 
-    /// Waits until clients are served; gives how the process ended when it did before that.
-    pub fn wait_ready(&mut self) -> Result<(), ExitStatus> {
-        self.member.wait_ready()
-    }
-
-    /// Starts the program and waits until it serves.
+    /// Starts the server and waits until it serves.
     #[must_use]
-    pub fn start(start: &Start) -> Self {
-        let mut server = Self::spawn(start);
-        server.member.assert_ready();
-        server
-    }
-
-    /// How it ended, if it did.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.member.exit_status()
-    }
-
-    /// Waits for the end, which someone else brings.
-    pub fn wait(&mut self) -> ExitStatus {
-        self.member.wait()
-    }
-
-    /// Ends it as a crash would.
-    pub fn kill(&mut self) -> ExitStatus {
-        self.member.process().kill()
-    }
-
-    /// Asks it to end and waits.
-    pub fn stop(&mut self) -> ExitStatus {
-        self.member.stop()
-    }
-
-    /// What it said so far.
-    #[must_use]
-    pub fn log(&self) -> String {
-        self.member.log()
+    pub fn serve(&self) -> Member {
+        let mut member = self.spawn();
+        member.assert_ready();
+        member
     }
 }
 

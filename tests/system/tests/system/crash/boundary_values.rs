@@ -6,7 +6,7 @@ use quorate_proto::etcdserverpb::{self as pb, lease_client::LeaseClient, request
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use system_tests::crash::client::{Client, revision_of};
-use system_tests::crash::server::{Server, Start};
+use system_tests::crash::server::Start;
 use system_tests::crash::{Chance, chance, seeds};
 use tokio_stream::StreamExt;
 use tonic::Status;
@@ -141,11 +141,11 @@ fn member_survives_boundary_values_and_replays_them() {
     for seed in seeds(1) {
         let dir = tempfile::tempdir().unwrap();
         let start = Start::at(dir.path()).small();
-        let mut server = Server::start(&start);
-        let client = Client::new(&server.endpoint);
+        let mut server = start.serve();
+        let client = Client::new(&server.client);
         let mut generator = Generator { rng: chance(seed, "boundary values"), head: 1 };
         let accepted = (0..REQUESTS).filter(|_| generator.send(&client).is_ok()).count();
-        assert!(server.ended().is_none() && !server.log().contains("panicked"), "seed {seed}: {}", server.log());
+        assert!(server.exit_status().is_none() && !server.log().contains("panicked"), "seed {seed}: {}", server.log());
         assert!(accepted > REQUESTS / 2, "seed {seed}: only {accepted} requests were accepted");
 
         // An expiry would change the keys between the two reads.
@@ -155,7 +155,7 @@ fn member_survives_boundary_values_and_replays_them() {
         }
         let before = all_keys(&client);
         server.kill();
-        let server = Server::start(&start);
-        assert_eq!(all_keys(&Client::new(&server.endpoint)), before, "seed {seed}");
+        let server = start.serve();
+        assert_eq!(all_keys(&Client::new(&server.client)), before, "seed {seed}");
     }
 }

@@ -6,17 +6,14 @@ use rand::Rng;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use system_tests::crash::load::{Ask, Client, End};
-use system_tests::crash::server::{Server, Start};
+use system_tests::crash::server::Start;
 use system_tests::crash::tree::{self, Node, Tree};
+use system_tests::runtime;
 
 const IN_USE: i32 = 3;
 const DAMAGED: i32 = 4;
 const DISK: i32 = 5;
 const KEYS: u32 = 300;
-
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
-}
 
 fn key(number: u32) -> Bytes {
     format!("key-{number:04}").into()
@@ -31,9 +28,9 @@ fn value(number: u32) -> Bytes {
 /// A member that wrote some keys, in rows and in the log, and died.
 fn member(clean: bool) -> tempfile::TempDir {
     let scratch = tempfile::tempdir().expect("a temporary folder");
-    let mut server = Server::start(&Start::at(&scratch.path().join("data")).small());
+    let mut server = Start::at(&scratch.path().join("data")).small().serve();
     runtime().block_on(async {
-        let mut client = Client::connect(&server.endpoint).await.expect("it serves");
+        let mut client = Client::connect(&server.client).await.expect("it serves");
         for number in 0..KEYS {
             let end = client.ask(&Ask::Put { key: key(number), value: value(number), lease: 0 }).await;
             assert!(matches!(end, End::Answered(_)), "{end:?}");
@@ -57,7 +54,7 @@ fn refused(start: &Start, code: i32, words: &[&str]) {
 }
 
 fn refused_somewhere(start: &Start, code: i32, words: &[&str]) {
-    let mut server = Server::spawn(start);
+    let mut server = start.spawn();
     let status: ExitStatus = match server.wait_ready() {
         Ok(()) => panic!("it serves, though it should say {words:?}"),
         Err(status) => status,
@@ -71,9 +68,9 @@ fn refused_somewhere(start: &Start, code: i32, words: &[&str]) {
 
 /// Every key has its value; a read may fail, but never lie.
 fn every_key_or_an_error(start: &Start) -> u32 {
-    let server = Server::start(start);
+    let server = start.serve();
     runtime().block_on(async {
-        let mut client = Client::connect(&server.endpoint).await.expect("it serves");
+        let mut client = Client::connect(&server.client).await.expect("it serves");
         let mut errors = 0;
         for number in 0..KEYS {
             match client.ask(&Ask::Read { key: key(number) }).await {
@@ -111,7 +108,7 @@ fn segments(data: &Path) -> Vec<PathBuf> {
 /// start removes them: what is still there after one was in use.
 fn tables_in_use(data: &Path, whole: &Tree) -> Vec<PathBuf> {
     let mut tables = files(data, "member/db", ".sst");
-    assert!(Server::start(&Start::at(data).small()).stop().success());
+    assert!(Start::at(data).small().serve().stop().success());
     tables.retain(|path| path.exists());
     restore(data, whole);
     tables
@@ -193,7 +190,7 @@ fn a_flipped_bit_in_a_table() {
         for (offset, certain) in [(10, true), (chance.random_range(0..size), false), (size - 3, true)] {
             let bit = chance.random_range(0..8);
             flip(&path, offset, bit);
-            let serves = Server::spawn(&Start::at(&data).small()).wait_ready().is_ok();
+            let serves = Start::at(&data).small().spawn().wait_ready().is_ok();
             restore(&data, &whole);
             flip(&path, offset, bit);
             if serves {
@@ -262,10 +259,10 @@ fn a_damaged_identity() {
 fn a_folder_in_use() {
     let scratch = tempfile::tempdir().expect("a temporary folder");
     let data = scratch.path().join("data");
-    let first = Server::start(&Start::at(&data));
+    let first = Start::at(&data).serve();
     refused_somewhere(&Start::at(&data), IN_USE, &["in use by another process"]);
     runtime().block_on(async {
-        let mut client = Client::connect(&first.endpoint).await.expect("the first serves on");
+        let mut client = Client::connect(&first.client).await.expect("the first serves on");
         let end = client.ask(&Ask::Put { key: key(1), value: value(1), lease: 0 }).await;
         assert!(matches!(end, End::Answered(_)), "{end:?}");
     });
@@ -295,7 +292,7 @@ fn a_foreign_folder() {
     let scratch = tempfile::tempdir().expect("a temporary folder");
     std::fs::create_dir(scratch.path().join("lost+found")).expect("a folder");
     std::fs::write(scratch.path().join("member_id"), "8e9e05c52164694d\n").expect("a file");
-    drop(Server::start(&Start::at(scratch.path())));
+    drop(Start::at(scratch.path()).serve());
     assert!(scratch.path().join("member_id").exists());
 }
 
@@ -304,7 +301,7 @@ fn a_foreign_folder() {
 fn a_log_of_another_member() {
     let (ours, other) = (member(false), tempfile::tempdir().expect("a temporary folder"));
     let theirs = other.path().join("data");
-    drop(Server::start(&Start::at(&theirs).with(&["--initial-cluster-token", "another"])));
+    drop(Start::at(&theirs).with(&["--initial-cluster-token", "another"]).serve());
     let data = ours.path().join("data");
     std::fs::remove_dir_all(data.join("member/wal")).expect("removable");
     let log = tree::read(&theirs.join("member/wal")).expect("readable");
@@ -340,7 +337,7 @@ fn a_log_that_is_not_there() {
     let (data, wal) = (scratch.path().join("data"), scratch.path().join("log"));
     let place = wal.to_string_lossy().into_owned();
     let start = Start::at(&data).small().with(&["--wal-dir", &place]);
-    assert!(Server::start(&start).stop().success());
+    assert!(start.serve().stop().success());
     let words = ["log of this member is missing from ", "check that its disk is mounted", "add it again"];
     // The flag is forgotten.
     refused(&Start::at(&data).small(), DAMAGED, &words);
@@ -351,7 +348,7 @@ fn a_log_that_is_not_there() {
     refused(&start, DAMAGED, &words);
     std::fs::remove_dir_all(&wal).expect("removable");
     std::fs::rename(scratch.path().join("aside"), &wal).expect("movable");
-    assert!(Server::start(&start).stop().success(), "nothing was lost meanwhile");
+    assert!(start.serve().stop().success(), "nothing was lost meanwhile");
 }
 
 /// Whatever the folder's own permissions are, other users can read neither rows nor log; what an older build left open is closed.
@@ -365,7 +362,7 @@ fn nobody_else_reads_it() {
     std::fs::create_dir(&data).expect("a folder");
     open(&data);
     let start = Start::at(&data).small().with(&["--wal-dir", &wal.to_string_lossy()]);
-    let mut server = Server::start(&start);
+    let mut server = start.serve();
     assert_eq!((mode(&data.join("member")), mode(&wal)), (0o700, 0o700));
     for file in files(&wal, "", ".wal") {
         assert_eq!(mode(&file), 0o600, "{}", file.display());
@@ -374,6 +371,6 @@ fn nobody_else_reads_it() {
     assert!(server.stop().success());
     open(&data.join("member"));
     open(&wal);
-    assert!(Server::start(&start).stop().success());
+    assert!(start.serve().stop().success());
     assert_eq!((mode(&data.join("member")), mode(&wal)), (0o700, 0o700));
 }

@@ -3,25 +3,18 @@
 //! Proves: every format that was ever written can be read: the log's segments, the tables of rows, identities with and without a
 //! stamp, the stream of a snapshot. A fixture is never changed; a new format adds one. See `tests/released/README.md`.
 
-use system_tests::crash::client::Client;
-use system_tests::crash::describe::describe;
-use system_tests::crash::group::{Group, offline, until};
 use quorate_proto::authpb::{Permission, permission::Type};
 use quorate_proto::etcdserverpb as pb;
 use quorate_proto::etcdserverpb::auth_client::AuthClient;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use system_tests::crash::client::Client;
+use system_tests::crash::describe::describe;
+use system_tests::crash::group::{Group, channel, offline, until};
+use system_tests::{runtime, text};
 
 fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../released")
-}
-
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
-}
-
-fn text(path: &Path) -> &str {
-    path.to_str().expect("a readable path")
 }
 
 /// Archives are packed and unpacked by the system's tar, so that they stay readable without this project.
@@ -52,10 +45,6 @@ fn opens(name: &str, flags: impl Fn(&Path) -> Vec<String>) {
         assert_eq!(found, expected(name), "{name}, {start} start");
         assert!(group.stop(0).success(), "{}", group.log(0));
     }
-}
-
-fn channel(endpoint: &str) -> tonic::transport::Channel {
-    tonic::transport::Endpoint::from_shared(endpoint.to_string()).expect("an address").connect_lazy()
 }
 
 /// Flags of a member that was made by a ticket.
@@ -116,7 +105,7 @@ fn a_snapshot_of_level_3() {
         auth.authenticate(asked("reads")).await.expect("the password is right");
         auth.authenticate(asked("writes")).await.expect_err("the password is wrong");
     });
-    group.assert_added_member_agrees_as(0, Some("root:rules"));
+    system_tests::crash::added_member::assert_added_member_agrees(&group.places[0], Some("root:rules"));
 }
 
 /// A saved snapshot: its checksum is right, and what is restored from it has the saved data.

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use system_tests::crash::check::Ledger;
 use system_tests::crash::group::{Group, Writer, written};
 use system_tests::crash::load::{self, Ask, Client, End, Load, Record, Request};
-use system_tests::crash::server::{Server, Start};
+use system_tests::crash::server::Start;
+use system_tests::runtime;
 
 /// A mount namespace with a small file system, held by a process that reads from us; it ends when we do.
 struct Small {
@@ -86,7 +87,7 @@ fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Asks until it is answered, and adds every try to the record.
-async fn insist(server: &Server, client: &mut Client, record: &mut Record, tick: &mut u64, ask: Ask) {
+async fn insist(server: &harness::Member, client: &mut Client, record: &mut Record, tick: &mut u64, ask: Ask) {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let end = client.ask(&ask).await;
@@ -104,25 +105,25 @@ async fn insist(server: &Server, client: &mut Client, record: &mut Record, tick:
 #[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
 fn a_full_disk() {
     let small = Small::new("24m");
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = runtime();
     let mut ledger = Ledger::default();
     let load = Load { clients: 4, requests: 60, keys: 30, value: 1500, life: 1, compact_to: 0 };
-    let mut server = Server::start(&small.start());
-    let record = runtime.block_on(load::run(&server.endpoint, load, 1));
-    runtime.block_on(ledger.check(&server.endpoint, &record)).expect("life with space");
+    let mut server = small.start().serve();
+    let record = runtime.block_on(load::run(&server.client, load, 1));
+    runtime.block_on(ledger.check(&server.client, &record)).expect("life with space");
 
     // Writes wait, reads do not, and the log says why.
     small.fill();
-    let mut record = runtime.block_on(load::run(&server.endpoint, Load { life: 2, requests: 500, ..load }, 1));
+    let mut record = runtime.block_on(load::run(&server.client, Load { life: 2, requests: 500, ..load }, 1));
     assert!(
         record.requests.iter().any(|r| matches!(r.end, End::Unanswered(_))),
         "the disk never was full: {} answers",
         record.answered()
     );
     wait_for("a word on the full disk", || server.log().contains("the disk is full"));
-    assert!(server.ended().is_none(), "a full disk ended the server; its log:\n{}", server.log());
+    assert!(server.exit_status().is_none(), "a full disk ended the server; its log:\n{}", server.log());
     runtime.block_on(async {
-        let mut client = Client::connect(&server.endpoint).await.expect("it serves");
+        let mut client = Client::connect(&server.client).await.expect("it serves");
         let end = client.ask(&Ask::Read { key: Bytes::from_static(b"key-001") }).await;
         assert!(matches!(end, End::Answered(_)), "a read on a full disk: {end:?}");
     });
@@ -131,7 +132,7 @@ fn a_full_disk() {
     small.free();
     let mut tick = 1 << 40;
     runtime.block_on(async {
-        let mut client = Client::connect(&server.endpoint).await.expect("it serves");
+        let mut client = Client::connect(&server.client).await.expect("it serves");
         insist(
             &server,
             &mut client,
@@ -148,14 +149,14 @@ fn a_full_disk() {
     });
     wait_for("the compaction", || server.log().contains("finished scheduled compaction"));
     server.kill();
-    let mut server = Server::start(&small.start());
-    runtime.block_on(ledger.check(&server.endpoint, &record)).expect("after the full disk");
+    let mut server = small.start().serve();
+    runtime.block_on(ledger.check(&server.client, &record)).expect("after the full disk");
 
     // Killed on a full disk, started on it: it serves or says why not; with space it serves.
     small.fill();
-    let record = runtime.block_on(load::run(&server.endpoint, Load { life: 3, requests: 500, ..load }, 1));
+    let record = runtime.block_on(load::run(&server.client, Load { life: 3, requests: 500, ..load }, 1));
     server.kill();
-    let mut again = Server::spawn(&small.start());
+    let mut again = small.start().spawn();
     if let Err(status) = again.wait_ready() {
         let log = again.log();
         assert_eq!(status.code(), Some(5), "the log:\n{log}");
@@ -164,8 +165,8 @@ fn a_full_disk() {
     }
     again.kill();
     small.free();
-    let server = Server::start(&small.start());
-    runtime.block_on(ledger.check(&server.endpoint, &record)).expect("after a death on a full disk");
+    let server = small.start().serve();
+    runtime.block_on(ledger.check(&server.client, &record)).expect("after a death on a full disk");
 }
 
 /// Three members whose disks run full and get space again serve again, though nobody starts them anew, and have all that was
@@ -174,7 +175,7 @@ fn a_full_disk() {
 #[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
 fn full_disks_of_a_whole_cluster() {
     let disks = (0..3).map(|_| Small::new("24m")).collect::<Vec<_>>();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = runtime();
     let mut group = Group::new(3);
     let list = group.list(&[0, 1, 2]);
     // With the log elsewhere it is the rows, and so RocksDB, that find no space.
@@ -227,21 +228,21 @@ fn stopping_on_a_full_disk() {
             false => small.start(),
         };
         let case = format!("log apart: {log_apart}, requests: {requests}");
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = runtime();
         let mut ledger = Ledger::default();
         let load = Load { clients: 4, requests: 5, keys: 30, value: 1500, life: 1, compact_to: 0 };
-        let mut server = Server::start(&start);
-        let record = runtime.block_on(load::run(&server.endpoint, load, 1));
-        runtime.block_on(ledger.check(&server.endpoint, &record)).expect("life with space");
+        let mut server = start.serve();
+        let record = runtime.block_on(load::run(&server.client, load, 1));
+        runtime.block_on(ledger.check(&server.client, &record)).expect("life with space");
         small.fill();
-        let record = runtime.block_on(load::run(&server.endpoint, Load { life: 2, requests, ..load }, 1));
+        let record = runtime.block_on(load::run(&server.client, Load { life: 2, requests, ..load }, 1));
         wait_for("a word on the full disk", || server.log().contains("the disk is full"));
         let status = server.stop();
         assert!(status.success(), "{case}: it ended with {status}; its log:\n{}", server.log());
         drop(server);
         small.free();
-        let server = Server::start(&start);
-        runtime.block_on(ledger.check(&server.endpoint, &record)).unwrap_or_else(|e| panic!("{case}: {e}"));
+        let server = start.serve();
+        runtime.block_on(ledger.check(&server.client, &record)).unwrap_or_else(|e| panic!("{case}: {e}"));
     }
 }
 

@@ -3,6 +3,7 @@
 //! Proves: whatever the moment at which the process dies, all it ever answered is there, at its revision, and nothing else is.
 
 use system_tests::crash::case::{Plan, Sum, run};
+use system_tests::runtime;
 
 /// Runs a place for a few seeds; one of them must reach it, or the test shows nothing.
 fn at(place: &'static str, visits: u64, rounds: u64) {
@@ -53,31 +54,31 @@ places! {
 #[test]
 fn a_new_member_with_a_log_elsewhere() {
     use system_tests::crash::load::{Ask, Client, End};
-    use system_tests::crash::server::{Server, Start, was_killed};
+    use system_tests::crash::server::{Start, was_killed};
     for place in ["found-log", "found-before-rename", "found-after-rename"] {
         let scratch = tempfile::tempdir().expect("a temporary folder");
         let log = scratch.path().join("log");
         let start = Start::at(&scratch.path().join("data")).with(&["--wal-dir", log.to_str().expect("a readable path")]);
         let dying = Start { failpoint: Some(format!("{place}=kill:1")), ..start.clone() };
         for _ in 0..2 {
-            let ended = Server::spawn(&dying).wait_ready().expect_err("it dies");
+            let ended = dying.spawn().wait_ready().expect_err("it dies");
             assert!(was_killed(ended), "{place}: {ended}");
             if place == "found-after-rename" {
                 break;
             }
         }
-        let server = Server::start(&start);
+        let server = start.serve();
         // Only what it has acknowledged must not be taken for a leftover; before that its log may be empty.
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let runtime = runtime();
         runtime.block_on(async {
-            let mut client = Client::connect(&server.endpoint).await.expect("it serves");
+            let mut client = Client::connect(&server.client).await.expect("it serves");
             let end = client.ask(&Ask::Put { key: "k".into(), value: "v".into(), lease: 0 }).await;
             assert!(matches!(end, End::Answered(_)), "{end:?}");
         });
         drop(server);
         // With the data directory gone, the log of a member that served is not taken for a leftover.
         std::fs::remove_dir_all(scratch.path().join("data")).expect("removable");
-        let mut refused = Server::spawn(&start);
+        let mut refused = start.spawn();
         let status = refused.wait_ready().expect_err("it must not start over a log with entries");
         assert_eq!(status.code(), Some(4), "{}", refused.log());
     }

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use system_tests::crash::group::{Group, Writer, offline, until, written};
 use system_tests::crash::server::program;
+use system_tests::runtime;
 use tokio_stream::StreamExt;
 use tonic::Code;
 
@@ -67,7 +68,7 @@ fn the_last_member_shows_what_it_has() {
     assert_eq!(ctl(&endpoints[0], &["put", "known", "value"]).0, "OK\n");
     assert_eq!(ctl(&endpoints[0], &["get", "known", "--consistency=s"]), ("known\nvalue\n".into(), String::new()));
 
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = runtime();
     let alone = || runtime.block_on(status(&endpoints[0])).filter(|status| status.leader == 0);
     (1..3).for_each(|at| assert!(group.stop(at).success()));
     let left = until("m0 has lost its leader", alone);

@@ -237,7 +237,7 @@ fn one_stream_keeps_10000_leases_with_lease_checkpoints() {
 fn follower_keeps_its_leases_under_a_newly_elected_older_leader() {
     let mut group = Group::new(3);
     for place in &mut group.places[1..] {
-        place.program = std::env::var_os("OLDER_BIN").expect("OLDER_BIN is the path of an older server").into();
+        place.program = harness::required_path("OLDER_BIN");
         place.environment = vec![("QUORATE_TEST_SIZES", "delta=65536,segment=65536".into())];
     }
     let cluster = Cluster::of(group, DEFAULT_GATES);

@@ -4,7 +4,8 @@ use quorate_proto::etcdserverpb as pb;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use system_tests::crash::load::{Ask, Client, End};
-use system_tests::crash::server::{Server, Start};
+use system_tests::crash::server::Start;
+use system_tests::runtime;
 
 /// The metrics page.
 fn page(endpoint: &str) -> String {
@@ -26,10 +27,10 @@ fn figure(page: &str, series: &str) -> Option<f64> {
 fn the_size_is_held_against_the_quota() {
     const QUOTA: f64 = 1_000_000.0;
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let server = Server::start(&Start::at(&folder.path().join("data")).small().with(&["--quota-backend-bytes", "1000000"]));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let server = Start::at(&folder.path().join("data")).small().with(&["--quota-backend-bytes", "1000000"]).serve();
+    let runtime = runtime();
     runtime.block_on(async {
-        let mut client = Client::connect(&server.endpoint).await.expect("it serves");
+        let mut client = Client::connect(&server.client).await.expect("it serves");
         let ask = Ask::Put { key: "k".into(), value: vec![b'x'; 4000].into(), lease: 0 };
         let refusal = loop {
             match client.ask(&ask).await {
@@ -40,7 +41,7 @@ fn the_size_is_held_against_the_quota() {
         };
         assert!(refusal.contains("database space exceeded"), "{refusal}");
         let status = client.maintenance.status(pb::StatusRequest {}).await.expect("a status").into_inner();
-        let full = page(&server.endpoint);
+        let full = page(&server.client);
         let size = figure(&full, "etcd_mvcc_db_total_size_in_bytes").expect("a size");
         assert_eq!(figure(&full, "etcd_server_quota_backend_bytes"), Some(QUOTA));
         assert!(size / QUOTA > 0.95 && size < QUOTA, "refused at {size} of {QUOTA}");
@@ -56,7 +57,7 @@ fn the_size_is_held_against_the_quota() {
         assert_eq!(figure(&full, &series), Some(1.0), "{series}");
         let disarm = pb::AlarmRequest { action: 2, member_id: member, alarm: 1 };
         client.maintenance.alarm(disarm).await.expect("the alarm goes");
-        assert_eq!(figure(&page(&server.endpoint), &series), Some(0.0), "{series}");
+        assert_eq!(figure(&page(&server.client), &series), Some(0.0), "{series}");
     });
 }
 
@@ -64,6 +65,6 @@ fn the_size_is_held_against_the_quota() {
 #[test]
 fn no_quota_is_below_zero() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let server = Server::start(&Start::at(&folder.path().join("data")).with(&["--quota-backend-bytes", "-1"]));
-    assert_eq!(figure(&page(&server.endpoint), "etcd_server_quota_backend_bytes"), Some(-1.0));
+    let server = Start::at(&folder.path().join("data")).with(&["--quota-backend-bytes", "-1"]).serve();
+    assert_eq!(figure(&page(&server.client), "etcd_server_quota_backend_bytes"), Some(-1.0));
 }

@@ -20,15 +20,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use system_tests::crash::describe::describe;
 use system_tests::crash::group::{Group, offline, until};
+use system_tests::{runtime, text};
 use tonic::transport::{Channel, Endpoint};
 
 fn etcd(program: &str) -> PathBuf {
-    PathBuf::from(std::env::var_os("ETCD_DIR").expect("ETCD_DIR names the folder of a real etcd")).join(program)
+    harness::required_path("ETCD_DIR").join(program)
 }
 
 /// Returns the path of etcd 3.4, as `tests/conformance/etcd-3.4.sh` prints it.
 fn old_etcd() -> PathBuf {
-    std::env::var_os("OLD_ETCD_BIN").expect("OLD_ETCD_BIN names etcd 3.4").into()
+    harness::required_path("OLD_ETCD_BIN")
 }
 
 /// Runs quoratectl against a place.
@@ -45,10 +46,6 @@ fn put_v2(group: &Group, at: usize, key: &str) {
         "a v2 put",
         Command::new("curl").args(["-sSf", "--noproxy", "*", "-XPUT", "-dvalue=v", &url]).output().expect("curl runs"),
     );
-}
-
-fn text(path: &Path) -> &str {
-    path.to_str().expect("a readable path")
 }
 
 /// Runs a program to its end; gives what it printed.
@@ -68,7 +65,7 @@ fn quorate(arguments: &[&str]) -> String {
 
 /// Runs things on a thread of their own, as the rest of a test waits for processes.
 fn wait<T>(what: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(what)
+    runtime().block_on(what)
 }
 
 /// Places 0 and 2 run the real etcd, 1 runs the program under test.

@@ -9,6 +9,7 @@
 use quorate_proto::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use system_tests::crash::group::{Group, Writer, add, until, written};
+use system_tests::runtime;
 use tonic::transport::{Channel, Endpoint};
 
 const TTL: i64 = 6;
@@ -58,8 +59,8 @@ async fn hash(group: &Group, at: usize, revision: i64) -> u32 {
 #[test]
 #[ignore = "needs an older build, see above"]
 fn silent_leases_and_new_members_leave_all_alike() {
-    let older = std::path::PathBuf::from(std::env::var_os("OLDER_BIN").expect("OLDER_BIN names an older server"));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let older = harness::required_path("OLDER_BIN");
+    let runtime = runtime();
     let mut group = Group::new(4);
     for at in [0, 1, 3] {
         group.places[at].program.clone_from(&older);

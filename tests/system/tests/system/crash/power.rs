@@ -6,8 +6,9 @@ use system_tests::crash::case::{Plan, run, shim};
 use system_tests::crash::check::Ledger;
 use system_tests::crash::image::{Disk, Mercy};
 use system_tests::crash::load::{self, Load, Record};
-use system_tests::crash::server::{Server, Start};
+use system_tests::crash::server::Start;
 use system_tests::crash::tree;
+use system_tests::runtime;
 
 /// Chance may let everything through, and how often a place is met depends on how the load goes: then further seeds follow.
 const FURTHER_SEEDS: u64 = 4;
@@ -67,7 +68,7 @@ fn at_chance_moments() {
 /// A process ends by itself, the next one goes on with what the page cache holds, and then the power goes: all that the second one
 /// answered and showed is there.
 fn over_two_lives(end_the_first: impl FnOnce(&mut Start)) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = runtime();
     let scratch = tempfile::tempdir().expect("a temporary folder");
     let [disk, journal, after] = ["disk", "journal", "after"].map(|name| scratch.path().join(name));
     std::fs::create_dir(&disk).expect("a folder");
@@ -75,28 +76,28 @@ fn over_two_lives(end_the_first: impl FnOnce(&mut Start)) {
     let load = Load { life: 1, ..Plan::new(1, 2).load };
     let mut first = start.clone();
     end_the_first(&mut first);
-    let mut server = Server::spawn(&first);
+    let mut server = first.spawn();
     let record = match server.wait_ready() {
-        Ok(()) => runtime.block_on(load::run(&server.endpoint, load, 1)),
+        Ok(()) => runtime.block_on(load::run(&server.client, load, 1)),
         Err(_) => Record::default(),
     };
     server.wait();
 
-    let mut server = Server::start(&start);
+    let mut server = start.serve();
     let mut ledger = Ledger::default();
-    let check = |ledger: &mut Ledger, server: &Server, record: &Record| {
-        let checked = runtime.block_on(ledger.check(&server.endpoint, record));
+    let check = |ledger: &mut Ledger, server: &harness::Member, record: &Record| {
+        let checked = runtime.block_on(ledger.check(&server.client, record));
         checked.unwrap_or_else(|why| panic!("{why}; its log:\n{}", server.log()));
     };
     check(&mut ledger, &server, &record);
-    let record = runtime.block_on(load::run(&server.endpoint, Load { life: 2, ..load }, 2));
+    let record = runtime.block_on(load::run(&server.client, Load { life: 2, ..load }, 2));
     server.kill();
 
     let mut image = Disk::of(&disk, &tree::Tree::new());
     image.follow(&std::fs::read(&journal).expect("a journal")).expect("it can be followed");
     let (left, _) = image.cut(Mercy::None, &mut system_tests::crash::chance(1, "two lives"));
     tree::write(&after, &left).expect("writable");
-    check(&mut ledger, &Server::start(&Start::at(&after.join("data")).small()), &record);
+    check(&mut ledger, &Start::at(&after.join("data")).small().serve(), &record);
 }
 
 #[test]

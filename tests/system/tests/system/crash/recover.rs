@@ -4,24 +4,16 @@
 //! recovery that is cut short happens exactly once; directories that are only looked at are not changed.
 
 use quorate_proto::etcdserverpb::{PutRequest, kv_client::KvClient};
-use std::path::Path;
 use system_tests::crash::group::{
     Acknowledged, Group, Writer, add, channel, cluster_id, key, members, offline, until, value, written,
 };
 use system_tests::crash::server::was_killed;
 use system_tests::crash::tree;
+use system_tests::{runtime, text};
 
 const IN_USE: i32 = 3;
 const WRONG_DATA: i32 = 4;
 const REMOVED: i32 = 6;
-
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
-}
-
-fn text(path: &Path) -> &str {
-    path.to_str().expect("a readable path")
-}
 
 fn said(output: &std::process::Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))

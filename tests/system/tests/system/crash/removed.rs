@@ -2,12 +2,9 @@
 //! no leader will ever speak to them, and end.
 
 use system_tests::crash::group::{Group, offline, remove};
+use system_tests::runtime;
 
 const REMOVED: i32 = 6;
-
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
-}
 
 /// Started, the member ends as one that was removed, and at every later start, for which it has written that down.
 fn stays_away(group: &mut Group, at: usize, reason: &str) {

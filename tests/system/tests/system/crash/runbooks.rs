@@ -6,6 +6,7 @@ use std::process::{Command, Output, Stdio};
 
 use system_tests::crash::group::{Group, until};
 use system_tests::crash::server::program;
+use system_tests::runtime;
 
 fn start(group: &mut Group, flags: &[&str]) {
     let list = group.list(&[0]);
@@ -63,7 +64,7 @@ fn nospace_alarm_is_cleared_after_a_restart_with_a_larger_quota() {
 fn nospace_alarm_of_a_client_outlives_a_restart() {
     use quorate_proto::etcdserverpb as pb;
     let mut group = member(&[]);
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    runtime().block_on(async {
         let mut client =
             pb::maintenance_client::MaintenanceClient::new(system_tests::crash::group::channel(&group.places[0].client));
         client.alarm(pb::AlarmRequest { action: 1, member_id: 1, alarm: 1 }).await.unwrap();

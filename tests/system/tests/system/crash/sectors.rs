@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use system_tests::crash::case::shim;
 use system_tests::crash::group::{Acknowledged, Group, Writer, add, remove, until, value, written};
+use system_tests::runtime;
 
 /// Three members whose disks may lose sectors.
 fn group() -> (Group, PathBuf) {
@@ -38,7 +39,7 @@ fn find(dir: &Path, part: &str, number: u64) -> Option<(PathBuf, usize)> {
 }
 
 fn check(group: &Group, told: &Acknowledged) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = runtime();
     for endpoint in endpoints(group) {
         let found = runtime.block_on(written(&endpoint, true));
         let lost: Vec<_> = told.iter().filter(|(number, revision)| found.get(number) != Some(revision)).collect();
@@ -64,7 +65,7 @@ fn in_the_log_of_a_member_that_starts() {
     assert!(log.contains("Input/output error") && log.contains("add it again with a new data directory"), "its log:\n{log}");
     writer.more(50);
 
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let runtime = runtime();
     let (asked, peer) = (group.places[0].client.clone(), group.places[2].peer.clone());
     runtime.block_on(async {
         remove(&asked, &peer).await;

@@ -1,9 +1,9 @@
 //! Clients and members that find each other by the SRV records of a domain.
 
-use harness::Process;
+use harness::{Authority, Process};
 use quorate_client::discovery::{NAME_SERVER, SrvRecord};
 use quorate_client::{Pem, TlsConfig};
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{CertificateParams, KeyPair};
 use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 use system_tests::discovery::{Member, PATIENCE, name_server, program};
@@ -142,19 +142,8 @@ async fn a_certificate_of_the_domain() {
 #[tokio::test]
 async fn members_prove_their_domain() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut authority = CertificateParams::default();
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().expect("a key");
-    let authorities = authority.self_signed(&key).expect("a certificate").pem();
-    let issuer = Issuer::new(authority, key);
-    let key = KeyPair::generate().expect("a key");
-    let leaf = CertificateParams::new(["secure.test".to_owned()]).and_then(|params| params.signed_by(&key, &issuer)).expect("made");
-    let write = |file: &str, text: String| {
-        let path = folder.path().join(file);
-        std::fs::write(&path, text).expect("written");
-        path.display().to_string()
-    };
-    let (system, cert, key) = (write("ca", authorities), write("cert", leaf.pem()), write("key", key.serialize_pem()));
+    Authority::open(folder.path(), "ca").and_then(|ca| ca.issue("member", &[], &["secure.test"])).expect("a certificate");
+    let [system, cert, key] = ["ca.crt", "member.crt", "member.key"].map(|file| folder.path().join(file).display().to_string());
 
     let mut members = ["a", "b", "c"].map(Member::new);
     let ports = members.each_ref().map(Member::peer_port);

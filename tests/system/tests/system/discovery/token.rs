@@ -7,7 +7,6 @@
 
 use quorate_client::proto::authpb::{Permission, permission::Type};
 use quorate_client::proto::etcdserverpb as pb;
-use std::path::PathBuf;
 use system_tests::discovery::Member;
 
 /// A service that serves, and expects this many members under the token `t`.
@@ -57,7 +56,7 @@ async fn members_find_each_other() {
 #[tokio::test]
 #[ignore = "needs a real etcd, in ETCD_BIN"]
 async fn members_find_each_other_at_an_etcd() {
-    let mut service = Member::of(PathBuf::from(std::env::var_os("ETCD_BIN").expect("ETCD_BIN names an etcd")), "service");
+    let mut service = Member::of(harness::required_path("ETCD_BIN"), "service");
     let peer = format!("--initial-cluster=service=http://127.0.0.1:{}", service.peer_port());
     service.start(&[&peer], &[]);
     service.put("/_etcd/registry/t/_config/size", "3").await;

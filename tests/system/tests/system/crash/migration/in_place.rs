@@ -215,7 +215,7 @@ fn write_that_etcd_denied_is_not_taken_from_its_wal() {
     group.kill(0);
     serve(&mut group, program(), &[CONVERT]);
     assert_eq!(ctl(&group, 0, &["--user=root:pw", "get", "", "--prefix", "--keys-only"]).trim(), "allowed");
-    group.assert_added_member_agrees_as(0, Some("root:pw"));
+    system_tests::crash::added_member::assert_added_member_agrees(&group.places[0], Some("root:pw"));
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn transaction_that_only_etcd_3_4_permits_is_not_dropped() {
     group.stop(0);
     serve(&mut group, program(), &[CONVERT]);
     assert_eq!(ctl(&group, 0, &["--user=root:pw", "get", "k"]), "k\nnew\n");
-    group.assert_added_member_agrees_as(0, Some("root:pw"));
+    system_tests::crash::added_member::assert_added_member_agrees(&group.places[0], Some("root:pw"));
 }
 
 #[test]

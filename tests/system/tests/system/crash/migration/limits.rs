@@ -191,5 +191,5 @@ fn etcd_3_4_hands_over_with_its_users_and_reports_its_v2_keys() {
     ctl(&group, 1, &[ROOT, "role", "grant-permission", "app", "write", "other"]);
     assert!(cut_over(&group, &[1], &[ROOT]).contains("v2 store"));
     assert_eq!(ctl(&group, 1, &[ROOT, "get", "still"]), "still\nopen\n");
-    group.assert_added_member_agrees_as(1, Some("root:pw"));
+    system_tests::crash::added_member::assert_added_member_agrees(&group.places[1], Some("root:pw"));
 }

@@ -250,5 +250,5 @@ fn live_users_and_refusals() {
     let there = group.places[2].client.as_str();
     let users = run("etcdctl", &["--endpoints", there, "--user", "root:secret", "user", "list"]);
     assert_eq!(users.lines().collect::<Vec<_>>(), ["guest", "root"]);
-    group.assert_added_member_agrees_as(2, Some("root:secret"));
+    system_tests::crash::added_member::assert_added_member_agrees(&group.places[2], Some("root:secret"));
 }
