@@ -35,9 +35,27 @@ impl Client {
 
     /// The same in the form that is asked for.
     pub async fn snapshot_as(&self, format: SnapshotFormat, request: SnapshotRequest) -> Result<Streaming<SnapshotResponse>> {
+        self.open_snapshot(format, false, request).await
+    }
+
+    /// Works like [`Client::snapshot`], and requests a summary in the snapshot's header. The member
+    /// hashes its data before it sends the first byte. Releases up to 0.2.0 send no summary.
+    pub async fn snapshot_with_summary(&self, request: SnapshotRequest) -> Result<Streaming<SnapshotResponse>> {
+        self.open_snapshot(SnapshotFormat::Quorate, true, request).await
+    }
+
+    async fn open_snapshot(
+        &self,
+        format: SnapshotFormat,
+        has_summary: bool,
+        request: SnapshotRequest,
+    ) -> Result<Streaming<SnapshotResponse>> {
         self.open(|line, limits| {
             let mut request = self.dress(Request::new(request));
             request.metadata_mut().insert("quorate-snapshot-format", MetadataValue::from_static(format.name()));
+            if has_summary {
+                request.metadata_mut().insert("quorate-snapshot-summary", MetadataValue::from_static("true"));
+            }
             async move {
                 MaintenanceClient::new(line.channel())
                     .max_encoding_message_size(limits.send)

@@ -89,6 +89,14 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
     .await?
 }
 
+/// Works like [`run_blocking`]. The argument of `work` returns true once the caller has dropped this future.
+pub async fn run_cancellable<T: Send + 'static>(
+    work: impl FnOnce(&dyn Fn() -> bool) -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    let (sender, _caller) = tokio::sync::oneshot::channel::<()>();
+    run_blocking(move || work(&|| sender.is_closed())).await
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};

@@ -77,6 +77,12 @@ pub struct ClusterProbe {
     pub counted: BTreeMap<Ordinal, i64>,
     /// What the files of members take on disk, and what of that is live, bytes, by slot. As `counted`.
     pub disks: BTreeMap<Ordinal, (i64, i64)>,
+    /// A member reports that the store has no room for new objects. Quota protection raises no alarm then.
+    pub is_full: bool,
+    /// The members that report a failure to free disk space. As `counted`.
+    pub failed_reclaims: Vec<Ordinal>,
+    /// A member is still defragmenting. As `counted`.
+    pub is_defragmenting: bool,
     /// Why members did not answer, or not for a quorum, by slot.
     pub failures: BTreeMap<Ordinal, String>,
 }
@@ -174,8 +180,17 @@ impl Members {
             let committed = |slot: Ordinal| Some((0, survey.answers.get(&slot)?.raft_index));
             survey.positions = ends.into_iter().filter_map(|(slot, end)| Some((slot, end.or_else(|| committed(slot))?))).collect();
         }
-        if (space || !survey.alarms.is_empty()) && survey.members.is_some() {
+        // No member reports a full store below 95% of the quota.
+        let is_near_quota =
+            survey.answers.values().any(|status| status.db_size_quota > 0 && status.db_size >= status.db_size_quota / 100 * 95);
+        if (space || is_near_quota || !survey.alarms.is_empty()) && survey.members.is_some() {
             let told = join_all(known.map(|target| async move { (target.slot, Space::of(target.ip).await) })).await;
+            // Releases up to 0.2.0 lack the metric.
+            let is_at_quota =
+                |slot| survey.answers.get(slot).is_some_and(|status| (1..=status.db_size).contains(&status.db_size_quota));
+            survey.is_full = told.iter().any(|(slot, space)| space.is_full.unwrap_or_else(|| is_at_quota(slot)));
+            survey.failed_reclaims = told.iter().filter(|(_, space)| space.is_reclaim_failing).map(|(slot, _)| *slot).collect();
+            survey.is_defragmenting = told.iter().any(|(_, space)| space.is_defragmenting);
             survey.compacted = told.iter().filter_map(|(_, space)| space.compacted).max();
             survey.counted = told.iter().filter_map(|(slot, space)| Some((*slot, space.counted?))).collect();
             survey.disks = told.iter().filter_map(|(slot, space)| Some((*slot, space.disk?))).collect();
@@ -352,6 +367,9 @@ struct Space {
     counted: Option<i64>,
     /// What the files take, and what of that is live.
     disk: Option<(i64, i64)>,
+    is_full: Option<bool>,
+    is_reclaim_failing: bool,
+    is_defragmenting: bool,
 }
 
 impl Space {
@@ -364,6 +382,9 @@ impl Space {
         Self {
             compacted: whole("etcd_debugging_mvcc_compact_revision"),
             counted: whole("quorate_quota_usage_bytes"),
+            is_full: whole("quorate_store_full").map(|value| value > 0),
+            is_reclaim_failing: whole("quorate_reclaim_failing") == Some(1),
+            is_defragmenting: whole("etcd_disk_defrag_inflight") == Some(1),
             disk: whole("quorate_db_disk_bytes").zip(whole("quorate_db_disk_live_bytes")),
         }
     }
@@ -435,7 +456,8 @@ mod tests {
     #[test]
     fn space_of_a_member() {
         let older = "etcd_debugging_mvcc_compact_revision 5\netcd_mvcc_db_total_size_in_bytes 900\nquorate_quota_usage_bytes 700\n";
-        assert_eq!(Space::read(older), Space { compacted: Some(5), counted: Some(700), disk: None });
+        assert_eq!(Space::read(older), Space { compacted: Some(5), counted: Some(700), ..Space::default() });
+        assert_eq!(Space::read("quorate_store_full 1\n").is_full, Some(true));
         let page = format!("{older}quorate_db_disk_bytes 90\nquorate_db_disk_live_bytes 40\n");
         assert_eq!(Space::read(&page).disk, Some((90, 40)));
         assert_eq!(Space::read(""), Space::default());

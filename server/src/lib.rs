@@ -5,16 +5,13 @@
 pub use quorate_core::{auth, bolt, engine, env, lease, mvcc, node, queue, snapshot, state, types, wal, watch};
 
 pub mod api;
-pub mod compactor;
 pub mod config;
 pub mod discovery;
 pub mod gateway;
 pub mod membership;
 pub mod net;
-pub mod nospace_alarm;
 pub mod peer;
 pub mod proxy;
-pub mod quota_protection;
 #[cfg(test)]
 mod reference_tests;
 pub mod space;

@@ -149,15 +149,8 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     let node = member.node.handle();
     let mut upkeep = JoinSet::new();
     upkeep.spawn(version_monitor::run(node.clone(), sockets.dial.clone(), member.version, config.downgrade_check_interval));
-    upkeep.spawn(crate::compactor::run(node.clone(), config.auto_compaction));
-    upkeep.spawn(crate::nospace_alarm::run(node.clone(), config.quota_bytes, config.quota_protection));
-    upkeep.spawn(crate::quota_protection::run(
-        node.clone(),
-        config.quota_bytes,
-        config.quota_protection,
-        space.blocked_writes.clone(),
-    ));
-    upkeep.spawn(crate::space::run(space, node.store().clone(), config.prefix_quota_file.clone(), config.quota_protection));
+    upkeep.spawn(crate::space::upkeep::run(node.clone(), space.clone(), config.quota_bytes, config.auto_compaction));
+    upkeep.spawn(crate::space::run(space, node.store().clone(), config.prefix_quota_file.clone()));
     upkeep.spawn(leader_priority::run(node.clone(), config.leader_priority, config.leader_priority_file.clone()));
     tracing::info!("ready to serve client requests");
     notify_ready();

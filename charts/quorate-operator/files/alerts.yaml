@@ -83,6 +83,20 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota"
           description: At the quota, the cluster rejects writes that add data. Delete keys and compact, or raise spec.config.quotaBackendBytes.
+      - alert: QuorateStoreFull
+        expr: max by (namespace, job) (quorate_store_full) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.job }} is at its quota and rejects new objects"
+          description: Delete objects that are not needed, or raise spec.config.quotaBackendBytes.
+      - alert: QuorateReclaimFailing
+        expr: quorate_reclaim_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} cannot free the disk space of compacted history"
+          description: The member's status page gives the reason. If its volume is nearly full, enlarge the volume.
       - alert: QuorateQuotaExhaustion
         expr: min by (namespace, job, resource) (quorate_quota_exhaustion_seconds) < 6 * 3600
         for: 5m

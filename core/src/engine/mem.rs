@@ -1,7 +1,7 @@
 //! The in-memory twin of the durable rows, for tests and simulation: same order, same atomicity, and a `crash` that forgets what
 //! was not flushed.
 
-use super::{Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned};
+use super::{Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -114,19 +114,6 @@ impl Cursor for MemCursor {
     }
 }
 
-struct PinnedMem([Rows; 4]);
-
-impl Pinned for PinnedMem {
-    fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.0[family as usize].get(key).cloned())
-    }
-
-    fn cursor<'a>(&'a self, family: ColumnFamilyId, lower: &[u8]) -> Result<Box<dyn Cursor + 'a>, EngineError> {
-        let range = self.0[family as usize].range::<[u8], _>((Bound::Included(lower), Bound::Unbounded));
-        Ok(Box::new(MemCursor { rows: range.map(|(k, v)| (k.clone(), v.clone())).collect(), at: 0 }))
-    }
-}
-
 /// A handle on rows that outlive it, as a folder on disk outlives the process that opened it.
 impl Engine for Arc<MemEngine> {
     fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
@@ -163,12 +150,12 @@ impl Engine for Arc<MemEngine> {
         self.as_ref().sizes()
     }
 
-    fn pinned(&self, work: &mut dyn FnMut(&dyn Pinned)) {
-        self.as_ref().pinned(work);
+    fn view(&self) -> Arc<dyn Engine> {
+        self.as_ref().view()
     }
 
-    fn pin(&self) -> Option<Box<dyn Pinned + Send + Sync>> {
-        self.as_ref().pin()
+    fn is_in_memory(&self) -> bool {
+        true
     }
 }
 
@@ -223,13 +210,12 @@ impl Engine for MemEngine {
         Ok(())
     }
 
-    fn pinned(&self, work: &mut dyn FnMut(&dyn Pinned)) {
-        let families = self.inner.read().families.clone();
-        work(&PinnedMem(families));
+    fn view(&self) -> Arc<dyn Engine> {
+        Arc::new(Self { inner: RwLock::new(Inner { families: self.inner.read().families.clone(), ..Inner::default() }) })
     }
 
-    fn pin(&self) -> Option<Box<dyn Pinned + Send + Sync>> {
-        Some(Box::new(PinnedMem(self.inner.read().families.clone())))
+    fn is_in_memory(&self) -> bool {
+        true
     }
 
     fn sizes(&self) -> EngineSizes {

@@ -5,6 +5,7 @@
 //! a prefix of what was written, all families together. Row bytes are made in `kind`, nowhere else; `FORMAT.md` draws them.
 
 mod mem;
+mod reclaim_plan;
 mod rocks;
 mod rocksdb_errors;
 mod rocksdb_manifest;
@@ -16,6 +17,7 @@ pub use rocks::{RocksEngine, RocksOptions};
 
 use bytes::Bytes;
 use std::borrow::Cow;
+use std::sync::Arc;
 
 /// A family of rows with its own order and tuning.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
@@ -62,6 +64,9 @@ pub enum EngineError {
     /// The data are of a newer program than this one. They are sound: that program must go on with them.
     #[error("{0}")]
     Newer(String),
+    /// The view from [`Engine::view`] can no longer be read.
+    #[error("the read was stopped, because the disk is nearly full and the read kept compacted history on it")]
+    ViewExpired,
 }
 
 /// Rows to write at once.
@@ -120,11 +125,24 @@ pub trait Cursor {
     fn seek(&mut self, key: &[u8]) -> Result<(), EngineError>;
 }
 
-/// The rows as they were at one moment.
-pub trait Pinned {
-    fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
-    /// A cursor at the first row at or after `lower`.
-    fn cursor<'a>(&'a self, family: ColumnFamilyId, lower: &[u8]) -> Result<Box<dyn Cursor + 'a>, EngineError>;
+/// The garbage that [`Engine::reclaim_step`] may work on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReclaimScope {
+    /// All garbage that is worth a rewrite.
+    All,
+    /// Only garbage above its limit.
+    Excess,
+}
+
+/// The result of [`Engine::reclaim_step`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReclaimStep {
+    /// Another step may follow at once.
+    Progress { freed_bytes: u64 },
+    /// There may be work later, even if no more rows are deleted.
+    Postponed,
+    /// There is no work until more rows are deleted.
+    Idle,
 }
 
 /// What the files of the rows take.
@@ -175,13 +193,24 @@ pub trait Engine: Send + Sync + 'static {
     /// Makes everything written so far durable.
     fn flush(&self) -> Result<(), EngineError>;
     fn sizes(&self) -> EngineSizes;
-    /// Calls `work` with the rows as they are now; nothing that is written meanwhile shows there.
-    fn pinned(&self, work: &mut dyn FnMut(&dyn Pinned));
-    /// The rows as they are now, for as long as the value lives, where holding them needs no thread.
-    fn pin(&self) -> Option<Box<dyn Pinned + Send + Sync>> {
-        None
+    /// Returns a read-only view of the rows as they are now. The view expires if it keeps deleted
+    /// rows on a nearly full disk.
+    fn view(&self) -> Arc<dyn Engine>;
+    /// Returns true if this is a view that has expired.
+    fn is_expired(&self) -> bool {
+        false
     }
-    /// Gives the space of deleted rows back, which may take long and hinders nobody. Nothing to do where they take none.
+    /// Returns true if no read waits for a disk.
+    fn is_in_memory(&self) -> bool {
+        false
+    }
+    /// Records the keys and sizes of rows of `log` that were just deleted.
+    fn record_garbage(&self, _rows: &[(Bytes, u64)]) {}
+    /// Rewrites or measures about one file, to free the space of deleted rows. Only the writer may call this.
+    fn reclaim_step(&self, _scope: ReclaimScope) -> Result<ReclaimStep, EngineError> {
+        Ok(ReclaimStep::Idle)
+    }
+    /// Frees the space of all deleted rows that no view keeps. May take long, and may run on any thread.
     fn reclaim(&self) -> Result<(), EngineError> {
         Ok(())
     }

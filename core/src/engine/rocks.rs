@@ -1,20 +1,23 @@
 //! The durable rows in RocksDB: its own write-ahead log is off (raft's log is the only one), flushes are atomic over all families,
 //! so that what is on disk is always a prefix of the batches written.
 
+mod reclaim;
+mod view;
+
 use super::rocksdb_errors::{fail, fail_io};
 use super::rocksdb_manifest::{self, ManifestPreview};
 use super::sorted_file::{SortedFile, Staging};
-use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned, SortedRows};
+use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, ReclaimScope, ReclaimStep, SortedRows};
 use crate::env::{failpoint, scheduling};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions,
-    CompactionDecision, DB, DBCompressionType, DBRawIteratorWithThreadMode, FlushOptions, Options, ReadOptions, WriteBatch,
-    WriteOptions,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactionDecision, DB, DBCompressionType,
+    DBRawIteratorWithThreadMode, FlushOptions, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 use std::path::{Path, PathBuf};
-use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 
 /// Budgets, in bytes, all scaled by the caller from the memory limit.
 #[derive(Clone, Copy, Debug)]
@@ -48,15 +51,39 @@ fn least_file() -> usize {
     failpoint::delta_bytes().map_or(BATCH, |delta| BATCH.min(delta as usize / 64))
 }
 
-/// Rows in a RocksDB folder.
+/// Rows in a RocksDB folder, or a view of them.
 pub struct RocksEngine {
-    db: DB,
+    db: Arc<Database>,
     options: RocksOptions,
     cache: Cache,
     staging: Option<Staging>,
+    /// Set in a view.
+    pin: Option<Arc<view::Pin>>,
+}
+
+/// The open database, which an engine shares with its views.
+struct Database {
+    rocks: DB,
+    views: view::Views,
+    reclaimer: Mutex<reclaim::Reclaimer>,
     // After the database: a folder is removed only when it is closed.
     folder: Folder,
-    _view: Option<ManifestPreview>,
+    _preview: Option<ManifestPreview>,
+}
+
+impl Database {
+    fn new(rocks: DB, dir: &Path, _preview: Option<ManifestPreview>) -> Arc<Self> {
+        let folder = Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) };
+        Arc::new(Self { rocks, views: view::Views::default(), reclaimer: Mutex::default(), folder, _preview })
+    }
+}
+
+impl std::ops::Deref for Database {
+    type Target = DB;
+
+    fn deref(&self) -> &DB {
+        &self.rocks
+    }
 }
 
 /// The folder, removed with its owner once it is retired.
@@ -101,12 +128,24 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
     opts.set_level_compaction_dynamic_level_bytes(true);
     opts.set_paranoid_checks(true);
     opts.set_compression_options(WINDOW_BITS, LZ4_LEVEL, 0, 0);
+    // These two bound the extra disk space of a compaction.
+    opts.set_max_bytes_for_level_base(64 << 20);
+    opts.set_max_compaction_bytes(128 << 20);
     match family {
         ColumnFamilyId::Log => {
             table.set_block_size(16 << 10);
             opts.set_compression_type(DBCompressionType::Lz4);
             opts.set_bottommost_compression_type(DBCompressionType::Lz4);
-            opts.set_target_file_size_base(128 << 20);
+            // A tombstone file then covers about one file of values. `reclaim` adapts the sizes to
+            // the store, and enables compactions.
+            let file_bytes = super::reclaim_plan::target_file_bytes(0);
+            opts.set_target_file_size_base(file_bytes);
+            opts.set_max_compaction_bytes(file_bytes);
+            opts.set_max_bytes_for_level_base(file_bytes);
+            opts.set_disable_auto_compactions(true);
+            // This turns off RocksDB's search for trivial moves out of level 0 (11.8.1, `TryPickL0TrivialMove`).
+            // If such a move is impossible after all, RocksDB writes one tombstone file that spans all files below.
+            opts.set_compression_per_level(&[DBCompressionType::Lz4; 7]);
         }
         ColumnFamilyId::Latest => {
             table.set_block_size(8 << 10);
@@ -126,9 +165,6 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
         ColumnFamilyId::Sys => {
             table.set_block_size(4 << 10);
         }
-    }
-    if family == ColumnFamilyId::Log {
-        opts.add_compact_on_deletion_collector_factory(4096, 2048, 0.5);
     }
     if writer == Writer::Database {
         // The one place where RocksDB's threads call us. With a filter it would rewrite every file once a month.
@@ -274,14 +310,9 @@ impl RocksEngine {
             }
         }
         let db = DB::open_cf_descriptors(&db, dir, families).map_err(fail)?;
-        Ok(Self {
-            db,
-            options: o,
-            cache,
-            staging: Staging::open(dir),
-            folder: Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) },
-            _view: None,
-        })
+        let engine = Self { db: Database::new(db, dir, None), options: o, cache, staging: Staging::open(dir), pin: None };
+        engine.start_compactions();
+        Ok(engine)
     }
 
     /// Opens the folder to read it: nothing can be written, and another process may have it open.
@@ -289,19 +320,18 @@ impl RocksEngine {
     /// # Errors
     /// `Corrupt` when it is damaged or no folder of rows.
     pub fn open_read_only(dir: &Path, o: RocksOptions) -> Result<Self, EngineError> {
-        let (db, _view) = read_only(dir, o)?;
-        Ok(Self {
-            db,
-            options: o,
-            cache: Cache::new_lru_cache(0),
-            staging: None,
-            folder: Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) },
-            _view,
-        })
+        let (db, preview) = read_only(dir, o)?;
+        Ok(Self { db: Database::new(db, dir, preview), options: o, cache: Cache::new_lru_cache(0), staging: None, pin: None })
     }
 
     fn cf(&self, family: ColumnFamilyId) -> &ColumnFamily {
         self.db.cf_handle(family.name()).expect("every family was opened")
+    }
+
+    /// Sets the snapshot of a view in `read`. The caller must keep the result for as long as it uses `read`.
+    fn use_snapshot(&self, read: &mut ReadOptions) -> Result<Option<Arc<view::OwnedSnapshot>>, EngineError> {
+        let snapshot = self.pin.as_ref().map(|pin| pin.snapshot()).transpose()?;
+        Ok(snapshot.inspect(|snapshot| read.set_snapshot(snapshot.borrow_dependent())))
     }
 
     fn cursor_with<'a>(
@@ -316,9 +346,10 @@ impl RocksEngine {
             // RocksDB asserts lower <= upper; an interval turned round is an empty one.
             read.set_iterate_upper_bound(upper.max(lower));
         }
+        let _snapshot = self.use_snapshot(&mut read)?;
         let mut it = self.db.raw_iterator_cf_opt(self.cf(family), read);
         it.seek(lower);
-        let cursor = RocksCursor { it };
+        let cursor = RocksCursor { it, pin: self.pin.as_deref(), _snapshot };
         cursor.check()?;
         Ok(Box::new(cursor))
     }
@@ -330,10 +361,13 @@ impl RocksEngine {
 
 struct RocksCursor<'a> {
     it: DBRawIteratorWithThreadMode<'a, DB>,
+    pin: Option<&'a view::Pin>,
+    _snapshot: Option<Arc<view::OwnedSnapshot>>,
 }
 
 impl RocksCursor<'_> {
     fn check(&self) -> Result<(), EngineError> {
+        self.pin.map_or(Ok(()), view::Pin::check)?;
         self.it.status().map_err(fail)
     }
 }
@@ -355,39 +389,18 @@ impl Cursor for RocksCursor<'_> {
     }
 }
 
-struct PinnedRocks<'a> {
-    base: &'a RocksEngine,
-    snapshot: rocksdb::Snapshot<'a>,
-}
-
 /// Rows that RocksDB looks up together. It holds all of them in memory, however large they are.
 const AT_ONCE: usize = 8;
 
 /// Bytes read ahead of a long walk.
 const READ_AHEAD: usize = 2 << 20;
 
-impl Pinned for PinnedRocks<'_> {
-    fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.snapshot.get_cf(self.base.cf(family), key).map_err(fail)?.map(Bytes::from))
-    }
-
-    fn cursor<'a>(&'a self, family: ColumnFamilyId, lower: &[u8]) -> Result<Box<dyn Cursor + 'a>, EngineError> {
-        let mut read = ReadOptions::default();
-        // A walk over everything must not push out what clients read.
-        read.fill_cache(false);
-        read.set_readahead_size(READ_AHEAD);
-        let mut it = self.snapshot.raw_iterator_cf_opt(self.base.cf(family), read);
-        it.seek(lower);
-        let cursor = RocksCursor { it };
-        cursor.check()?;
-        Ok(Box::new(cursor))
-    }
-}
-
 impl Engine for RocksEngine {
     fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         scheduling::give_way_between_rows();
-        let found = self.db.get_pinned_cf(self.cf(family), key).map_err(fail)?;
+        let mut read = ReadOptions::default();
+        let _snapshot = self.use_snapshot(&mut read)?;
+        let found = self.db.get_pinned_cf_opt(self.cf(family), key, &read).map_err(fail)?;
         Ok(found.map(|v| Bytes::copy_from_slice(&v)))
     }
 
@@ -401,9 +414,11 @@ impl Engine for RocksEngine {
         let mut order: Vec<usize> = (0..keys.len()).collect();
         order.sort_unstable_by_key(|place| &keys[*place]);
         let (mut rows, mut bytes) = (vec![None; keys.len()], 0);
+        let mut read = ReadOptions::default();
+        let _snapshot = self.use_snapshot(&mut read)?;
         for places in order.chunks(AT_ONCE) {
             scheduling::give_way();
-            let found = self.db.batched_multi_get_cf(self.cf(family), places.iter().map(|place| &keys[*place]), true);
+            let found = self.db.batched_multi_get_cf_opt(self.cf(family), places.iter().map(|place| &keys[*place]), true, &read);
             for (place, row) in places.iter().zip(found) {
                 let Some(row) = row.map_err(fail)? else { continue };
                 bytes += row.len();
@@ -433,6 +448,9 @@ impl Engine for RocksEngine {
     ) -> Result<Box<dyn Cursor + 'a>, EngineError> {
         let mut read = ReadOptions::default();
         read.fill_cache(false);
+        if self.pin.is_some() && upper.is_none() {
+            read.set_readahead_size(READ_AHEAD);
+        }
         self.cursor_with(read, family, lower, upper)
     }
 
@@ -481,24 +499,28 @@ impl Engine for RocksEngine {
         families.into_iter().try_for_each(|family| self.db.flush_cf_opt(family, &opts)).map_err(fail)
     }
 
-    fn pinned(&self, work: &mut dyn FnMut(&dyn Pinned)) {
-        work(&PinnedRocks { base: self, snapshot: self.db.snapshot() });
+    fn view(&self) -> Arc<dyn Engine> {
+        Arc::new(self.open_view())
+    }
+
+    fn is_expired(&self) -> bool {
+        self.pin.as_ref().is_some_and(|pin| pin.check().is_err())
     }
 
     fn retire(&self) {
-        self.folder.retired.store(true, Ordering::Release);
+        self.db.folder.retired.store(true, Ordering::Release);
+    }
+
+    fn record_garbage(&self, rows: &[(Bytes, u64)]) {
+        self.record_deletions(rows);
+    }
+
+    fn reclaim_step(&self, scope: ReclaimScope) -> Result<ReclaimStep, EngineError> {
+        self.take_reclaim_step(scope)
     }
 
     fn reclaim(&self) -> Result<(), EngineError> {
-        let mut options = CompactOptions::default();
-        // Its own compactions go on beside this one.
-        options.set_exclusive_manual_compaction(false);
-        // Because of the filter, files above the last level are rewritten rather than moved. It removes nothing, so the last level may stay.
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::Skip);
-        for family in ColumnFamilyId::ALL {
-            self.db.compact_range_cf_opt(self.cf(family), None::<&[u8]>, None::<&[u8]>, &options);
-        }
-        Ok(())
+        self.reclaim_all()
     }
 
     fn sizes(&self) -> EngineSizes {
@@ -618,11 +640,11 @@ mod tests {
         batch.delete(ColumnFamilyId::Latest, key(5));
         batch.put(ColumnFamilyId::Latest, key(6), vec![2]);
         base.write(batch).unwrap();
-        base.pinned(&mut |before| {
-            write(3, 3).unwrap();
-            let seen = |n| before.get(ColumnFamilyId::Latest, &key(n)).unwrap().map(|value| value[0]);
-            assert_eq!([3, 4, 5, 6].map(seen), [Some(1), Some(1), None, Some(2)]);
-        });
+        let before = base.view();
+        write(3, 3).unwrap();
+        let seen = |n| before.get(ColumnFamilyId::Latest, &key(n)).unwrap().map(|value| value[0]);
+        assert_eq!([3, 4, 5, 6].map(seen), [Some(1), Some(1), None, Some(2)]);
+        drop(before);
         assert_eq!([3, 4, 5, 6].map(|n| round(&base, n)), [Some(3), Some(1), None, Some(3)]);
         for number in 1..100 {
             let _ = std::os::unix::fs::symlink("/dev/full", folder.join(format!("{number:06}.sst")));

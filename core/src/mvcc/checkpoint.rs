@@ -4,11 +4,11 @@
 //! before the `hist` row that remembers what it replaced, and a flush may cut in between any two batches. Whatever prefix survives
 //! a crash, replaying from the durable applied position reads around the newer rows and writes the same bytes again.
 
+use super::StoreVersion;
+use super::corrupt;
 use super::interval_counts::IntervalCounts;
 use super::memtable::{Memtable, Row};
 use super::old_versions::OldVersions;
-use super::corrupt;
-use super::{StoreVersion, row_usage};
 use crate::engine::schema::latest::Latest;
 use crate::engine::schema::{hist, log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
@@ -142,12 +142,13 @@ impl StoreVersion {
     }
 
     /// Deletes durable rows of the history and keeps the usage in step, in one batch.
-    pub(super) fn forget(&self, mut batch: Batch, freed: &[(bool, usize)]) -> Result<(), EngineError> {
-        let bytes: i64 = freed.iter().map(|(tombstone, kv)| row_usage(*tombstone, *kv)).sum();
+    pub(super) fn forget(&self, mut batch: Batch, freed: &[(Bytes, u64)]) -> Result<(), EngineError> {
+        let bytes: i64 = freed.iter().map(|(_, bytes)| *bytes as i64).sum();
         let usage = self.base_usage.load(Ordering::Relaxed) - bytes;
         batch.put(ColumnFamilyId::Sys, sys::single(sys::USAGE), Bytes::copy_from_slice(&usage.to_be_bytes()));
         self.base.write(batch)?;
         self.base_usage.store(usage, Ordering::Relaxed);
+        self.base.record_garbage(freed);
         failpoint::visit(Failpoint::Sweep);
         self.stats.compacted_rows.fetch_add(freed.len() as u64, Ordering::Relaxed);
         Ok(())

@@ -31,6 +31,11 @@ impl CompactionScan {
     }
 }
 
+/// Returns the key of a row of `log`, and the size that the quota counts for the row.
+fn freed_row(key: &Bytes, kv: &[u8]) -> (Bytes, u64) {
+    (key.clone(), (key.len() + kv.len()) as u64)
+}
+
 impl StoreVersion {
     /// Marks history below `rev` as gone. The deterministic half: readers refuse from here on.
     pub fn compact(&self, rev: i64) -> Result<(), ReadError> {
@@ -107,6 +112,7 @@ impl StoreVersion {
             self.keep_hash(target, self.swept_revision())?;
         }
         // Before the first row goes, and once its hash is kept: whoever walks looks here afterwards.
+        self.give_views_to_readers(target);
         self.read_holds.raise_floor(target);
         self.sweeping.fetch_max(target, Ordering::SeqCst);
         let mut batch = Batch::default();
@@ -128,7 +134,7 @@ impl StoreVersion {
             if old.next.main <= target || (old.tombstone && old.rev.main < target) {
                 let row = log::key(old.rev, old.tombstone);
                 if let Some(kv) = self.base.get(ColumnFamilyId::Log, &row)? {
-                    freed.push((old.tombstone, kv.len()));
+                    freed.push(freed_row(&row, &kv));
                     if old.tombstone {
                         deletions.insert(row.clone());
                     }
@@ -141,7 +147,7 @@ impl StoreVersion {
                     && !deletions.contains(&next)
                     && let Some(kv) = self.base.get(ColumnFamilyId::Log, &next)?
                 {
-                    freed.push((true, kv.len()));
+                    freed.push(freed_row(&next, &kv));
                     deletions.insert(next.clone());
                     batch.delete(ColumnFamilyId::Log, next);
                 }
@@ -175,7 +181,7 @@ impl StoreVersion {
         target: i64,
         deletions: &HashSet<Bytes>,
         batch: &mut Batch,
-        freed: &mut Vec<(bool, usize)>,
+        freed: &mut Vec<(Bytes, u64)>,
     ) -> Result<bool, EngineError> {
         let Some(row) = self.base.get(ColumnFamilyId::Latest, user_key)? else {
             return Ok(true);
@@ -193,7 +199,7 @@ impl StoreVersion {
         if !deletions.contains(&row)
             && let Some(kv) = self.base.get(ColumnFamilyId::Log, &row)?
         {
-            freed.push((true, kv.len()));
+            freed.push(freed_row(&row, &kv));
             batch.delete(ColumnFamilyId::Log, row);
         }
         batch.delete(ColumnFamilyId::Latest, Bytes::copy_from_slice(user_key));

@@ -32,21 +32,10 @@ const KEPT_HASHES: usize = 10;
 const KEPT_HASH_BYTES: u64 = 256 << 20;
 
 impl StoreVersion {
-    /// Hashes the history up to `rev`; 0 means the newest revision.
-    pub fn hash_kv(&self, rev: i64) -> Result<HashKv, ReadError> {
-        let marks = || (self.compact_revision(), self.sweeping.load(Ordering::SeqCst));
-        loop {
-            let (compacted, sweeping) = marks();
-            let answer = self.hash_kv_at(rev, compacted, sweeping);
-            // A compaction's sweep may have taken rows from under the walk: what that came to is neither a hash nor an error.
-            if marks() == (compacted, sweeping) {
-                return answer;
-            }
-        }
-    }
-
-    /// `sweeping` is the revision up to which rows may be missing.
-    fn hash_kv_at(&self, rev: i64, compacted: i64, sweeping: i64) -> Result<HashKv, ReadError> {
+    /// Hashes the history up to `rev`; 0 means the newest revision. Must be called on a view.
+    pub(super) fn hash_kv(&self, rev: i64, is_cancelled: &dyn Fn() -> bool) -> Result<HashKv, ReadError> {
+        // Rows up to `sweeping` may be missing.
+        let (compacted, sweeping) = (self.compact_revision(), self.sweeping.load(Ordering::SeqCst));
         let current = self.revision();
         if rev > current {
             return Err(ReadError::FutureRevision);
@@ -66,20 +55,8 @@ impl StoreVersion {
         let upto = if rev == 0 { current } else { rev };
         // Between a compaction and its sweep: the hash that the sweep will leave behind.
         let compacted = if rev == compacted && self.is_hashed_by_sweeps() { compacted.min(sweeping) } else { compacted };
-        let hash = self.hash_rows(upto, compacted)?;
+        let hash = self.hash_rows(upto, compacted, is_cancelled)?;
         Ok(HashKv { hash, hash_revision: upto, compact_revision: compacted, current_revision: current })
-    }
-
-    /// Hashes the history up to `revision` as it was when `compacted` was the compaction mark, from the rows and not from memory of an
-    /// earlier hash; `None` when the mark has moved on.
-    pub(super) fn hash_at(&self, revision: i64, compacted: i64) -> Result<Option<u32>, ReadError> {
-        let moved = || self.compact_revision() != compacted;
-        if moved() {
-            return Ok(None);
-        }
-        let hash = self.hash_rows(revision, compacted);
-        // What a sweep took from under the walk is no error.
-        if moved() { Ok(None) } else { hash.map(Some) }
     }
 
     /// The newest hash that a compaction left behind.
@@ -97,7 +74,7 @@ impl StoreVersion {
         if !self.is_hashed_by_sweeps() {
             return Ok(());
         }
-        let hash = match self.hash_rows(target, swept) {
+        let hash = match self.hash_rows(target, swept, &|| false) {
             Ok(hash) => hash,
             // The next life sweeps again, and hashes again what is there.
             Err(_) if self.is_closing() => return Ok(()),
@@ -112,11 +89,14 @@ impl StoreVersion {
         Ok(())
     }
 
-    pub(super) fn hash_rows(&self, upto: i64, compacted: i64) -> Result<u32, ReadError> {
+    pub(super) fn hash_rows(&self, upto: i64, compacted: i64, is_cancelled: &dyn Fn() -> bool) -> Result<u32, ReadError> {
         let mut crc = crc32c::crc32c(b"key");
         // With no key alive at the hashed revision etcd leaves nothing out, so what counts is what the compaction kept.
         let kept_at = if self.any_live(upto)? { upto } else { compacted };
         self.each_row(i64::MIN, upto, |rev, tombstone, kv| {
+            if is_cancelled() {
+                return Err(ReadError::Io("the hash was cancelled".into()));
+            }
             if rev.main <= compacted && !self.counts_below(rev, tombstone, kv, kept_at)? {
                 return Ok(());
             }
@@ -213,7 +193,6 @@ impl StoreVersion {
 #[cfg(test)]
 mod tests {
     use crate::engine::{Engine, MemEngine};
-    use crate::mvcc::hooked_engine::{At, Hooked};
     use crate::mvcc::{FlushPolicy, ReadError, Store};
     use std::sync::Arc;
 
@@ -236,34 +215,32 @@ mod tests {
         store.checkpoint(true).unwrap();
     }
 
-    /// A hash whose walk a whole compaction overtakes is begun again: it never tells of a history that there was at no time.
     #[test]
-    fn a_sweep_under_a_hash() {
+    fn hash_reads_each_row_once_although_every_row_meets_a_compaction() {
         for rev in [0, 7, 4] {
-            let base = Arc::<Hooked>::default();
-            let store = Arc::new(Store::open(Arc::new(base.clone()), POLICY).unwrap());
-            // Larger than the slices the walk goes by.
-            for key in ["a", "b", "a", "b", "a", "b"] {
-                let mut write = store.write();
-                write.put(key.as_bytes(), &vec![7; 700 << 10], 0).unwrap();
-                write.finish();
-            }
+            let store = store(&Arc::default());
+            put(&store, &["a", "b", "a", "b"]);
             save(&store);
-            let sweeping = store.clone();
-            base.before(At::LogCursor, 2, move || {
-                sweeping.compact(6).unwrap();
-                save(&sweeping);
-                let mut sweep = sweeping.next_sweep().unwrap();
-                while !sweeping.sweep(&mut sweep, 100).unwrap() {}
-            });
-            let overtaken = store.hash_kv(rev);
-            assert!(base.is_done(), "the walk takes several cursors");
-            assert_eq!(overtaken, store.hash_kv(rev));
-            match rev {
-                4 => assert_eq!(overtaken, Err(ReadError::Compacted)),
-                _ => assert_eq!(overtaken.unwrap().compact_revision, 6),
-            }
+            put(&store, &["a", "b"]);
+            let (expected, rows) = (store.hash_kv(rev).unwrap(), std::cell::Cell::new(0));
+            let compact = || {
+                put(&store, &["a", "b"]);
+                store.compact(store.revision()).unwrap();
+                save(&store);
+                let mut sweep = store.next_sweep().unwrap();
+                while !store.sweep(&mut sweep, 100).unwrap() {}
+                rows.replace(rows.get() + 1) > 100
+            };
+            assert_eq!(store.hash_kv_until(rev, &compact), Ok(expected));
+            assert_eq!(rows.get(), expected.hash_revision - 1);
         }
+    }
+
+    #[test]
+    fn cancelled_hash_stops() {
+        let store = store(&Arc::default());
+        put(&store, &["a"]);
+        assert!(matches!(store.hash_kv_until(0, &|| true), Err(ReadError::Io(_))));
     }
 
     /// What compactions left behind is told of when later ones have been by; other compacted revisions are refused.

@@ -100,7 +100,6 @@ mod tests {
     use crate::mvcc::{FlushPolicy, Store};
     use crate::types::{KeyRange, Revision};
     use std::sync::Arc;
-    use std::time::Instant;
 
     /// However it is cut and wherever the rows live, the pages together are the history; what a sweep may have reached is not given.
     #[test]
@@ -138,7 +137,7 @@ mod tests {
         }
         store.compact(12).unwrap();
         assert!(store.history(Revision::new(12, 0), i64::MAX, 1).unwrap().is_some());
-        assert!(store.may_sweep_to(12, Instant::now()));
+        assert!(store.try_begin_sweep(12, std::time::Duration::ZERO));
         assert!(store.history(Revision::new(12, 0), i64::MAX, 1).unwrap().is_none());
         assert!(store.history(Revision::new(13, 0), i64::MAX, 1).unwrap().is_some());
     }

@@ -1,6 +1,6 @@
 //! Rows in memory for tests that look at how they are read, and have something happen in the middle of that.
 
-use crate::engine::{Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, MemEngine, Pinned};
+use crate::engine::{Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, MemEngine};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl Engine for Arc<Hooked> {
         self.rows.sizes()
     }
 
-    fn pinned(&self, work: &mut dyn FnMut(&dyn Pinned)) {
-        self.rows.pinned(work);
+    fn view(&self) -> Arc<dyn Engine> {
+        self.rows.view()
     }
 }

@@ -60,7 +60,7 @@ const ROW_COST: usize = 184;
 /// Where a chain of rows ends.
 const NONE: u32 = u32::MAX;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Memtable {
     /// The keys in order, each with its place in `newest`.
     keys: SortedKeys,

@@ -6,9 +6,9 @@
 //! that was cut short leaves such rows), so the durable rows too are read as of R, through `hist`.
 //!
 //! [`store`] is the front that stays when a snapshot puts other durable rows in place. [`history`] gives the rows of the log as they are,
-//! [`gc_hold`] keeps them from being swept while somebody copies them, [`meta_changes`] tells what changed beside them, [`replay`] puts
+//! [`meta_changes`] tells what changed beside them, [`replay`] puts
 //! copied rows back, [`import`] takes up those of another store. [`kv_cache`] caches point reads.
-//! [`read_hold`] delays sweeps for responses in transit. [`thresholds`] select the code paths.
+//! [`read_hold`] delays sweeps for responses in transit and for backups, and [`view`] serves long reads. [`thresholds`] select the code paths.
 //! [`interval_counts`] spares counts most of their walk, [`counts`] carries them from page to page.
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
 //! durable rows; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
@@ -18,7 +18,6 @@ mod compact;
 mod counts;
 pub mod encode;
 mod events;
-mod gc_hold;
 mod hash;
 mod history;
 #[cfg(test)]
@@ -43,6 +42,7 @@ mod stored_pairs;
 mod survey;
 mod thresholds;
 mod versions;
+mod view;
 mod write;
 
 pub use compact::CompactionScan;
@@ -57,6 +57,7 @@ pub use store::Store;
 pub use stored_pairs::{Keep, StoredPairs, repeated_len};
 pub use survey::{Survey, SurveyedRow};
 pub use thresholds::Thresholds;
+pub use view::RevisionReader;
 pub use write::{Attachment, WriteTxn};
 
 use crate::engine::schema::sys;
@@ -93,6 +94,7 @@ impl From<EngineError> for ReadError {
     fn from(e: EngineError) -> Self {
         match e {
             EngineError::Corrupt(text) => ReadError::Corrupt(text),
+            EngineError::ViewExpired => ReadError::Compacted,
             EngineError::Io(text) | EngineError::NoSpace(text) | EngineError::Locked(text) | EngineError::Newer(text) => {
                 ReadError::Io(text)
             }
@@ -209,6 +211,7 @@ pub(crate) struct StoreVersion {
     policy: FlushPolicy,
     thresholds: Thresholds,
     read_holds: Arc<ReadHolds>,
+    readers: view::Readers,
     /// The newest revision. Raised only when all of its rows exist.
     published: AtomicI64,
     opened_at: i64,
@@ -283,21 +286,46 @@ impl StoreVersion {
         };
         let layers = Memtables { active: Memtable::default(), counts: Arc::new(counts), frozen: Vec::new(), dropped: 0 };
         Ok(Self {
-            base,
             layers: RwLock::new(layers),
-            policy,
-            thresholds,
             read_holds: ReadHolds::new(compacted, thresholds.holds),
             published: AtomicI64::new(revision),
             opened_at: revision,
             compacted: AtomicI64::new(compacted),
             swept: Mutex::new(swept),
-            swept_notify: tokio::sync::Notify::new(),
             part_swept: AtomicBool::new(compacted > swept),
             // Whoever opened these rows in place of others may have walked the others at an earlier revision.
             sweeping: AtomicI64::new(compacted),
             base_usage: AtomicI64::new(usage),
             base_live: AtomicI64::new(live),
+            ..Self::empty(base, policy, thresholds, stats, selections)
+        })
+    }
+
+    /// Returns the state of a fresh store, without reading `base`.
+    fn empty(
+        base: Arc<dyn Engine>,
+        policy: FlushPolicy,
+        thresholds: Thresholds,
+        stats: Arc<Stats>,
+        selections: Arc<selection::SelectionLimit>,
+    ) -> Self {
+        let counts = Arc::new(IntervalCounts::of_rows(true, 1));
+        Self {
+            base,
+            layers: RwLock::new(Memtables { active: Memtable::default(), counts, frozen: Vec::new(), dropped: 0 }),
+            policy,
+            thresholds,
+            read_holds: ReadHolds::new(-1, thresholds.holds),
+            readers: view::Readers::default(),
+            published: AtomicI64::new(1),
+            opened_at: 1,
+            compacted: AtomicI64::new(-1),
+            swept: Mutex::new(-1),
+            swept_notify: tokio::sync::Notify::new(),
+            part_swept: AtomicBool::new(false),
+            sweeping: AtomicI64::new(-1),
+            base_usage: AtomicI64::new(0),
+            base_live: AtomicI64::new(0),
             frozen_changed: Condvar::new(),
             selections,
             frozen_gate: Mutex::default(),
@@ -306,7 +334,7 @@ impl StoreVersion {
             hashes: Mutex::default(),
             stats,
             retired: AtomicBool::new(false),
-        })
+        }
     }
 
     /// The newest published revision; 1 in a fresh store.

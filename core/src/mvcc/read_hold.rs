@@ -1,16 +1,19 @@
-//! Delays the compaction sweep for responses and watch events that are still in transit.
+//! Delays the compaction sweep for responses and watch events in transit, and for backup agents.
 //!
 //! A compaction rejects new reads below its revision at once, but a reader that started earlier may
 //! still need those rows. Such a reader takes a [`ReadHold`], and a sweep does not start while a
 //! hold below its target exists. [`HoldLimits`] and the quota bound the delay, so a stalled client
 //! cannot fill the store or keep it full.
 //!
+//! A backup agent's hold has a name, and outlives the agent's connection. It counts until it has
+//! not moved for [`MAX_WAIT`] or for [`MAX_WRITTEN_BYTES`]. An agent whose hold expired finds a gap.
+//!
 //! Invariant: no sweep removes a row that is visible at `floor` or later. `floor` rises before a
 //! sweep removes its first row, under the lock that also grants holds.
 
 use crate::env::paths::{self, Path};
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +21,11 @@ use std::time::Duration;
 /// How long a physical compaction waits for readers before it responds without the sweep.
 const MAX_COMPACT_RESPONSE_DELAY: Duration = Duration::from_secs(2);
 
-/// How long a sweep waits when less than 10% of the quota is free. Shorter than
+const MAX_WAIT: Duration = Duration::from_secs(600);
+const MAX_WRITTEN_BYTES: u64 = 512 << 20;
+const MAX_BACKUPS: usize = 16;
+
+/// How long a sweep waits when at most 5% of the quota is free. Shorter than
 /// [`MAX_COMPACT_RESPONSE_DELAY`], so that a physical compaction of a full store frees its space.
 const MAX_WAIT_WHEN_FULL: Duration = Duration::from_secs(1);
 
@@ -33,9 +40,7 @@ pub struct HoldLimits {
 }
 
 impl HoldLimits {
-    /// `max_wait` and `max_written_bytes` equal the limits for backup agents in [`super::gc_hold`].
-    pub const DEFAULT: Self =
-        Self { max_idle: Duration::from_secs(60), max_wait: super::gc_hold::PATIENCE, max_written_bytes: super::gc_hold::BYTES };
+    pub const DEFAULT: Self = Self { max_idle: Duration::from_secs(60), max_wait: MAX_WAIT, max_written_bytes: MAX_WRITTEN_BYTES };
 }
 
 /// The holds on one set of durable rows.
@@ -49,12 +54,28 @@ struct State {
     /// The revision and serial number of each hold. Holds below `floor` have expired.
     holds: BTreeSet<(i64, u64)>,
     next_serial: u64,
+    backups: BTreeMap<String, BackupHold>,
     /// The lowest revision of an unexpired hold that made progress since the sweep last checked.
     lowest_progress: i64,
     wait: Option<Wait>,
 }
 
-/// A sweep that waits for readers.
+#[derive(Clone, Copy)]
+struct BackupHold {
+    /// The agent has stored the history up to this revision.
+    revision: i64,
+    /// The time and the quota usage when the hold last moved.
+    moved_at: Duration,
+    usage: u64,
+}
+
+impl BackupHold {
+    fn is_active(&self, usage: u64, now: Duration) -> bool {
+        now.saturating_sub(self.moved_at) < MAX_WAIT && usage.saturating_sub(self.usage) < MAX_WRITTEN_BYTES
+    }
+}
+
+/// A sweep that waits for readers or backups.
 struct Wait {
     started_at: Duration,
     progressed_at: Duration,
@@ -76,7 +97,14 @@ struct Registration {
 impl ReadHolds {
     /// Creates the holds for rows that may have been swept up to revision `floor`.
     pub fn new(floor: i64, limits: HoldLimits) -> Arc<Self> {
-        let state = State { floor, holds: BTreeSet::new(), next_serial: 0, lowest_progress: i64::MAX, wait: None };
+        let state = State {
+            floor,
+            holds: BTreeSet::new(),
+            next_serial: 0,
+            backups: BTreeMap::new(),
+            lowest_progress: i64::MAX,
+            wait: None,
+        };
         Arc::new(Self { limits, state: Mutex::new(state) })
     }
 
@@ -89,10 +117,35 @@ impl ReadHolds {
         ReadHold(Arc::new(Registration { holds: self.clone(), revision, serial }))
     }
 
+    /// Sets or moves the hold of the backup agent `name`, which needs the history after `revision`.
+    /// Returns false if part of that history may be gone, or if there are too many agents.
+    pub(super) fn hold_for_backup(&self, name: &str, revision: i64, usage: u64, now: Duration) -> bool {
+        let mut state = self.state.lock();
+        state.backups.retain(|_, hold| hold.is_active(usage, now));
+        let is_granted = revision >= state.floor && (state.backups.len() < MAX_BACKUPS || state.backups.contains_key(name));
+        if is_granted {
+            state.backups.insert(name.to_owned(), BackupHold { revision, moved_at: now, usage });
+        }
+        is_granted
+    }
+
+    /// Takes over the backup holds of the rows that a snapshot replaces.
+    pub(super) fn inherit_backups(&self, replaced: &Self) {
+        let backups = replaced.state.lock().backups.clone();
+        self.state.lock().backups = backups;
+    }
+
+    /// Returns the revision up to which sweeps may have begun.
+    pub(super) fn floor(&self) -> i64 {
+        self.state.lock().floor
+    }
+
     /// Records that the history below `floor` may be gone.
     pub(super) fn raise_floor(&self, floor: i64) {
         let mut state = self.state.lock();
-        state.floor = state.floor.max(floor);
+        if floor > state.floor {
+            (state.floor, state.wait) = (floor, None);
+        }
     }
 
     /// Returns whether a sweep to `target` may run, and if so expires all holds below `target`.
@@ -103,7 +156,11 @@ impl ReadHolds {
             return true;
         }
         let has_progressed = std::mem::replace(&mut state.lowest_progress, i64::MAX) < target;
-        if state.holds.range((state.floor, 0)..(target, 0)).next().is_some() {
+        let has_reader = state.holds.range((state.floor, 0)..(target, 0)).next().is_some();
+        // A hold below the floor has already lost rows, so waiting for it would protect nothing.
+        let has_backup =
+            state.backups.values().any(|hold| (state.floor..target).contains(&hold.revision) && hold.is_active(usage, now));
+        if has_reader || has_backup {
             let wait = state.wait.get_or_insert_with(|| {
                 paths::hit(Path::SweepWaitedForReader);
                 Wait { started_at: now, progressed_at: now, checked_at: now, usage_at_start: usage }
@@ -112,19 +169,19 @@ impl ReadHolds {
             if has_progressed {
                 wait.progressed_at = now;
             }
-            let is_full = quota.saturating_sub(usage) < quota / 10;
-            let max_wait = if is_full { MAX_WAIT_WHEN_FULL.min(self.limits.max_wait) } else { self.limits.max_wait };
+            let waited = now.saturating_sub(wait.started_at);
+            let is_full = quota.saturating_sub(usage) <= quota / 20;
             let max_growth = self.limits.max_written_bytes.min(quota.saturating_sub(wait.usage_at_start) / 2);
-            if now.saturating_sub(wait.progressed_at) < self.limits.max_idle
-                && now.saturating_sub(wait.started_at) < max_wait
-                && usage.saturating_sub(wait.usage_at_start) <= max_growth
-            {
+            let is_within_reader_limits = now.saturating_sub(wait.progressed_at) < self.limits.max_idle
+                && waited < self.limits.max_wait
+                && usage.saturating_sub(wait.usage_at_start) <= max_growth;
+            if (has_backup || is_within_reader_limits) && !(is_full && waited >= MAX_WAIT_WHEN_FULL) {
                 return false;
             }
             paths::hit(Path::ReadHoldExpired);
             tracing::warn!(
                 compact_revision = target,
-                "the compaction no longer waits for slow clients; their unfinished responses and lagging watches may fail"
+                "the compaction no longer waits for slow clients; their unfinished responses, lagging watches and incremental backups may fail"
             );
         }
         (state.floor, state.wait) = (target, None);
@@ -229,6 +286,39 @@ mod tests {
         let holds = ReadHolds::new(-1, LIMITS);
         let _hold = holds.hold(10);
         assert_eq!([600, 800, 801].map(|usage| holds.try_begin_sweep(20, usage, 1000, seconds(0))), [false, false, true]);
+    }
+
+    #[test]
+    fn sweep_waits_for_a_backup_until_it_moves_or_expires() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        let may_sweep = |target, usage, now| holds.try_begin_sweep(target, usage, NO_QUOTA, seconds(now));
+        assert!(holds.hold_for_backup("agent", 10, 0, seconds(0)) && may_sweep(10, 0, 0) && !may_sweep(11, 0, 0));
+        assert!(holds.hold_for_backup("agent", 12, 0, seconds(0)) && may_sweep(11, 0, 0));
+        assert!(!may_sweep(13, MAX_WRITTEN_BYTES - 1, 0) && may_sweep(13, MAX_WRITTEN_BYTES, 0));
+        assert!(holds.hold_for_backup("agent", 13, 0, seconds(0)) && !may_sweep(20, 0, 0) && !may_sweep(20, 0, 599));
+        assert!(may_sweep(20, 0, 600));
+    }
+
+    #[test]
+    fn expired_backup_hold_delays_no_later_sweep() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        assert!(holds.hold_for_backup("agent", 10, 0, seconds(0)));
+        assert_eq!(
+            [(949, 0), (949, 5), (950, 5)].map(|(usage, now)| holds.try_begin_sweep(20, usage, 1000, seconds(now))),
+            [false, false, true]
+        );
+        assert!(holds.try_begin_sweep(30, 0, 1000, seconds(5)));
+    }
+
+    #[test]
+    fn backup_holds_are_limited_in_number_and_to_the_unswept_history() {
+        let holds = ReadHolds::new(5, LIMITS);
+        let hold = |name: &str, revision, now| holds.hold_for_backup(name, revision, 0, seconds(now));
+        assert!(!hold("late", 4, 0) && hold("late", 5, 0));
+        assert!((1..MAX_BACKUPS).all(|n| hold(&n.to_string(), 9, 0)));
+        assert!(!hold("one more", 9, 0) && hold("late", 9, 0) && hold("one more", 9, 600));
+        holds.raise_floor(30);
+        assert!(!hold("late", 29, 600));
     }
 
     #[test]

@@ -13,7 +13,7 @@ const BLOCK: usize = if cfg!(test) { 4 } else { 256 };
 /// A block, and an index in it up to its length.
 type Position = (usize, usize);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct SortedKeys {
     bytes: Vec<u8>,
     /// Where each key is among the bytes, by place.

@@ -4,18 +4,18 @@
 //! Both are states of the same history, the newer one further along.
 
 use super::compact::CompactionScan;
-use super::gc_hold::GcHolds;
 use super::meta_changes::{MetaChangeCursor, MetaChangeLog};
 use super::{
-    Caches, EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, ReadHold, Sizes, Stats,
-    StoreVersion, Thresholds, VersionRef, WriteTxn,
+    Caches, EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, ReadHold, RevisionReader,
+    Sizes, Stats, StoreVersion, Thresholds, VersionRef, WriteTxn,
 };
 use crate::engine::schema::sys;
-use crate::engine::{Engine, EngineError};
+use crate::engine::{Engine, EngineError, ReclaimScope, ReclaimStep};
 use crate::env::scheduling;
 use crate::types::{KeyRange, Revision};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quorate_proto::RawKv;
 use quorate_proto::entry;
 use std::collections::BTreeMap;
@@ -23,17 +23,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+/// How long a failed defragmentation is reported, unless another one starts. Nothing retries it.
+const DEFRAGMENT_ERROR_LIFETIME: Duration = Duration::from_secs(600);
+
 /// The store of revisions.
 pub struct Store {
     rows: ArcSwap<StoreVersion>,
     policy: FlushPolicy,
     thresholds: Thresholds,
     quota: AtomicU64,
-    holds: GcHolds,
     journal: Arc<MetaChangeLog>,
     pub stats: Arc<Stats>,
     /// 0: idle. 1: a reclaim is running. 2: another one follows it. The thread that leaves 0 starts the worker.
     reclaims: AtomicU8,
+    /// Why the latest reclaim step failed, and when and why the latest defragmentation did.
+    reclaim_error: Mutex<Option<String>>,
+    defragment_error: Mutex<Option<(Instant, String)>>,
     closing: AtomicBool,
 }
 
@@ -45,29 +50,46 @@ impl Store {
 
     /// Opens the store like [`Store::open`], with other thresholds than the defaults.
     pub fn open_with(base: Arc<dyn Engine>, policy: FlushPolicy, thresholds: Thresholds) -> Result<Self, EngineError> {
-        let stats = Arc::<Stats>::default();
-        let rows = StoreVersion::open(base, policy, thresholds, stats.clone(), Arc::default())?;
-        // A sweep of an earlier life may have ended half way.
-        let holds = GcHolds::new(rows.compact_revision());
-        Ok(Self {
+        Ok(Self::over(StoreVersion::open(base, policy, thresholds, Arc::default(), Arc::default())?))
+    }
+
+    fn over(rows: StoreVersion) -> Self {
+        Self {
+            policy: rows.policy,
+            thresholds: rows.thresholds,
+            stats: rows.stats.clone(),
             rows: ArcSwap::from_pointee(rows),
-            policy,
-            thresholds,
             quota: AtomicU64::new(u64::MAX),
-            holds,
             journal: Arc::default(),
-            stats,
             reclaims: AtomicU8::new(0),
+            reclaim_error: Mutex::default(),
+            defragment_error: Mutex::default(),
             closing: AtomicBool::new(false),
-        })
+        }
+    }
+
+    /// Returns a read-only store that stays as this one is now; see [`super::view`].
+    #[must_use]
+    pub fn view(&self) -> Self {
+        Self::over(self.rows.load().view(i64::MAX))
+    }
+
+    /// Returns a reader of `revision`, or of the newest revision if `revision` is 0 or negative.
+    pub fn reader_at(&self, revision: i64) -> Result<Arc<RevisionReader>, ReadError> {
+        RevisionReader::open(&self.rows.load(), revision)
+    }
+
+    pub(super) fn rows(&self) -> Arc<StoreVersion> {
+        self.rows.load_full()
     }
 
     /// Puts other durable rows in place of all there is, memory included. Only the thread that writes the durable rows may call
     /// this, while the machine stands still. The old rows' files go when their last reader is done.
     pub fn replace(&self, base: Arc<dyn Engine>) -> Result<(), EngineError> {
         let selections = self.rows.load().selections.clone();
-        let new = StoreVersion::open(base, self.policy, self.thresholds, self.stats.clone(), selections)?;
-        self.holds.swept(new.compact_revision());
+        let mut new = StoreVersion::open(base, self.policy, self.thresholds, self.stats.clone(), selections)?;
+        new.inherit_readers(&self.rows.load());
+        new.read_holds.inherit_backups(&self.rows.load().read_holds);
         self.rows.swap(Arc::new(new)).retire();
         if self.is_closing() {
             self.rows.load().close();
@@ -88,6 +110,7 @@ impl Store {
     /// Frees the disk space of deleted rows on another thread, after the sweep of the latest compaction.
     /// Calls `done` with the duration of each pass. A call during a pass queues another one.
     pub fn begin_reclaim(self: &Arc<Self>, done: impl Fn(Duration) + Send + 'static) {
+        *self.defragment_error.lock() = None;
         if self.reclaims.fetch_update(Ordering::AcqRel, Ordering::Acquire, |count| Some(2.min(count + 1))) != Ok(0) {
             return;
         }
@@ -102,9 +125,10 @@ impl Store {
                 if store.is_closing() {
                     return;
                 }
-                match store.base().reclaim() {
-                    Ok(()) => done(began.elapsed()),
-                    Err(error) => tracing::warn!(%error, "cannot free the space of deleted rows"),
+                let result = store.base().reclaim();
+                store.record_defragment(result.as_ref().err());
+                if result.is_ok() {
+                    done(began.elapsed());
                 }
                 if store.reclaims.fetch_sub(1, Ordering::AcqRel) == 1 {
                     return;
@@ -112,9 +136,43 @@ impl Store {
             }
         };
         if let Err(error) = std::thread::Builder::new().name("reclaim".into()).spawn(work) {
+            self.record_defragment(Some(&EngineError::Io(format!("cannot start a thread: {error}"))));
             self.reclaims.store(0, Ordering::Release);
-            tracing::warn!(%error, "cannot free the space of deleted rows: cannot start a thread");
         }
+    }
+
+    /// Takes one step of [`Engine::reclaim_step`]. A failure counts as `Postponed`, and shows in [`Store::reclaim_error`].
+    pub(crate) fn reclaim_step(&self, scope: ReclaimScope) -> ReclaimStep {
+        let result = self.base().reclaim_step(scope);
+        // Only a step that has freed space, or has found nothing left to free, ends a failure.
+        if !matches!(result, Ok(ReclaimStep::Postponed | ReclaimStep::Progress { freed_bytes: 0 })) {
+            self.record_reclaim(result.as_ref().err());
+        }
+        result.unwrap_or(ReclaimStep::Postponed)
+    }
+
+    fn record_reclaim(&self, error: Option<&EngineError>) {
+        match (std::mem::replace(&mut *self.reclaim_error.lock(), error.map(ToString::to_string)), error) {
+            (None, Some(error)) => tracing::error!(%error, "cannot free the disk space of compacted history"),
+            (Some(_), None) => tracing::info!("freeing disk space works again"),
+            _ => {}
+        }
+    }
+
+    fn record_defragment(&self, error: Option<&EngineError>) {
+        error.inspect(|error| tracing::error!(%error, "cannot defragment the database"));
+        *self.defragment_error.lock() = error.map(|error| (Instant::now(), error.to_string()));
+    }
+
+    /// Returns why the latest pass of [`Store::begin_reclaim`] failed, if that was recently.
+    pub fn defragment_error(&self) -> Option<String> {
+        self.defragment_error.lock().clone().filter(|(at, _)| at.elapsed() < DEFRAGMENT_ERROR_LIFETIME).map(|(_, error)| error)
+    }
+
+    /// Returns why the disk space of deleted rows could not be freed, in the background or on request.
+    pub fn reclaim_error(&self) -> Option<String> {
+        let error = self.reclaim_error.lock().clone();
+        error.or_else(|| self.defragment_error())
     }
 
     /// Free space is being given back.
@@ -163,7 +221,7 @@ impl Store {
 
     /// What HashKV says at a revision of a store that was compacted at another, if this one has the whole history. For tests.
     pub fn hash_as_if(&self, rev: i64, compacted: i64) -> Result<u32, ReadError> {
-        self.rows.load().hash_rows(rev, compacted)
+        self.rows.load().hash_rows(rev, compacted, &|| false)
     }
 
     /// Keys that are alive at the newest revision.
@@ -232,12 +290,26 @@ impl Store {
 
     /// Hashes the history up to `rev`; 0 means the newest revision.
     pub fn hash_kv(&self, rev: i64) -> Result<HashKv, ReadError> {
-        self.rows.load_full().hash_kv(rev)
+        self.hash_kv_until(rev, &|| false)
     }
 
-    /// Hashes the history up to `revision` as it was when `compacted` was the compaction mark; `None` when the mark has moved on.
+    /// Works like [`Store::hash_kv`], but fails as soon as `is_cancelled` returns true.
+    pub fn hash_kv_until(&self, rev: i64, is_cancelled: &dyn Fn() -> bool) -> Result<HashKv, ReadError> {
+        let view = self.rows.load().view(i64::MAX);
+        view.hash_kv(rev, &|| self.is_closing() || is_cancelled())
+    }
+
+    /// Hashes the history up to `revision` as it was when `compacted` was the compaction mark; `None` if the mark had
+    /// already moved on, or if the view expires.
     pub(crate) fn hash_at(&self, revision: i64, compacted: i64) -> Result<Option<u32>, ReadError> {
-        self.rows.load_full().hash_at(revision, compacted)
+        let view = self.rows.load().view(i64::MAX);
+        if view.compact_revision() != compacted {
+            return Ok(None);
+        }
+        match view.hash_rows(revision, compacted, &|| self.is_closing()) {
+            Err(ReadError::Compacted) => Ok(None),
+            hash => hash.map(Some),
+        }
     }
 
     /// The newest hash that a compaction left behind.
@@ -262,9 +334,10 @@ impl Store {
 
     /// Rows of the history from `from` on, up to main revision `to`, as they are kept. `None` when a sweep may have removed some.
     pub fn history(&self, from: Revision, to: i64, max_bytes: usize) -> Result<Option<History>, ReadError> {
-        let history = self.rows.load_full().history(from, to, max_bytes)?;
+        let rows = self.rows.load_full();
+        let history = rows.history(from, to, max_bytes)?;
         // Looked at after the rows were read: a sweep says where it goes before it begins.
-        Ok(Some(history).filter(|_| self.holds.begun() < from.main))
+        Ok(Some(history).filter(|_| rows.read_holds.floor() < from.main))
     }
 
     /// As [`Store::history`], whatever a sweep removed.
@@ -307,18 +380,15 @@ impl Store {
 
     /// Keeps the rows after `revision` from being swept, for a while; called again with the same name it moves on. False when a sweep
     /// may have removed some already, or when too many names are held for.
-    pub fn hold(&self, name: &str, revision: i64, now: Instant) -> bool {
-        self.holds.hold(name, revision, self.quota_usage(), now)
+    /// `now` is the member's monotonic time.
+    pub fn hold_for_backup(&self, name: &str, revision: i64, now: Duration) -> bool {
+        let rows = self.rows.load();
+        rows.read_holds.hold_for_backup(name, revision, rows.quota_usage(), now)
     }
 
-    /// Lets sweeps up to `revision` start despite any [`Store::hold`]. An owner that is behind finds a gap.
-    pub fn release_holds(&self, revision: i64) {
-        self.holds.swept(revision);
-    }
-
-    /// True when a sweep up to `target` may go on; from then on it counts as begun.
-    pub(crate) fn may_sweep_to(&self, target: i64, now: Instant) -> bool {
-        self.holds.may_sweep_to(target, self.quota_usage(), now)
+    /// Lets sweeps up to `revision` start despite any hold.
+    pub fn expire_holds(&self, revision: i64) {
+        self.rows.load().read_holds.raise_floor(revision);
     }
 
     /// Sets the quota in bytes. Sweeps stop waiting for readers before the usage reaches it.
@@ -331,7 +401,7 @@ impl Store {
         self.rows.load().selections.max_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Returns false while a sweep to `target` must wait for responses and watchers in transit.
+    /// Returns false while a sweep to `target` must wait for responses, watchers or backups.
     /// Otherwise expires their holds and returns true. `now` is the member's monotonic time.
     pub(crate) fn try_begin_sweep(&self, target: i64, now: Duration) -> bool {
         self.rows.load().try_begin_sweep(target, self.quota.load(Ordering::Relaxed), now)
@@ -353,7 +423,7 @@ impl Store {
         rows.replayed(revision);
         if compacted > 0 {
             rows.begin_at(compacted);
-            self.holds.swept(compacted);
+            rows.read_holds.raise_floor(compacted);
         }
     }
 

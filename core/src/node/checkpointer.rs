@@ -1,10 +1,11 @@
-//! The checkpointer: the one thread that writes the durable rows. Checkpoints come first, sweeps run in slices between them.
+//! The checkpointer: the one thread that writes the durable rows. Checkpoints come first, and sweeps run in slices between them.
+//! The space of swept rows is reclaimed in the remaining time, or before a checkpoint if there is too much garbage.
 
 use super::handle::Inner;
 use super::inbox::{ApplyTask, CheckpointTask, LoopEvent, SnapshotConsumer};
 use super::observer::NodeObserver;
 use crate::engine::schema::log;
-use crate::engine::{ColumnFamilyId, Engine, EngineError};
+use crate::engine::{ColumnFamilyId, Engine, EngineError, ReclaimScope, ReclaimStep};
 use crate::env::abort;
 use crate::env::clock::Clock;
 use crate::env::mutation::{self, Mutation};
@@ -54,12 +55,18 @@ pub(super) struct Checkpointer {
     slice_due: bool,
     /// The mark moved again meanwhile.
     sweep_again: bool,
+    /// When the next reclaim step is due.
+    reclaim_at: Option<Instant>,
 }
 
 /// Why a snapshot is not given out yet.
 const REPLAYS: &str = "this member is still replaying its log after a crash: try again later, or ask another member";
 /// Pause before a sweep that waits for a backup or a reader checks again.
 const HELD_PAUSE: Duration = Duration::from_millis(50);
+/// Pause after a reclaim step that failed or waits for a view.
+const RECLAIM_PAUSE: Duration = Duration::from_secs(2);
+/// After this long, a checkpoint waits for no further reclaim step.
+const MAX_RECLAIM_DELAY: Duration = Duration::from_secs(1);
 /// Pause before a full disk is tried again.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
 /// Free bytes, beside those a checkpoint takes, at which a disk is no longer full.
@@ -97,6 +104,7 @@ impl Checkpointer {
             sweep_begun: None,
             slice_due: false,
             sweep_again: false,
+            reclaim_at: Some(Instant::now()),
         };
         // An earlier life may have ended between a compaction and the end of its sweep.
         checkpointer.read_mark();
@@ -142,9 +150,7 @@ impl Checkpointer {
     /// True when a slice of a sweep may be done: the sweep looks at durable rows alone, so those up to its target must be there, and
     /// so must the mark, or a crash would leave a member that lacks rows and does not know it.
     pub fn may_sweep(&self) -> bool {
-        self.ready_target().is_some_and(|target| {
-            self.store.try_begin_sweep(target, self.time.now()) && self.store.may_sweep_to(target, Instant::now())
-        })
+        self.ready_target().is_some_and(|target| self.store.try_begin_sweep(target, self.time.now()))
     }
 
     /// Where a sweep goes whose rows and mark are durable.
@@ -177,12 +183,14 @@ impl Checkpointer {
             return Some(Some(task));
         }
         while !self.may_sweep() {
-            if self.ready_target().is_none() {
+            // A backup or a reader may hold the sweep back. Neither signals when it is done.
+            let check_at = self.ready_target().map(|_| Instant::now() + HELD_PAUSE);
+            let Some(deadline) = check_at.into_iter().chain(self.reclaim_at).min() else {
                 return self.tasks.recv().ok().map(Some);
-            }
-            // A backup or a reader holds the sweep back. Neither signals when it is done.
-            match self.tasks.recv_timeout(HELD_PAUSE) {
+            };
+            match self.tasks.recv_deadline(deadline) {
                 Ok(task) => return Some(Some(task)),
+                Err(RecvTimeoutError::Timeout) if self.reclaim_at == Some(deadline) => self.reclaim(),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return None,
             }
@@ -257,7 +265,25 @@ impl Checkpointer {
         }
     }
 
+    fn reclaim(&mut self) {
+        self.reclaim_at = match self.store.reclaim_step(ReclaimScope::All) {
+            ReclaimStep::Progress { .. } => Some(Instant::now()),
+            ReclaimStep::Postponed => Some(Instant::now() + RECLAIM_PAUSE),
+            ReclaimStep::Idle => None,
+        };
+    }
+
+    /// Frees as much excess garbage as a checkpoint can add, so that writers cannot outrun the reclaiming.
+    fn reclaim_excess(&self) {
+        let (began, mut freed) = (Instant::now(), 0);
+        while freed < self.store.policy().freeze_bytes as u64 && began.elapsed() < MAX_RECLAIM_DELAY && !self.store.is_closing() {
+            let ReclaimStep::Progress { freed_bytes } = self.store.reclaim_step(ReclaimScope::Excess) else { return };
+            freed += freed_bytes;
+        }
+    }
+
     fn checkpoint(&mut self, position: Option<AppliedPosition>) {
+        self.reclaim_excess();
         let started = Instant::now();
         match self.store.checkpoint_timed(position.is_some(), &mut |took| self.meter.committed(took)) {
             Ok(Some(revision)) => {
@@ -330,6 +356,7 @@ impl Checkpointer {
         self.read_mark();
         // The rows under a sweep are gone; the apply thread asks for a new one.
         (self.sweep, self.sweep_begun, self.sweep_again) = (None, None, false);
+        self.reclaim_at = Some(Instant::now());
         let _ = done.send(());
     }
 
@@ -354,6 +381,7 @@ impl Checkpointer {
         match swept {
             Ok(true) => {
                 self.meter.swept(begun.elapsed());
+                self.reclaim_at = Some(Instant::now());
                 tracing::info!(compact_revision = sweep.target(), took = ?begun.elapsed(), "finished scheduled compaction");
                 if self.sweep_again {
                     self.begin_sweep();

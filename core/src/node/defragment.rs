@@ -21,10 +21,10 @@ pub struct Defragmented {
     pub after: u64,
 }
 
-/// Gives the space of deleted rows back. On a full disk the files stay as they were, and their sizes tell.
+/// Gives the space of deleted rows back. It needs room for the live rows of one file.
 ///
 /// # Errors
-/// As a start on the folder: in use, damaged, foreign, or no member at all.
+/// As a start on the folder: in use, damaged, foreign, or no member at all. Also if a file cannot be rewritten.
 pub fn defragment(settings: &NodeSettings, files: &Arc<dyn Files>) -> Result<Defragmented, StartError> {
     let (identity, _) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
     let paths = Paths::of(settings, "member");

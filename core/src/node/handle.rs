@@ -444,6 +444,11 @@ impl NodeHandle {
         &self.0.store
     }
 
+    /// Calls [`Store::hold_for_backup`] with this member's clock.
+    pub fn hold_for_backup(&self, name: &str, revision: i64) -> bool {
+        self.0.store.hold_for_backup(name, revision, self.0.time.now())
+    }
+
     pub fn shared(&self) -> &Arc<Shared> {
         &self.0.shared
     }

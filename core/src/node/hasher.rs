@@ -1,7 +1,7 @@
 //! Hasher: hashes of the history that the leader asked for, beside the thread that applies.
 //!
 //! In: what a hash is to cover. Out: the hash, into what this member says of its state. One at a time: a request that meets another
-//! one under way is passed over, and so is a hash whose rows were compacted or replaced while it was made; the leader asks again.
+//! one under way is passed over, and so is a hash whose rows were compacted before it began; the leader asks again.
 
 use super::handle::{Inner, NodeHandle};
 use crate::env::in_progress::InProgress;
@@ -46,13 +46,14 @@ impl HashWorker {
 }
 
 impl NodeHandle {
-    /// Hashes the history up to a revision, 0 for the newest, as HashKV does, for another member. Blocks on the disk.
+    /// Hashes the history up to a revision, 0 for the newest, as HashKV does, for another member. Blocks on the disk until
+    /// `is_cancelled` returns true.
     ///
     /// # Errors
     /// When the rows cannot be read.
-    pub fn hash_history(&self, revision: i64) -> Result<HashResponse, String> {
+    pub fn hash_history(&self, revision: i64, is_cancelled: &dyn Fn() -> bool) -> Result<HashResponse, String> {
         let refused = |refusal: HashRefusal| HashResponse { refusal: refusal.into(), ..Default::default() };
-        match self.0.store.hash_kv(revision) {
+        match self.0.store.hash_kv_until(revision, is_cancelled) {
             Ok(h) => Ok(HashResponse {
                 refusal: HashRefusal::None.into(),
                 hash: h.hash,
@@ -71,7 +72,7 @@ fn make(inner: &Inner, index: u64, wanted: HistoryHashRequest) {
     let rebuilt = inner.standing.rebuilt_at();
     match inner.store.hash_at(wanted.revision, wanted.compacted) {
         Ok(Some(hash)) => inner.standing.hashed(index, wanted, hash, rebuilt),
-        Ok(None) => tracing::debug!(index, "the history was compacted while it was hashed"),
+        Ok(None) => tracing::debug!(index, "the history was compacted before it was hashed"),
         Err(_) if inner.store.is_closing() => {}
         Err(e) => tracing::error!(error = %e, "cannot hash the history: cannot read its rows"),
     }

@@ -4,7 +4,7 @@ use super::file::{ALIGN, FRAME_HEAD, HEADER_KIND, ROWS_KIND, TRAILER, TRAILER_KI
 use super::{PinnedSnapshot, ReadCursor, SnapshotError};
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::state::SnapshotHeader;
+use quorate_proto::state::{SnapshotHeader, SnapshotSummary};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -28,8 +28,17 @@ pub struct Export {
 /// # Errors
 /// When the rows cannot be read.
 pub async fn export(view: Arc<PinnedSnapshot>, cluster_id: u64) -> Result<Export, SnapshotError> {
+    export_with(view, cluster_id, None).await
+}
+
+/// Works like [`export`], and puts `summary` into the header.
+pub async fn export_with(
+    view: Arc<PinnedSnapshot>,
+    cluster_id: u64,
+    summary: Option<SnapshotSummary>,
+) -> Result<Export, SnapshotError> {
     let made_by = env!("CARGO_PKG_VERSION").to_string();
-    let header = SnapshotHeader { cluster: cluster_id, applied: Some(view.applied.clone()), made_by }.encode_to_vec();
+    let header = SnapshotHeader { cluster: cluster_id, applied: Some(view.applied.clone()), made_by, summary }.encode_to_vec();
     let mut total = preamble().len() as u64 + FRAME_HEAD + header.len() as u64 + FRAME_HEAD + TRAILER;
     for extent in view.extent(CHUNK).await? {
         total += extent.chunks * (FRAME_HEAD + 1) + extent.bytes;

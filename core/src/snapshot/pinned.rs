@@ -1,18 +1,18 @@
 //! View: the durable rows pinned at one applied position, read in chunks by whoever holds it.
 //!
-//! A thread of its own holds the pin and answers; it ends, and the pin with it, when the last holder lets go. Rows that can be
-//! pinned without a thread are held by the view itself.
+//! A thread of its own reads the disk. It ends when the view is dropped. Rows in memory are read by the caller.
 
 use super::SnapshotError;
 use super::rows::{self, ReadCursor};
 use crate::engine::schema::sys;
-use crate::engine::{ColumnFamilyId, Engine, EngineError, Pinned};
+use crate::engine::{ColumnFamilyId, Engine, EngineError};
 use crate::env::scheduling;
+use crate::mvcc::{FlushPolicy, ReadError, Store};
 use bytes::Bytes;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
 use prost::Message;
-use quorate_proto::state::{Applied, Configuration};
+use quorate_proto::state::{Applied, Configuration, SnapshotSummary};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -40,7 +40,7 @@ pub struct ChunkLimit {
 }
 
 /// Reads whatever it likes of the rows.
-type Walk = Box<dyn FnOnce(&dyn Pinned) + Send>;
+type Walk = Box<dyn FnOnce(&dyn Engine) + Send>;
 
 enum ChunkRequest {
     Chunk { from: ReadCursor, max: usize, answer: oneshot::Sender<Result<Chunk, EngineError>> },
@@ -56,17 +56,11 @@ pub struct PinnedSnapshot {
     pub applied: Applied,
     /// Raft's configuration at that position.
     pub configuration: Configuration,
-    held: PinnedState,
+    rows: Arc<dyn Engine>,
+    /// The thread that reads the rows, unless they are in memory.
+    thread: Option<Sender<ChunkRequest>>,
     /// The furthest place up to which rows were read.
     reached: Mutex<ReadCursor>,
-}
-
-/// Who holds the pin.
-enum PinnedState {
-    /// A thread, which answers.
-    Thread(Sender<ChunkRequest>),
-    /// The view itself.
-    Here(Box<dyn Pinned + Send + Sync>),
 }
 
 impl PinnedSnapshot {
@@ -75,30 +69,40 @@ impl PinnedSnapshot {
     /// # Errors
     /// When the rows hold no position, cannot be read, or the system gives no thread.
     pub fn open(base: Arc<dyn Engine>) -> Result<Arc<Self>, SnapshotError> {
-        if let Some(rows) = base.pin() {
-            let (applied, configuration) = head(rows.as_ref())?;
-            return Ok(Self::of(applied, configuration, PinnedState::Here(rows)));
+        let (rows, mut thread) = (base.view(), None);
+        let (applied, configuration) = head(rows.as_ref())?;
+        if !rows.is_in_memory() {
+            let (rows, (questions, asked)) = (rows.clone(), bounded(QUESTIONS));
+            let body = move || {
+                scheduling::run_as_batch();
+                serve(rows.as_ref(), &asked);
+            };
+            std::thread::Builder::new().name("snapshot-view".into()).spawn(body).map_err(|e| EngineError::Io(e.to_string()))?;
+            thread = Some(questions);
         }
-        let (opened, is_open) = bounded(1);
-        let (questions, asked) = bounded(QUESTIONS);
-        let body = move || {
-            scheduling::run_as_batch();
-            base.pinned(&mut |rows| {
-                let head = head(rows);
-                let failed = head.is_err();
-                if opened.send(head).is_ok() && !failed {
-                    serve(rows, &asked);
-                }
-            });
-        };
-        let thread = std::thread::Builder::new().name("snapshot-view".into()).spawn(body);
-        thread.map_err(|e| EngineError::Io(e.to_string()))?;
-        let (applied, configuration) = is_open.recv().map_err(|_| EngineError::Io("the view's thread ended".into()))??;
-        Ok(Self::of(applied, configuration, PinnedState::Thread(questions)))
+        Ok(Arc::new(Self { id: rand::random::<u64>() | 1, applied, configuration, rows, thread, reached: Mutex::default() }))
     }
 
-    fn of(applied: Applied, configuration: Configuration, held: PinnedState) -> Arc<Self> {
-        Arc::new(Self { id: rand::random::<u64>() | 1, applied, configuration, held, reached: Mutex::default() })
+    /// Returns the HashKV and the number of keys of these rows. Stops when the future is dropped.
+    pub async fn summary(self: &Arc<Self>) -> Result<SnapshotSummary, SnapshotError> {
+        let (rows, (answer, answered)) = (self.rows.clone(), oneshot::channel());
+        self.read(move |_| {
+            let store = Store::open(rows, FlushPolicy { freeze_bytes: 0, has_keeper: false }).map_err(ReadError::from);
+            let summary = store.and_then(|store| {
+                let hash = store.hash_kv_until(0, &|| answer.is_closed())?;
+                Ok(SnapshotSummary { hash: hash.hash, compact_revision: hash.compact_revision, keys: store.live_keys() })
+            });
+            drop(answer.send(summary));
+        })?;
+        answered.await.map_err(|_| gone())?.map_err(|error| match error {
+            ReadError::Compacted => EngineError::ViewExpired.into(),
+            error => SnapshotError::Refused(format!("cannot hash the snapshot: {error}")),
+        })
+    }
+
+    /// Returns true if the rows can no longer be read; see [`Engine::view`].
+    pub fn is_expired(&self) -> bool {
+        self.rows.is_expired()
     }
 
     /// The furthest place up to which anybody has read the rows: it moves while a transfer makes headway, and does not when one begins
@@ -109,9 +113,9 @@ impl PinnedSnapshot {
 
     /// The next rows after a place, about `max` bytes of them, at least one row.
     pub async fn chunk(&self, from: ReadCursor, max: usize) -> Result<Chunk, SnapshotError> {
-        let chunk = match &self.held {
-            PinnedState::Here(rows) => cut(rows.as_ref(), from, max)?,
-            PinnedState::Thread(_) => {
+        let chunk = match &self.thread {
+            None => cut(self.rows.as_ref(), from, max)?,
+            Some(_) => {
                 let (answer, answered) = oneshot::channel();
                 self.ask(ChunkRequest::Chunk { from, max, answer })?;
                 answered.await.map_err(|_| gone())??
@@ -129,8 +133,8 @@ impl PinnedSnapshot {
 
     /// What each family holds, in order, when it is read in chunks of about `max` bytes. Reads everything once.
     pub async fn extent(&self, max: usize) -> Result<Vec<ChunkLimit>, SnapshotError> {
-        if let PinnedState::Here(rows) = &self.held {
-            return Ok(measure(rows.as_ref(), max)?);
+        if self.thread.is_none() {
+            return Ok(measure(self.rows.as_ref(), max, &|| false)?);
         }
         let (answer, answered) = oneshot::channel();
         self.ask(ChunkRequest::Extent { max, answer })?;
@@ -138,23 +142,21 @@ impl PinnedSnapshot {
     }
 
     /// Has a thread that may wait read the rows. They stay pinned until it is done, whoever lets go of the view.
-    pub fn read(self: &Arc<Self>, work: impl FnOnce(&dyn Pinned) + Send + 'static) -> Result<(), SnapshotError> {
-        if let PinnedState::Thread(_) = &self.held {
+    pub fn read(self: &Arc<Self>, work: impl FnOnce(&dyn Engine) + Send + 'static) -> Result<(), SnapshotError> {
+        if self.thread.is_some() {
             return self.ask(ChunkRequest::All(Box::new(work)));
         }
         let view = self.clone();
         let body = move || {
             scheduling::run_as_batch();
-            if let PinnedState::Here(rows) = &view.held {
-                work(rows.as_ref());
-            }
+            work(view.rows.as_ref());
         };
         let thread = std::thread::Builder::new().name("snapshot-view".into()).spawn(body);
         Ok(thread.map(drop).map_err(|e| EngineError::Io(e.to_string()))?)
     }
 
     fn ask(&self, question: ChunkRequest) -> Result<(), SnapshotError> {
-        let PinnedState::Thread(questions) = &self.held else { return Err(gone()) };
+        let Some(questions) = &self.thread else { return Err(gone()) };
         questions.try_send(question).map_err(|_| SnapshotError::Refused("too many readers of one snapshot".into()))
     }
 }
@@ -163,7 +165,7 @@ fn gone() -> SnapshotError {
     SnapshotError::Refused("the view's thread ended".into())
 }
 
-fn head(rows: &dyn Pinned) -> Result<(Applied, Configuration), EngineError> {
+fn head(rows: &dyn Engine) -> Result<(Applied, Configuration), EngineError> {
     let missing = || EngineError::Corrupt("the durable rows hold no applied position".into());
     let applied = rows.get(ColumnFamilyId::Sys, &sys::single(sys::APPLIED))?.ok_or_else(missing)?;
     let applied = Applied::decode(applied).map_err(|e| EngineError::Corrupt(format!("applied position: {e}")))?;
@@ -173,25 +175,28 @@ fn head(rows: &dyn Pinned) -> Result<(Applied, Configuration), EngineError> {
     Ok((applied, configuration))
 }
 
-fn serve(rows: &dyn Pinned, asked: &Receiver<ChunkRequest>) {
+fn serve(rows: &dyn Engine, asked: &Receiver<ChunkRequest>) {
     while let Ok(question) = asked.recv() {
         // Whoever asked may have gone; then nobody misses the answer.
         match question {
             ChunkRequest::Chunk { from, max, answer } => drop(answer.send(cut(rows, from, max))),
-            ChunkRequest::Extent { max, answer } => drop(answer.send(measure(rows, max))),
+            ChunkRequest::Extent { max, answer } => {
+                let extent = measure(rows, max, &|| answer.is_closed());
+                drop(answer.send(extent));
+            }
             ChunkRequest::All(work) => work(rows),
         }
     }
 }
 
-fn cut(rows: &dyn Pinned, mut from: ReadCursor, max: usize) -> Result<Chunk, EngineError> {
+fn cut(rows: &dyn Engine, mut from: ReadCursor, max: usize) -> Result<Chunk, EngineError> {
     while let Some(family) = rows::family(from.family) {
         let mut lower = from.after.to_vec();
         if !lower.is_empty() {
             // The first key after it.
             lower.push(0);
         }
-        let mut cursor = rows.cursor(family, &lower)?;
+        let mut cursor = rows.passing_cursor(family, &lower, None)?;
         let (mut out, mut count, mut last) = (Vec::new(), 0, Bytes::new());
         while let Some((k, v)) = cursor.row() {
             if !out.is_empty() && out.len() + rows::size(k, v) > max {
@@ -213,18 +218,21 @@ fn cut(rows: &dyn Pinned, mut from: ReadCursor, max: usize) -> Result<Chunk, Eng
     Ok(Chunk { family: from.family, rows: Bytes::new(), count: 0, next: None })
 }
 
-fn measure(rows: &dyn Pinned, max: usize) -> Result<Vec<ChunkLimit>, EngineError> {
+fn measure(rows: &dyn Engine, max: usize, is_cancelled: &dyn Fn() -> bool) -> Result<Vec<ChunkLimit>, EngineError> {
     let mut out = Vec::new();
     for family in ColumnFamilyId::ALL {
         let mut extent = ChunkLimit::default();
         let mut open = 0;
-        let mut cursor = rows.cursor(family, &[])?;
+        let mut cursor = rows.passing_cursor(family, &[], None)?;
         while let Some((k, v)) = cursor.row() {
             extent.rows += 1;
             let size = rows::size(k, v);
             extent.bytes += size as u64;
             // The rule by which a chunk is cut.
             if extent.chunks == 0 || open + size > max {
+                if is_cancelled() {
+                    return Err(EngineError::Io("the snapshot was cancelled".into()));
+                }
                 extent.chunks += 1;
                 open = 0;
             }

@@ -87,7 +87,7 @@ async fn copy(client: &Client, store: &Store, object: &str) -> Result<Option<Man
     client.range(pb::RangeRequest { key: vec![0].into(), limit: 1, ..Default::default() }).await?;
     let status = client.status(pb::StatusRequest {}).await?;
     // A member that went meanwhile would be dialled for ever.
-    let open = tokio::time::timeout(READ_ALL, client.snapshot(pb::SnapshotRequest {}));
+    let open = tokio::time::timeout(READ_ALL, client.snapshot_with_summary(pb::SnapshotRequest {}));
     let mut pieces = open.await.map_err(|_| Error::Member(quorate_client::Error::Timeout))??;
     let mut upload = store.create(object, u64::try_from(status.db_size).unwrap_or(0))?;
     let copied = async {
@@ -162,11 +162,18 @@ fn header(head: &[u8]) -> Result<Option<SnapshotHeader>, Error> {
     SnapshotHeader::decode(body).map(Some).map_err(|error| Error::Damaged(format!("its header: {error}")))
 }
 
-/// What a restore must show; none when the revision is compacted already.
+/// Returns what a restore must show. A member that sent no summary is asked for it, and `None` means
+/// that it has compacted the revision already.
 async fn look(client: &Client, header: &SnapshotHeader) -> Result<Option<StoreObservation>, Error> {
     let client = &client.timeout(Some(READ_ALL));
     let applied = header.applied.clone().unwrap_or_default();
     let revision = applied.revision;
+    let observation = |hash, compacted, keys| {
+        Some(StoreObservation { revision, time_ms: applied.time_ms, cluster: header.cluster, hash, compacted, keys })
+    };
+    if let Some(summary) = header.summary {
+        return Ok(observation(summary.hash, summary.compact_revision, i64::try_from(summary.keys).unwrap_or(i64::MAX)));
+    }
     // Of a revision that was compacted at itself a member may remember the hash from before; of the newest it never does.
     let newest = client.hash_kv(pb::HashKvRequest { revision: 0 }).await?;
     let everything = pb::RangeRequest {
@@ -192,14 +199,7 @@ async fn look(client: &Client, header: &SnapshotHeader) -> Result<Option<StoreOb
     if hash.compact_revision < newest.compact_revision {
         return Ok(None);
     }
-    Ok(Some(StoreObservation {
-        revision,
-        time_ms: applied.time_ms,
-        cluster: header.cluster,
-        hash: hash.hash,
-        compacted: hash.compact_revision,
-        keys,
-    }))
+    Ok(observation(hash.hash, hash.compact_revision, keys))
 }
 
 /// What became of superseded objects.

@@ -15,8 +15,14 @@ use crate::types::{Ordinal, Seconds};
 /// What the planner is told.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MaintenancePlan {
-    /// The store refuses writes for want of space.
+    /// The NOSPACE alarm is on.
     pub full: bool,
+    /// The store rejects new objects, with or without the alarm.
+    pub rejects_objects: bool,
+    /// The members that report a failure to free disk space.
+    pub failed_reclaims: Vec<Ordinal>,
+    /// A member is still defragmenting, after it has responded to the request.
+    pub is_defragmenting: bool,
     /// A full store is given room by itself; so many of the newest revisions stay.
     pub heal_keeping: Option<i64>,
     /// When it was last done, or found to be of no use.

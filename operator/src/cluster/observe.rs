@@ -441,6 +441,9 @@ fn upkeep(cluster: &ValidatedCluster, survey: &ClusterProbe, status: &ClusterSta
     let full = spec.quota_exceeded();
     MaintenancePlan {
         full: survey.alarms.iter().any(|alarm| alarm == "NOSPACE"),
+        rejects_objects: survey.is_full,
+        failed_reclaims: survey.failed_reclaims.clone(),
+        is_defragmenting: survey.is_defragmenting,
         heal_keeping: (full.action == QuotaExceededAction::Heal).then_some(full.keep_revisions),
         healed: at(&done.healed_at),
         compacted: survey.compacted,

@@ -44,12 +44,13 @@ struct Glance {
     /// Slots that answer, each with the leader it knows and whether it is up to date.
     answers: Vec<(Ordinal, u64, bool)>,
     alarms: Vec<String>,
+    is_full: bool,
 }
 
 impl Glance {
     fn of(survey: &ClusterProbe) -> Self {
         let answers = survey.answers.iter().map(|(slot, answer)| (*slot, answer.leader, is_up_to_date(answer, survey))).collect();
-        Self { members: survey.members.clone(), answers, alarms: survey.alarms.clone() }
+        Self { members: survey.members.clone(), answers, alarms: survey.alarms.clone(), is_full: survey.is_full }
     }
 }
 

@@ -317,7 +317,7 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
         finding("Ready", false, progressing.reason, progressing.message.clone())
     } else if is(&degraded) {
         finding("Ready", false, degraded.reason, degraded.message.clone())
-    } else if observed.upkeep.full {
+    } else if observed.upkeep.full || observed.upkeep.rejects_objects {
         finding("Ready", false, available.reason, available.message.clone())
     } else if !unready.is_empty() {
         finding("Ready", false, Reason::PodsNotReady, format!("healthy, but not ready: {}", unready.join(", ")))

@@ -7,10 +7,7 @@
 //! Invariants: rows come in order, each once; a message's `revision` never runs ahead of its rows; a gap ends the call with
 //! `OUT_OF_RANGE`, before any row after the gap is sent.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use quorate_proto::backup as pb;
@@ -60,7 +57,7 @@ impl pb::backup_server::Backup for Backup {
                     if request.revision > store.revision() {
                         return Err(Status::out_of_range("the revision is newer than the store's newest"));
                     }
-                    Ok(pb::StoredResponse { held: store.hold(&request.holder, request.revision, Instant::now()) })
+                    Ok(pb::StoredResponse { held: self.0.context.node.hold_for_backup(&request.holder, request.revision) })
                 },
             )
             .await
@@ -90,7 +87,7 @@ async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingS
     if from < 1 || from > newest + 1 {
         return Err(Status::out_of_range(format!("cannot start at revision {from}: the newest is {newest}")));
     }
-    if !ctx.context.store.hold(&request.holder, from - 1, Instant::now()) {
+    if !ctx.context.node.hold_for_backup(&request.holder, from - 1) {
         return Err(gap(from));
     }
     let mut next = Revision::new(from, 0);

@@ -5,7 +5,10 @@
 
 use std::{
     future::Future,
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -55,8 +58,8 @@ pub struct ApiContext {
     versions: ClientVersions,
     /// Who follows what clients ask.
     pub(super) listeners: Listeners,
-    /// A write waited for space in vain, and none has fit the quota since. Further writes do not wait.
-    pub(super) is_full: std::sync::atomic::AtomicBool,
+    /// By priority: a write waited for room in vain, and none was admitted since. Further writes do not wait.
+    pub(super) has_given_up: [AtomicBool; super::write_priority::Priority::COUNT],
 }
 
 /// Whether a learner, which has no vote and may lag, serves the call.
@@ -73,7 +76,7 @@ impl ApiContext {
     pub fn new(context: Context, limits: Limits) -> ApiContext {
         let versions = ClientVersions::new(context.metrics.clone());
         context.store.set_quota(u64::try_from(limits.quota_bytes).unwrap_or(u64::MAX));
-        ApiContext { context, limits, versions, listeners: Listeners::default(), is_full: false.into() }
+        ApiContext { context, limits, versions, listeners: Listeners::default(), has_given_up: Default::default() }
     }
 
     /// Runs a unary method. `learner` looks at the message, since a learner serves some requests of a method and not others.

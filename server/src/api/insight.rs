@@ -54,13 +54,15 @@ impl pb::insight_server::Insight for Insight {
 }
 
 async fn usage(ctx: &ApiContext, request: &pb::UsageRequest, mut out: CountingSender<pb::UsageResponse>) -> Result<(), Status> {
-    let mut survey = ctx.context.store.survey();
+    let view = Arc::new(ctx.look(false, |store| Ok(store.view())).await?);
+    let mut survey = view.survey();
     let mut summary = Summary::new(request);
     let mut told = Instant::now();
     loop {
         let began = Instant::now();
-        let page = move |store: &crate::mvcc::Store| {
-            let more = store.survey_page(&mut survey, PAGE, |row| {
+        let view = view.clone();
+        let page = move |_: &crate::mvcc::Store| {
+            let more = view.survey_page(&mut survey, PAGE, |row| {
                 summary.add(Row { key: &row.key, bytes: row.bytes, alive: row.alive, recent: row.recent });
             })?;
             Ok((more, survey, summary))
@@ -77,6 +79,7 @@ async fn usage(ctx: &ApiContext, request: &pb::UsageRequest, mut out: CountingSe
         }
         tokio::time::sleep(began.elapsed() * PAUSE).await;
     }
+    drop(view);
     let space = ctx.context.space.clone();
     let quotas = ctx.look(false, move |store| {
         space.quotas.catch_up(store);

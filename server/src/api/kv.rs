@@ -20,7 +20,7 @@ use super::{
     decode,
     key_answer::{KeyAnswer, Lists, Stored},
     kv_wire, quota,
-    status::ApiError,
+    status::read_status,
     stream::GeneratorStream,
 };
 use crate::{
@@ -182,8 +182,7 @@ fn range_response(result: RangeResult, header: pb::ResponseHeader) -> pb::RangeR
 
 async fn put(ctx: &ApiContext, caller: Caller, request: pb::PutRequest) -> Answered<pb::PutResponse> {
     let (cost, puts) = (quota::put_cost(&request), || vec![&request]);
-    ctx.check_prefix_quotas(&caller, cost, puts).await?;
-    ctx.check_quota(&caller, cost, puts).await?;
+    let _admitted = ctx.admit_write(&caller, cost, puts).await?;
     match ctx.propose(&caller, entry::command::Op::Put(decode::put(request)?)).await? {
         (ApplyResult::Put { prev, stored: None }, header) => Ok(pb::PutResponse { header: Some(header), prev_kv: prev }.into()),
         (ApplyResult::Put { stored, .. }, header) => {
@@ -216,9 +215,8 @@ pub async fn txn(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> R
 }
 
 async fn txn_with_lists(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> Answered<pb::TxnResponse> {
-    let (cost, puts) = (quota::txn_cost(&request), || super::quota_reserve::puts_of(&request));
-    ctx.check_prefix_quotas(&caller, cost, puts).await?;
-    ctx.check_quota(&caller, cost, puts).await?;
+    let (cost, puts) = (quota::txn_cost(&request), || super::write_priority::puts_of(&request));
+    let _admitted = ctx.admit_write(&caller, cost, puts).await?;
     let txn = decode::txn(request, ctx.limits.max_txn_ops)?;
     if decode::is_read_only(&txn) {
         return read_txn(ctx, caller, txn).await;
@@ -341,7 +339,7 @@ fn sorted_chunk(kvs: Vec<RawKv>, target: entry::SortTarget, keys_only: bool) -> 
 }
 
 /// Streams a range in chunks, in memory bounded by one chunk however large the range is. All chunks are read at the revision the stream began
-/// with; header, `more` and `count` come with the last.
+/// with, even if it is compacted meanwhile; header, `more` and `count` come with the last.
 async fn range_stream(
     ctx: &ApiContext,
     caller: Caller,
@@ -361,11 +359,8 @@ async fn range_stream(
         out.send(pb::RangeStreamResponse { range_response: Some(response) }).await;
         return Ok(());
     }
-    let header_revision = ctx.context.store.revision();
-    let at = if query.revision > 0 { query.revision } else { header_revision };
-    if at > header_revision {
-        return Err(ApiError::FutureRevision.into());
-    }
+    let reader = ctx.context.store.reader_at(query.revision).map_err(read_status)?;
+    let header_revision = if query.revision > 0 { ctx.context.store.revision() } else { reader.revision() };
     let total = if query.limit > 0 { query.limit } else { i64::MAX };
     let target = ctx.limits.max_request_bytes;
     // Values that decide the order are read even when only keys are sent.
@@ -374,9 +369,9 @@ async fn range_stream(
     let mut range = KeyRange::from_request(&query.key, &query.range_end);
     let mut sent = 0;
     loop {
-        let (from, keys) = (range, chunk_keys as usize);
+        let (from, keys, pages) = (range, chunk_keys as usize, reader.clone());
         let Page { kvs, next } =
-            ctx.read(chunk_keys <= FIRST_CHUNK_KEYS, move |store| store.page(&from, at, keys, 2 * target, keys_only)).await?;
+            ctx.read(chunk_keys <= FIRST_CHUNK_KEYS, move |store| pages.page(store, &from, keys, 2 * target, keys_only)).await?;
         ctx.still_allowed(&allowed)?;
         let kvs = sorted_chunk(kvs, query.sort_target(), query.keys_only)?;
         sent += kvs.len() as i64;
@@ -390,7 +385,7 @@ async fn range_stream(
                 response.more = over.is_some();
                 response.count = sent;
                 if let Some(rest) = over {
-                    response.count += ctx.read(false, move |store| store.count(&rest, at)).await?;
+                    response.count += ctx.read(false, move |store| reader.count(store, &rest)).await?;
                 }
                 out.send(pb::RangeStreamResponse { range_response: Some(response) }).await;
                 return Ok(());

@@ -113,7 +113,7 @@ impl pb::lease_server::Lease for Lease {
 
 /// Grants a lease, under a random positive id unless the client names one.
 pub async fn grant(ctx: &ApiContext, caller: Caller, request: pb::LeaseGrantRequest) -> Result<pb::LeaseGrantResponse, Status> {
-    ctx.check_quota(&caller, quota::lease_cost(), Vec::new).await?;
+    let _admitted = ctx.admit_write(&caller, quota::lease_cost(), Vec::new).await?;
     let id = if request.id == 0 { rand::rng().random_range(1..=i64::MAX) } else { request.id };
     match ctx.propose(&caller, entry::command::Op::LeaseGrant(entry::LeaseGrant { id, ttl: request.ttl })).await? {
         (ApplyResult::LeaseGrant { id, ttl }, header) => {

@@ -1,12 +1,16 @@
 //! `etcdserverpb.Maintenance`: alarms, status, hashes, snapshots, leadership.
 //!
 //! In: client messages. Out: entries for the node, questions for the other modules.
-//! `Defragment` answers at once and has the store give free space back in the background, while reads and writes go on. `Downgrade` is
+//! `Defragment` frees space in the background while reads and writes go on, and waits only briefly for it. `Downgrade` is
 //! etcd's dance of versions: the cluster shows the version before until it is cancelled, or until every member's program is of it.
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
+use quorate_http2::admission;
 use quorate_proto::{entry, etcdserverpb as pb};
 use ring::digest::{Context, SHA256};
 use tonic::{Request, Response, Status};
@@ -16,11 +20,16 @@ use super::{
     authz::Caller,
     context::{CountingSender, LearnerPolicy, mismatched},
     snapshot::{SnapshotError, SnapshotFormat},
-    status::{ApiError, propose_status},
+    status::{ApiError, propose_status, read_status},
     stream::GeneratorStream,
 };
+use crate::mvcc::HashKv;
 use crate::state::{AlarmEntry, ApplyResult};
 use crate::telemetry::Read;
+
+/// Shorter than the default timeout of etcdctl, which callers of earlier releases did not have to raise.
+const MAX_DEFRAGMENT_WAIT: Duration = Duration::from_secs(3);
+const RECLAIM_FAILED: &str = "cannot free the disk space of compacted history";
 
 /// The service.
 pub struct Maintenance(pub Arc<ApiContext>);
@@ -40,21 +49,14 @@ impl pb::maintenance_server::Maintenance for Maintenance {
     }
 
     async fn defragment(&self, request: Request<pb::DefragmentRequest>) -> Result<Response<pb::DefragmentResponse>, Status> {
-        self.0
-            .unary(Method::Defragment, request, refuses, |_, _| async {
-                // The answer does not wait: nothing else waits for that work either.
-                let metrics = self.0.context.metrics.clone();
-                self.0.context.store.begin_reclaim(move |took| metrics.backend_defrag.observe_seconds(took));
-                Ok(pb::DefragmentResponse { header: None })
-            })
-            .await
+        self.0.unary(Method::Defragment, request, refuses, |_, _| defragment(&self.0)).await
     }
 
     async fn hash(&self, request: Request<pb::HashRequest>) -> Result<Response<pb::HashResponse>, Status> {
         self.0
             .unary(Method::Hash, request, refuses, |_, _| async {
                 let began = Instant::now();
-                let found = self.0.look(false, |store| store.hash_kv(0)).await?;
+                let found = hash(&self.0, 0).await?;
                 self.0.context.metrics.hash_seconds.observe_seconds(began.elapsed());
                 Ok(pb::HashResponse { header: Some(self.0.header(found.current_revision)), hash: found.hash })
             })
@@ -145,6 +147,7 @@ pub fn status(ctx: &ApiContext) -> pb::StatusResponse {
     for alarm in ctx.context.shared.alarms().iter() {
         errors.push(format!("memberID:{} alarm:{}", alarm.member, alarm_name(alarm.kind)));
     }
+    errors.extend(ctx.context.store.reclaim_error().map(|error| format!("{RECLAIM_FAILED}: {error}")));
     pb::StatusResponse {
         header: Some(ctx.header_now()),
         version: ctx.limits.etcd_version.clone(),
@@ -169,10 +172,30 @@ fn minor_version(version: &str) -> String {
     format!("{}.{}", parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
 }
 
+/// Hashes the history up to `revision`. Stops when the client leaves.
+async fn hash(ctx: &ApiContext, revision: i64) -> Result<HashKv, Status> {
+    let store = ctx.context.store.clone();
+    let hashed = admission::run_cancellable(move |is_cancelled| store.hash_kv_until(revision, is_cancelled)).await;
+    hashed.map_err(|error| Status::unknown(format!("read did not finish: {error}")))?.map_err(read_status)
+}
+
+/// Starts to free the space of compacted history, and waits up to [`MAX_DEFRAGMENT_WAIT`] for the result.
+async fn defragment(ctx: &ApiContext) -> Result<pb::DefragmentResponse, Status> {
+    let (store, metrics, began) = (&ctx.context.store, ctx.context.metrics.clone(), Instant::now());
+    store.begin_reclaim(move |took| metrics.backend_defrag.observe_seconds(took));
+    while store.is_reclaiming() && began.elapsed() < MAX_DEFRAGMENT_WAIT {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    match store.defragment_error() {
+        Some(error) => Err(Status::unknown(format!("{RECLAIM_FAILED}: {error}"))),
+        None => Ok(pb::DefragmentResponse { header: None }),
+    }
+}
+
 /// The checksum of the history up to a revision, to compare members by.
 pub async fn hash_kv(ctx: &ApiContext, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Status> {
     let began = Instant::now();
-    let found = ctx.look(false, move |store| store.hash_kv(request.revision)).await?;
+    let found = hash(ctx, request.revision).await?;
     ctx.context.metrics.hash_rev_seconds.observe_seconds(began.elapsed());
     Ok(pb::HashKvResponse {
         header: Some(ctx.header(found.current_revision)),

@@ -101,7 +101,8 @@ impl pb::migration_server::Migration for Migration {
                 }
                 let mut charge = Charge::current();
                 let txn = receive_txn(pieces, MAX_REPLAY_BYTES.max(self.0.limits.max_request_bytes), &mut charge).await?;
-                self.0.check_quota(&caller, quota::txn_cost(&txn), || super::quota_reserve::puts_of(&txn)).await?;
+                let _admitted =
+                    self.0.admit_under(&caller, quota::txn_cost(&txn), false, || super::write_priority::puts_of(&txn)).await?;
                 let op = entry::command::Op::Txn(decode::accepted_txn(txn)?);
                 let (result, revision) = self.0.propose_of_any_size(&caller, op).await?;
                 Ok(pb::ReplayResponse { succeeded: matches!(result, ApplyResult::Txn(outcome) if outcome.succeeded), revision })

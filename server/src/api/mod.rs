@@ -7,6 +7,7 @@
 //! [`decode`]; how an error looks is in [`status`].
 
 mod activity;
+mod admission;
 pub mod age;
 mod audit;
 mod audit_subject;
@@ -34,9 +35,7 @@ pub mod lock;
 pub mod maintenance;
 pub mod migration;
 mod overlap;
-mod prefix_quota;
 pub mod quota;
-mod quota_reserve;
 pub mod snapshot;
 pub mod status;
 pub mod stream;
@@ -49,6 +48,7 @@ mod watch_frame;
 mod watch_long;
 mod watch_permissions;
 mod watch_wire;
+mod write_priority;
 
 use std::{
     sync::{Arc, atomic::AtomicBool},
@@ -137,8 +137,6 @@ pub struct Limits {
     pub max_txn_ops: usize,
     /// Space quota in bytes (`--quota-backend-bytes`, its default filled in); negative turns it off.
     pub quota_bytes: i64,
-    /// `--quota-protection`; `None` is `auto`.
-    pub quota_protection: Option<bool>,
     /// One election timeout (`--election-timeout`).
     pub election_timeout: Duration,
     /// A unary call that takes longer is named in the log (`--warning-unary-request-duration`).

@@ -1,15 +1,8 @@
-//! The space quota: a write that would grow the store past the quota is refused before it costs a log entry, and the alarm that
-//! makes every member refuse is raised once.
+//! The cost of a write under the space quota, by the request as the client sent it.
 //!
-//! In: the request as the client sent it, because etcd weighs it before it checks anything else about it. Out: pass, or `NoSpace`.
 //! Costs are etcd's: 256 bytes and key and value for a put, 64 for a lease, the dearer branch for a transaction.
 
-use std::sync::atomic::Ordering;
-
-use quorate_proto::{entry, etcdserverpb as pb};
-
-use super::{ApiContext, authz::Caller, status::ApiError};
-use crate::quota_protection;
+use quorate_proto::etcdserverpb as pb;
 
 const PUT_OVERHEAD: u64 = 256;
 const LEASE_COST: u64 = 64;
@@ -37,46 +30,6 @@ pub fn txn_cost(request: &pb::TxnRequest) -> u64 {
 /// What a lease adds.
 pub fn lease_cost() -> u64 {
     LEASE_COST
-}
-
-impl ApiContext {
-    /// Rejects a write that does not fit and raises this member's alarm, unless the store has quota
-    /// protection. A cost of 0 always fits. `puts` returns the request's puts.
-    pub async fn check_quota<'a>(
-        &self,
-        caller: &Caller,
-        cost: u64,
-        puts: impl FnOnce() -> Vec<&'a pb::PutRequest>,
-    ) -> Result<(), ApiError> {
-        let Ok(quota) = u64::try_from(self.limits.quota_bytes) else { return Ok(()) };
-        if cost == 0 {
-            return Ok(());
-        }
-        if self.context.store.quota_usage().saturating_add(cost) < quota {
-            if self.is_full.load(Ordering::Relaxed) {
-                self.is_full.store(false, Ordering::Relaxed);
-            }
-            return Ok(());
-        }
-        if quota_protection::is_on(self.limits.quota_protection, &self.context.store) {
-            return Box::pin(self.admit_to_reserve(caller, puts(), cost, quota)).await;
-        }
-        let member = self.context.node.status().member_id;
-        let raised =
-            self.context.shared.alarms().iter().any(|alarm| alarm.member == member && alarm.kind == entry::AlarmKind::Nospace);
-        if !raised {
-            let alarm = entry::Alarm {
-                action: entry::AlarmAction::Raise.into(),
-                member,
-                kind: entry::AlarmKind::Nospace.into(),
-                is_manual: false,
-            };
-            if let Err(error) = self.propose_for(String::new(), 0, entry::command::Op::Alarm(alarm)).await {
-                tracing::warn!(%error, "the space quota is exceeded, but the no-space alarm could not be raised");
-            }
-        }
-        Err(ApiError::NoSpace)
-    }
 }
 
 #[cfg(test)]

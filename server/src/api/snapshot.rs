@@ -9,6 +9,8 @@ pub const BLOB_BYTES: usize = 32 * 1024;
 
 /// The metadata by which a caller names a form: `etcd` or `quorate`.
 pub const FORMAT: &str = "quorate-snapshot-format";
+/// The metadata by which a caller requests a summary. Releases up to 0.2.0 ignore it.
+const SUMMARY: &str = "quorate-snapshot-summary";
 /// Clients up to 0.1.0 name none, and read `quorate` alone.
 const OWN_CLIENT: &[u8] = b"quorate-client/";
 
@@ -19,6 +21,8 @@ pub enum SnapshotFormat {
     Etcd,
     /// This member's rows as they are.
     Quorate,
+    /// The same, with their HashKV and their number of keys in the header.
+    QuorateWithSummary,
 }
 
 impl SnapshotFormat {
@@ -31,6 +35,7 @@ impl SnapshotFormat {
         match metadata.get(FORMAT).map(|format| format.as_encoded_bytes()) {
             None if own_client() => Ok(Self::Quorate),
             None | Some(b"etcd") => Ok(Self::Etcd),
+            Some(b"quorate") if metadata.contains_key(SUMMARY) => Ok(Self::QuorateWithSummary),
             Some(b"quorate") => Ok(Self::Quorate),
             Some(other) => {
                 let other = String::from_utf8_lossy(other);

@@ -186,7 +186,6 @@ impl World {
             max_request_bytes: 1536 * 1024,
             max_txn_ops: 128,
             quota_bytes: 2 << 30,
-            quota_protection: None,
             election_timeout: Duration::from_millis(100),
             slow_call: Duration::from_secs(60),
             slow_read: Duration::from_secs(60),
@@ -209,7 +208,7 @@ impl World {
             metrics: crate::telemetry::Metrics::new(false),
             sign_in: Arc::new(SignIn::new(TokenKind::Simple { ttl: Duration::from_secs(300) }, false, 4)),
             tracer: None,
-            space: Arc::default(),
+            space: Arc::new(Space::new(None)),
             audit_log: None,
         };
         adjust(&mut context);

@@ -315,7 +315,8 @@ impl Peer for Service {
         let request = request.into_inner();
         self.check_caller(request.cluster, request.from)?;
         let node = self.node()?.clone();
-        let hashed = quorate_http2::admission::run_blocking(move || node.hash_history(request.revision)).await;
+        let hashed =
+            quorate_http2::admission::run_cancellable(move |is_cancelled| node.hash_history(request.revision, is_cancelled)).await;
         let hashed = hashed.map_err(|e| Status::internal(format!("the hash did not finish: {e}")))?;
         hashed.map(Response::new).map_err(Status::data_loss)
     }

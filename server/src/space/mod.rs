@@ -1,13 +1,21 @@
-//! Measures which keys use the store's space, for prefix quotas and growth warnings.
+//! Owns the store's space: compactions, the NOSPACE alarm, prefix quotas and growth warnings.
 //!
-//! Both read the history after it is applied. They add no work to apply and store nothing.
+//! All of them read the history after it is applied. They add no work to apply and store nothing.
+//! `api/admission.rs` admits writes by what this module measures.
 
 mod growth;
+pub mod kubernetes;
+mod policy;
 mod prefix_usage;
+mod protection;
 pub mod quota_file;
+mod reclaimable;
+mod reservation;
+pub mod upkeep;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -15,8 +23,8 @@ use quorate_insight::usage::ROW;
 
 pub use self::growth::{Forecast, Growth};
 pub use self::prefix_usage::{PrefixQuotas, QuotaUsage};
+pub use self::reservation::{InFlight, Reservation};
 use crate::mvcc::{Event, ReadError, ReadHold, Store};
-use crate::quota_protection::BlockedWrites;
 
 /// The interval for reloading the quota file and for sampling the growth.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -24,13 +32,33 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const COUNT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The measurements of one member.
-#[derive(Default)]
 pub struct Space {
     pub quotas: PrefixQuotas,
     pub growth: Mutex<Growth>,
-    pub blocked_writes: Arc<BlockedWrites>,
     /// Why the quota file is not in force.
     pub file_error: Mutex<Option<String>>,
+    /// The writes that this member has admitted under the store's quota.
+    pub in_flight: InFlight,
+    /// The value of `--quota-protection`. `None` protects only a store that Kubernetes uses.
+    protection: Option<bool>,
+    detector: kubernetes::Detector,
+    is_protected: AtomicBool,
+    is_full: AtomicBool,
+    /// The highest usage at which one of the blocked writes would fit, or 0.
+    blocked_below: AtomicU64,
+    /// The usage at which the last rejected new object would have fit. The maximum once it does.
+    rejected_above: AtomicU64,
+}
+
+/// What the metrics and the status page report about the space. The operator reads the metrics.
+#[derive(Clone, Debug, Default)]
+pub struct SpaceState {
+    /// The leader compacts near the quota, and no alarm is raised.
+    pub is_protected: bool,
+    /// The store is protected, and has no room for new objects.
+    pub is_full: bool,
+    /// Why the disk space of compacted history cannot be freed.
+    pub reclaim_error: Option<String>,
 }
 
 /// Returns the size of the key after `event`, which is 0 after a deletion.
@@ -52,6 +80,51 @@ fn row_bytes(kv: &[u8]) -> i64 {
 }
 
 impl Space {
+    /// `protection` is the value of `--quota-protection`.
+    pub fn new(protection: Option<bool>) -> Self {
+        Self {
+            quotas: PrefixQuotas::default(),
+            growth: Mutex::default(),
+            file_error: Mutex::default(),
+            in_flight: InFlight::default(),
+            protection,
+            detector: kubernetes::Detector::default(),
+            is_protected: (protection == Some(true)).into(),
+            is_full: false.into(),
+            blocked_below: 0.into(),
+            rejected_above: u64::MAX.into(),
+        }
+    }
+
+    pub fn state(&self, store: &Store) -> SpaceState {
+        SpaceState {
+            is_protected: self.is_protected.load(Relaxed),
+            is_full: self.is_full.load(Relaxed),
+            reclaim_error: store.reclaim_error(),
+        }
+    }
+
+    /// Returns and publishes whether quota protection applies. `hint` is a recently written key.
+    pub fn update_protection(&self, store: &Store, hint: &[u8]) -> bool {
+        let is_protected = self.protection.unwrap_or_else(|| self.detector.detect(store, hint));
+        self.is_protected.store(is_protected, Relaxed);
+        is_protected
+    }
+
+    /// Records a write that fits only if the usage falls to `max_usage`.
+    pub fn record_blocked_write(&self, max_usage: u64) {
+        self.blocked_below.fetch_max(max_usage, Relaxed);
+    }
+
+    /// Records that a new object was rejected, which would have fit at `max_usage`.
+    pub fn record_rejected_write(&self, max_usage: u64) {
+        self.rejected_above.store(max_usage, Relaxed);
+    }
+
+    fn take_blocked_write(&self) -> Option<u64> {
+        Some(self.blocked_below.swap(0, Relaxed)).filter(|max_usage| *max_usage > 0)
+    }
+
     fn reload(&self, path: &std::path::Path) {
         let error = quota_file::read(path).map(|rules| self.quotas.set_rules(rules)).err();
         let mut known = self.file_error.lock();
@@ -62,22 +135,22 @@ impl Space {
     }
 }
 
-/// Keeps `space` current until the task is aborted. `protection` is `--quota-protection`.
-pub async fn run(space: Arc<Space>, store: Arc<Store>, file: Option<PathBuf>, protection: Option<bool>) {
-    let mut sampled_at = Instant::now();
+/// Keeps the measurements in `space` current until the task is aborted.
+pub async fn run(space: Arc<Space>, store: Arc<Store>, file: Option<PathBuf>) {
+    let mut sampled_at = None;
     let mut pause = Duration::ZERO;
     loop {
         tokio::time::sleep(pause).await;
         let began = Instant::now();
-        let is_due = began - sampled_at >= INTERVAL;
+        let is_due = sampled_at.is_none_or(|at| began - at >= INTERVAL);
         if is_due {
-            sampled_at = began;
+            sampled_at = Some(began);
         }
         let (shared, store, file) = (space.clone(), store.clone(), file.clone());
         let step = tokio::task::spawn_blocking(move || {
             if is_due {
                 file.inspect(|path| shared.reload(path));
-                let is_protected = crate::quota_protection::is_on(protection, &store);
+                let is_protected = upkeep::detect_protection(&shared, &store);
                 Growth::sample(&shared.growth, &store, began, is_protected);
             }
             shared.quotas.count_next_page(&store)

@@ -4,7 +4,7 @@
 //! counter applies the new changes of the keys that it has already passed. It therefore needs no
 //! old revision, and is exact when the last page is done.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::quota_file::Rules;
-use super::{live_bytes, read_replaced_bytes, row_bytes};
+use super::{InFlight, Reservation, live_bytes, read_replaced_bytes, row_bytes};
 use crate::mvcc::{ReadError, ReadHold, Store};
 use crate::types::{KeyRange, Revision};
 
@@ -47,6 +47,7 @@ struct Quota {
     /// The index of the longest other prefix that this one starts with.
     parent: Option<usize>,
     usage: AtomicU64,
+    in_flight: InFlight,
     /// 0 until the first count is complete.
     reserve_start: AtomicU64,
 }
@@ -127,7 +128,8 @@ impl PrefixQuotas {
             let reserve_start =
                 known.filter(|quota| quota.limit == limit).map_or(0, |quota| quota.reserve_start.load(Relaxed)).into();
             let parent = table.covering(&prefix).next();
-            table.quotas.push(Quota { prefix, limit, parent, usage, reserve_start });
+            let in_flight = known.map(|quota| quota.in_flight.clone()).unwrap_or_default();
+            table.quotas.push(Quota { prefix, limit, parent, usage, in_flight, reserve_start });
         }
         tracing::info!(rules = counts.len(), "loaded the prefix quotas");
         counter.counts = counts;
@@ -146,11 +148,35 @@ impl PrefixQuotas {
         table.covering(key).map(|at| table.quotas[at].read()).collect()
     }
 
-    /// Returns true if `bytes` more fit under `key` even if all uncounted writes went to the same prefix.
-    pub fn certainly_fits(&self, store: &Store, key: &[u8], bytes: u64) -> bool {
-        let counted = self.counted_writes.load(std::sync::atomic::Ordering::Acquire);
-        let (table, added) = (self.table.load(), max_written_bytes(store).saturating_sub(counted) + bytes);
-        table.covering(key).all(|at| table.quotas[at].usage.load(Relaxed) + added <= table.quotas[at].limit)
+    /// Reserves `bytes` under every quota that covers one of `keys`. Returns `None` unless they fit
+    /// even if all uncounted writes went to the same prefix, and all `members` have as much in flight.
+    pub fn reserve_if_certain<'a>(
+        &self,
+        store: &Store,
+        keys: impl Iterator<Item = &'a [u8]>,
+        bytes: u64,
+        members: u64,
+    ) -> Option<Vec<Reservation>> {
+        let (table, mut covering) = (self.table.load(), BTreeSet::new());
+        keys.for_each(|key| covering.extend(table.covering(key)));
+        let reserve = |quota: &Quota| {
+            let reservation = quota.in_flight.reserve(bytes);
+            let counted = self.counted_writes.load(std::sync::atomic::Ordering::Acquire);
+            let added = max_written_bytes(store).saturating_sub(counted) + bytes;
+            let room = quota.limit.checked_sub(quota.usage.load(Relaxed) + added)?;
+            reservation.fits(room, quota.limit, members, false).then_some(reservation)
+        };
+        covering.into_iter().map(|at| reserve(&table.quotas[at])).collect()
+    }
+
+    /// Reserves `bytes` under the quota of `prefix`, and returns the quota with its exact usage.
+    pub fn reserve_exactly(&self, store: &Store, prefix: &[u8], bytes: u64) -> Option<(Reservation, QuotaUsage)> {
+        let find = |table: &Table| table.quotas.binary_search_by(|quota| quota.prefix[..].cmp(prefix)).ok();
+        let table = self.table.load_full();
+        let reservation = table.quotas[find(&table)?].in_flight.reserve(bytes);
+        self.catch_up(store);
+        let table = self.table.load();
+        Some((reservation, table.quotas[find(&table)?].read()))
     }
 
     /// Counts all writes that the store has applied.

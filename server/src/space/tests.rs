@@ -113,12 +113,16 @@ fn uncounted_writes_leave_the_fast_path() {
     let (store, quotas) = (store(), PrefixQuotas::default());
     quotas.set_rules(Rules::from([("/a/".into(), 10_000), ("/a/b/".into(), 1000), ("/a/c/".into(), 1)]));
     while quotas.count_next_page(&store) {}
-    let fits = |key: &str| quotas.certainly_fits(&store, key.as_bytes(), 500);
+    let fits = |key: &str| quotas.reserve_if_certain(&store, [key.as_bytes()].into_iter(), 500, 1).is_some();
     assert_eq!(["/a/b/1", "/a/c/1", "/a/d", "/z"].map(fits), [true, false, true, true]);
     put(&store, "/other", 9600);
     assert_eq!(["/a/b/1", "/a/d", "/z"].map(fits), [false, false, true]);
     quotas.catch_up(&store);
     assert_eq!(["/a/b/1", "/a/d"].map(fits), [true, true]);
+    let in_flight = quotas.reserve_exactly(&store, b"/a/b/", 501);
+    assert_eq!(["/a/b/1", "/a/d"].map(fits), [false, true]);
+    drop(in_flight);
+    assert!(fits("/a/b/1"));
 }
 
 /// Returns the forecast for 100 MB after 90 s. Each second updates Leases with 300 kB and adds 20 kB of widgets.

@@ -20,7 +20,7 @@ pub(super) fn open_audit_log(config: &Config, metrics: &Arc<Metrics>) -> Result<
 
 /// Returns the measurements with the rules of `--prefix-quota-file` in force.
 pub(super) fn open_space(config: &Config) -> Result<Arc<Space>, ExitError> {
-    let space = Arc::<Space>::default();
+    let space = Arc::new(Space::new(config.quota_protection));
     if let Some(path) = &config.prefix_quota_file {
         space.quotas.set_rules(quota_file::read(path).map_err(|error| ExitError::new(1, format!("--prefix-quota-file: {error}")))?);
     }
@@ -32,9 +32,12 @@ pub(super) fn forecast(space: &Space, store: &Store, quota: Option<u64>) -> Opti
 }
 
 pub(super) fn export_space(metrics: &Metrics, space: Arc<Space>, store: Arc<Store>, config: &Config) {
-    let (quota, protection) = (config.quota_bytes, config.quota_protection);
+    let quota = config.quota_bytes;
     metrics.sample_with(move |m| {
-        m.quota_protection.set(f64::from(u8::from(crate::quota_protection::is_on(protection, &store))));
+        let state = space.state(&store);
+        m.quota_protection.set(f64::from(state.is_protected));
+        m.store_full.set(f64::from(state.is_full));
+        m.reclaim_failing.set(f64::from(state.reclaim_error.is_some()));
         [&m.prefix_quota, &m.prefix_usage, &m.fastest_growth, &m.quota_exhaustion].iter().for_each(|family| family.clear());
         for quota in space.quotas.all() {
             let prefix = String::from_utf8_lossy(&quota.prefix);

@@ -115,7 +115,6 @@ fn limits(config: &Config) -> api::Limits {
         max_request_bytes: config.max_request_bytes,
         max_txn_ops: config.max_txn_ops,
         quota_bytes: config.quota_bytes.map_or(-1, |q| q as i64),
-        quota_protection: config.quota_protection,
         election_timeout: config.election_timeout,
         slow_call: config.warning_unary_request_duration,
         slow_read: config.warning_apply_duration,

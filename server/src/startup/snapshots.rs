@@ -2,7 +2,7 @@
 
 use crate::api::{OpenSnapshot, SnapshotError, SnapshotFormat, SnapshotSource};
 use crate::node::NodeHandle;
-use crate::snapshot::{self, export, export_for_etcd};
+use crate::snapshot::{self, export, export_for_etcd, export_with};
 
 /// Saves everything applied when it is asked.
 pub(super) struct Snapshots(pub NodeHandle);
@@ -16,6 +16,10 @@ impl SnapshotSource for Snapshots {
         let export = match format {
             SnapshotFormat::Etcd => export_for_etcd(view, cluster, storage_version).await,
             SnapshotFormat::Quorate => export(view, cluster).await,
+            SnapshotFormat::QuorateWithSummary => {
+                let summary = view.summary().await.map_err(failed)?;
+                export_with(view, cluster, Some(summary)).await
+            }
         };
         export.map(|export| OpenSnapshot { total_bytes: export.total_bytes, blobs: export.blobs }).map_err(failed)
     }

@@ -205,6 +205,8 @@ metrics! {
     client_memory_limit: Gauge = gauge(), "quorate_client_memory_limit_bytes", "Value of quorate_client_memory_bytes above which stalled and heavy clients are rejected.";
     client_memory_rejections: Counter = counter(), "quorate_client_memory_rejections_total", "Requests and connections that were rejected to free memory.";
     quota_protection: Gauge = gauge(), "quorate_quota_protection_enabled", "1 if the leader compacts the history near the quota.";
+    store_full: Gauge = gauge(), "quorate_store_full", "1 if a store with quota protection has been at its quota for 5 seconds, or if this member rejects new objects near the quota.";
+    reclaim_failing: Gauge = gauge(), "quorate_reclaim_failing", "1 if the member cannot free the disk space of compacted history, and for 10 minutes after a defragmentation failed.";
     prefix_quota: Family<Gauge> = Family::new(&["prefix"], gauge), "quorate_prefix_quota_bytes", "Quota of a key prefix.";
     prefix_usage: Family<Gauge> = Family::new(&["prefix"], gauge), "quorate_prefix_usage_bytes", "Size of the live keys under a prefix that has a quota.";
     prefix_quota_rejections: Family<Counter> = Family::new(&["prefix"], counter), "quorate_prefix_quota_rejections_total", "Requests that this member rejected because of a prefix quota.";

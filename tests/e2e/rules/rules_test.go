@@ -135,6 +135,14 @@ var examples = map[string][]example{
 		{"protected history", members + series("quorate_quota_usage_bytes", "90x60") + series("etcd_server_quota_backend_bytes", "100x60") + series("quorate_quota_protection_enabled", "1x60"), 30, 0},
 		{"protected and full", members + series("quorate_quota_usage_bytes", "99x60") + series("etcd_server_quota_backend_bytes", "100x60") + series("quorate_quota_protection_enabled", "1x60"), 30, 1},
 	},
+	"QuorateStoreFull": {
+		{"has room", members + series("quorate_store_full", "0x60"), 30, 0},
+		{"full", members + series("quorate_store_full", "1x60"), 30, 1},
+	},
+	"QuorateReclaimFailing": {
+		{"recovered", members + series("quorate_reclaim_failing", "1x3 0x56"), 30, 0},
+		{"failing", members + series("quorate_reclaim_failing", "1x60"), 30, 1},
+	},
 	"QuorateQuotaExhaustion": {
 		{"in a day", members + one("quorate_quota_exhaustion_seconds", `resource="pods"`, "86400x60"), 30, 0},
 		{"in an hour", members + one("quorate_quota_exhaustion_seconds", `resource="pods"`, "3600x60"), 30, 1},

@@ -90,7 +90,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let user = authpb::User { name: "ann".into(), password: "hash".into(), roles: vec!["reader".into()], options: None };
     let permission = authpb::Permission { perm_type: 2, key: "a".into(), range_end: "c".into() };
     let role = authpb::Role { name: "reader".into(), key_permission: vec![permission] };
-    let origin = SnapshotHeader { cluster: 5, applied: Some(Applied { revision: 5, ..Default::default() }), made_by: "0.1".into() };
+    let origin = SnapshotHeader {
+        cluster: 5,
+        applied: Some(Applied { revision: 5, ..Default::default() }),
+        made_by: "0.1".into(),
+        summary: None,
+    };
     let metadata = [
         row("meta", b"scheduledCompactRev", &revision(3, 0, false)),
         row("meta", b"finishedCompactRev", &revision(2, 0, false)),

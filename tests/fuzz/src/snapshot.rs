@@ -102,7 +102,12 @@ pub fn run(mut data: &[u8]) {
 
 /// Returns the frames of a valid snapshot, with one row per frame.
 fn sample_frames() -> Vec<Vec<u8>> {
-    let header = SnapshotHeader { cluster: 5, applied: Some(Applied { revision: 5, ..Default::default() }), made_by: "0.1".into() };
+    let header = SnapshotHeader {
+        cluster: 5,
+        applied: Some(Applied { revision: 5, ..Default::default() }),
+        made_by: "0.1".into(),
+        summary: None,
+    };
     let mut frames = vec![[vec![HEADER], header.encode_to_vec()].concat()];
     for (family, key, value) in store::rows(etcd_snapshot::sample_engine().as_ref()) {
         let mut frame = vec![ROWS, family as u8];

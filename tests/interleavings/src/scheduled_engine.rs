@@ -1,7 +1,8 @@
 //! The in-memory engine with a scheduling point before each read and write.
 
-use crate::engine::{Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, MemEngine, Pinned};
+use crate::engine::{Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, MemEngine};
 use bytes::Bytes;
+use std::sync::Arc;
 use std::thread::scheduling_point;
 
 #[derive(Default)]
@@ -49,7 +50,7 @@ impl Engine for ScheduledEngine {
         self.0.sizes()
     }
 
-    fn pinned(&self, work: &mut dyn FnMut(&dyn Pinned)) {
-        self.scheduled().pinned(work);
+    fn view(&self) -> Arc<dyn Engine> {
+        self.scheduled().view()
     }
 }

@@ -102,7 +102,7 @@ impl RaftLoop {
     pub(super) fn drop_old_view(&mut self, now: Duration) {
         let is_over = self.inner.view.lock().as_ref().is_some_and(|view| {
             let is_idle = Arc::strong_count(view) == 1;
-            self.view_use.is_over(now, is_idle, view.reached())
+            view.is_expired() || self.view_use.is_over(now, is_idle, view.reached())
         });
         if is_over {
             self.drop_view();

@@ -4,16 +4,21 @@ use super::SnapshotError;
 use super::member_state::MemberState;
 use super::save::{SaveOptions, write};
 use crate::bolt::Layout;
-use crate::engine::Pinned;
+use crate::engine::{Engine, EngineError};
 use crate::snapshot::PinnedSnapshot;
 use crate::snapshot::export::{BLOB, Export, WAITING};
 use bytes::Bytes;
 use quorate_proto::state::{Applied, SnapshotHeader};
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
 type Blobs = mpsc::Sender<Result<Bytes, String>>;
+
+/// How often a writer that waits for its client checks whether the view has expired.
+const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts to write a view out as etcd of a storage version has it. Reads it twice: the length is told before the first byte. Nothing lies
 /// on the disk meanwhile.
@@ -23,23 +28,25 @@ type Blobs = mpsc::Sender<Result<Bytes, String>>;
 pub async fn export_for_etcd(view: Arc<PinnedSnapshot>, cluster_id: u64, storage_version: String) -> Result<Export, SnapshotError> {
     let Applied { revision, time_ms, .. } = view.applied;
     let applied = Some(Applied { revision, time_ms, ..Applied::default() });
-    let origin = Some(SnapshotHeader { cluster: cluster_id, applied, made_by: env!("CARGO_PKG_VERSION").into() });
+    let origin = Some(SnapshotHeader { cluster: cluster_id, applied, made_by: env!("CARGO_PKG_VERSION").into(), summary: None });
     let options = SaveOptions { storage_version, origin, ..SaveOptions::default() };
     let (blobs, receiver) = mpsc::channel(WAITING);
     let (measured, layout) = oneshot::channel();
-    view.read(move |rows| run(rows, revision, &options, measured, &blobs))?;
+    let runtime = Handle::current();
+    view.read(move |rows| run(rows, revision, &options, measured, &blobs, &runtime))?;
     let layout = layout.await.map_err(|_| SnapshotError::Refused("the view's thread ended".into()))??;
     Ok(Export { total_bytes: layout.size(), blobs: receiver })
 }
 
 fn run(
-    rows: &dyn Pinned,
+    rows: &dyn Engine,
     revision: i64,
     options: &SaveOptions,
     measured: oneshot::Sender<Result<Layout, SnapshotError>>,
     blobs: &Blobs,
+    runtime: &Handle,
 ) {
-    let gone = |_| SnapshotError::Refused("nobody reads the snapshot any more".into());
+    let gone = |error: io::Error| SnapshotError::Refused(error.to_string());
     let first = MemberState::new(rows, revision).map_err(SnapshotError::from).and_then(|state| {
         let layout = write(&state, options, WhileRead(blobs), Layout::default(), &gone)?.1;
         Ok((state, layout))
@@ -51,7 +58,7 @@ fn run(
     if measured.send(Ok(layout)).is_err() {
         return;
     }
-    let out = BlobWriter { blobs, blob: Vec::with_capacity(BLOB) };
+    let out = BlobWriter { rows, runtime, blobs, blob: Vec::with_capacity(BLOB) };
     if let Err(e) = write(&state, options, out, layout, &gone).and_then(|(mut out, _)| out.flush().map_err(gone)) {
         // Whoever reads has not got everything yet, or has gone.
         let _ = blobs.blocking_send(Err(e.to_string()));
@@ -73,6 +80,8 @@ impl Write for WhileRead<'_> {
 
 /// Hands bytes out in pieces of the same size; the last one goes with [`Write::flush`].
 struct BlobWriter<'a> {
+    rows: &'a dyn Engine,
+    runtime: &'a Handle,
     blobs: &'a Blobs,
     blob: Vec<u8>,
 }
@@ -92,6 +101,17 @@ impl Write for BlobWriter<'_> {
             return Ok(());
         }
         let blob = std::mem::replace(&mut self.blob, Vec::with_capacity(BLOB));
-        self.blobs.blocking_send(Ok(blob.into())).map_err(|_| io::ErrorKind::BrokenPipe.into())
+        self.runtime.block_on(async {
+            loop {
+                if let Ok(slot) = tokio::time::timeout(EXPIRY_CHECK_INTERVAL, self.blobs.reserve()).await {
+                    slot.map_err(|_| io::ErrorKind::BrokenPipe)?.send(Ok(blob.into()));
+                    return Ok(());
+                }
+                // The caller's cursor keeps its files on the disk until this fails.
+                if self.rows.is_expired() {
+                    return Err(io::Error::other(EngineError::ViewExpired));
+                }
+            }
+        })
     }
 }

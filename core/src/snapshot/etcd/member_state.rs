@@ -6,7 +6,7 @@
 use super::SnapshotError;
 use super::save::{SavedState, Visitor, corrupt};
 use crate::engine::schema::{hist, log, sys};
-use crate::engine::{ColumnFamilyId, EngineError, Pinned};
+use crate::engine::{ColumnFamilyId, Engine, EngineError};
 use crate::types::Revision;
 use std::cell::RefCell;
 
@@ -14,7 +14,7 @@ use std::cell::RefCell;
 const WINDOW: usize = 2 << 20;
 
 pub(super) struct MemberState<'a> {
-    rows: &'a dyn Pinned,
+    rows: &'a dyn Engine,
     revision: i64,
     compacted: i64,
     /// Nothing when the sweep is through.
@@ -23,11 +23,11 @@ pub(super) struct MemberState<'a> {
 
 impl<'a> MemberState<'a> {
     /// The rows as of a revision; there may be newer ones, which a member that starts again writes anew.
-    pub fn new(rows: &'a dyn Pinned, revision: i64) -> Result<Self, EngineError> {
+    pub fn new(rows: &'a dyn Engine, revision: i64) -> Result<Self, EngineError> {
         Self::with_window(rows, revision, WINDOW)
     }
 
-    fn with_window(rows: &'a dyn Pinned, revision: i64, most: usize) -> Result<Self, EngineError> {
+    fn with_window(rows: &'a dyn Engine, revision: i64, most: usize) -> Result<Self, EngineError> {
         let mark = |tag| -> Result<i64, EngineError> {
             let row = rows.get(ColumnFamilyId::Sys, &sys::single(tag))?;
             let number = row.map(|row| row.as_ref().try_into().map(i64::from_be_bytes)).transpose();
@@ -59,7 +59,7 @@ impl SavedState for MemberState<'_> {
     }
 
     fn history(&self, visit: &mut Visitor) -> Result<(), SnapshotError> {
-        let mut cursor = self.rows.cursor(ColumnFamilyId::Log, &[])?;
+        let mut cursor = self.rows.passing_cursor(ColumnFamilyId::Log, &[], None)?;
         while let Some((key, kv)) = cursor.row() {
             let (at, tombstone) = log::parse_key(key).ok_or_else(|| corrupt("a key of the history", format!("{key:02x?}")))?;
             if at.main > self.revision {
@@ -74,7 +74,7 @@ impl SavedState for MemberState<'_> {
     }
 
     fn side(&self, tag: u8, visit: &mut Visitor) -> Result<(), SnapshotError> {
-        let mut cursor = self.rows.cursor(ColumnFamilyId::Sys, &[tag])?;
+        let mut cursor = self.rows.passing_cursor(ColumnFamilyId::Sys, &[tag], None)?;
         while let Some((key, row)) = cursor.row().filter(|(key, _)| key[0] == tag) {
             visit(key, row)?;
             cursor.advance()?;
@@ -85,7 +85,7 @@ impl SavedState for MemberState<'_> {
 
 /// Versions that were superseded at or before the compaction mark.
 struct Superseded<'a> {
-    rows: &'a dyn Pinned,
+    rows: &'a dyn Engine,
     compacted: i64,
     most: usize,
     /// What is known: those of revisions from `from` on, up to and with `to`, or all of them.
@@ -107,7 +107,7 @@ impl Superseded<'_> {
     fn look(&mut self, from: Revision) -> Result<(), EngineError> {
         self.found.clear();
         let mut to = Revision::new(i64::MAX, i64::MAX);
-        let mut cursor = self.rows.cursor(ColumnFamilyId::Hist, &[])?;
+        let mut cursor = self.rows.passing_cursor(ColumnFamilyId::Hist, &[], None)?;
         while let Some((key, value)) = cursor.row() {
             let (_, old) = hist::parse(key, value).ok_or_else(|| EngineError::Corrupt("a hist row".into()))?;
             if old.next.main <= self.compacted && (from..=to).contains(&old.rev) {
@@ -172,7 +172,7 @@ mod tests {
                 store.checkpoint(true).unwrap();
                 let mut sweep = store.next_sweep().unwrap();
                 loop {
-                    let rows = base.pin().unwrap();
+                    let rows = base.view();
                     for most in [1, 5, WINDOW] {
                         let state = MemberState::with_window(rows.as_ref(), store.revision(), most).unwrap();
                         let mut found = Vec::new();

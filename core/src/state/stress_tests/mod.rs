@@ -10,9 +10,7 @@ mod watches;
 
 use self::model::Model;
 use super::{ApplyHost, ApplyResult, StateMachine, TxnOpOutcome, TxnOutcome};
-use crate::engine::{
-    Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, Pinned, RocksEngine, RocksOptions, SortedRows,
-};
+use crate::engine::{Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, RocksEngine, RocksOptions, SortedRows};
 use crate::mvcc::{FlushPolicy, RangeResult, ReadError, Store, Thresholds};
 use crate::watch::{HubOptions, WatchHub};
 use bytes::Bytes;
@@ -92,8 +90,8 @@ impl Engine for SlowReads {
         self.0.sizes()
     }
 
-    fn pinned(&self, work: &mut dyn FnMut(&dyn Pinned)) {
-        self.0.pinned(work);
+    fn view(&self) -> Arc<dyn Engine> {
+        self.0.view()
     }
 }
 

@@ -13,6 +13,8 @@ const HEAL_AGAIN: Seconds = 60;
 const HOPE_AGAIN: Seconds = 600;
 /// How long members may take to let go of what was forgotten, seconds; a healing that goes by what is left waits for that.
 const SWEPT_WITHIN: Seconds = 30;
+/// How long a task waits for the members to finish defragmenting, in seconds.
+const DEFRAGMENTED_WITHIN: Seconds = 3600;
 /// How often one thing is tried before the next is done.
 const TRIES: u32 = 3;
 /// How often leadership is handed over before that counts as failed.
@@ -109,7 +111,18 @@ pub(super) fn asked(view: &PlanInput<'_>) -> Option<Decision> {
                 Step::Defragment { slot },
                 format!("defragment member {slot}"),
             )),
-            None => ended(kind, true, "defragmented every member".into()),
+            None if observed.upkeep.is_defragmenting => {
+                let slot = observed.operation.as_ref().and_then(|known| known.slot);
+                let wait = Decision::wait(kind, slot, StepId::Defragment, "wait for the members to finish defragmenting");
+                match wait.lasts(observed) {
+                    Some(DEFRAGMENTED_WITHIN..) => ended(kind, false, "a member is still defragmenting after an hour".into()),
+                    _ => Some(wait),
+                }
+            }
+            None => match observed.upkeep.failed_reclaims.first() {
+                Some(slot) => ended(kind, false, format!("member {slot} cannot free its disk space: see its status page")),
+                None => ended(kind, true, "defragmented every member".into()),
+            },
         },
         PendingTask::MoveLeader { slot } => {
             let text = format!("transfer leadership to member {slot}");

@@ -95,6 +95,10 @@ pub(super) fn maintained(status: &ClusterStatus, seen: &StatusInput<'_>) -> Opti
         };
         return Some(finding("Maintained", false, Reason::StoreFull, message));
     }
+    if seen.observed.upkeep.rejects_objects {
+        let message = "the store is at its quota and rejects new objects: delete objects, or raise spec.config.quotaBackendBytes";
+        return Some(finding("Maintained", false, Reason::StoreFull, message));
+    }
     let note = status.maintenance.as_ref().and_then(|state| state.note.clone());
     match (note, scheduled) {
         (Some(note), _) => Some(finding("Maintained", false, Reason::Waiting, note)),

@@ -93,7 +93,7 @@ fn serving(seen: &StatusInput<'_>, ill: &[String]) -> [ConditionUpdate; 3] {
         finding("Available", false, Reason::MembersDiffer, message)
     } else if seen.survey.closed {
         finding("Available", false, Reason::HandedOver, "another cluster has taken over, so this one rejects writes")
-    } else if seen.observed.upkeep.full {
+    } else if seen.observed.upkeep.full || seen.observed.upkeep.rejects_objects {
         // Backups are taken of what is available, and this is.
         finding("Available", true, Reason::StoreFull, "reads work; writes that add data are refused: quota exceeded")
     } else {

@@ -75,6 +75,9 @@ fn readiness_is_true() {
     full.upkeep.full = true;
     let status = told(&ClusterStatus::default(), &full, &survey, None);
     assert_eq!((condition(&status, "Ready"), condition(&status, "Available")), (is("False", "StoreFull"), is("True", "StoreFull")));
+    (full.upkeep.full, full.upkeep.rejects_objects) = (false, true);
+    let status = told(&ClusterStatus::default(), &full, &survey, None);
+    assert_eq!(["Ready", "Maintained"].map(|kind| condition(&status, kind)), [is("False", "StoreFull"), is("False", "StoreFull")]);
     let stopped = ClusterProbe { stopped: true, ..ClusterProbe::default() };
     let status = told(&ClusterStatus::default(), &observed(), &stopped, None);
     assert_eq!((condition(&status, "Ready").0, condition(&status, "Available")), ("False".into(), is("False", "MembersDiffer")));

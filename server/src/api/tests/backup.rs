@@ -21,7 +21,7 @@ async fn save(world: &World, path: &Path, format: SnapshotFormat) -> i64 {
     let view = world.node.handle().pin().await.unwrap();
     let revision = view.applied.revision;
     let mut stream = match format {
-        SnapshotFormat::Quorate => export(view, CLUSTER).await.unwrap(),
+        SnapshotFormat::Quorate | SnapshotFormat::QuorateWithSummary => export(view, CLUSTER).await.unwrap(),
         SnapshotFormat::Etcd => export_for_etcd(view, CLUSTER, "3.7.0".into()).await.unwrap(),
     };
     let mut bytes = Vec::new();

@@ -46,8 +46,7 @@ pub struct ClusterView {
     pub alarms: Vec<(Alarm, u64)>,
     /// Bytes; none without a quota.
     pub quota: Option<u64>,
-    /// The leader compacts near the quota.
-    pub is_quota_protected: bool,
+    pub space: crate::space::SpaceState,
     pub prefix_quotas: Vec<QuotaUsage>,
     /// Why the prefix quota file is not in force.
     pub quota_file_error: Option<String>,

@@ -42,10 +42,10 @@ pub(super) fn findings(view: &ClusterView) -> Vec<Finding> {
     if let Some((usage, quota)) = usage.map(|usage| usage.quota_usage).zip(view.quota) {
         let text = format!("{} of the space quota of {} are used.", size(usage), size(quota));
         match percent(usage, quota) {
-            99.. if view.is_quota_protected => {
+            _ if view.space.is_full => {
                 found.push(finding(Severity::Critical, format!("{text} The cluster rejects new objects."), ADVICE));
             }
-            used if used >= if view.is_quota_protected { PROTECTED_WARNING_PERCENT } else { WARNING_PERCENT } => {
+            used if used >= if view.space.is_protected { PROTECTED_WARNING_PERCENT } else { WARNING_PERCENT } => {
                 found.push(finding(
                     Severity::Warning,
                     format!("{text} At the quota, the cluster rejects writes that add data."),
@@ -54,6 +54,14 @@ pub(super) fn findings(view: &ClusterView) -> Vec<Finding> {
             }
             _ => {}
         }
+    }
+    if let Some(error) = &view.space.reclaim_error {
+        let text = format!("This member cannot free the disk space of compacted history: {error}.");
+        found.push(finding(
+            Severity::Warning,
+            text,
+            "If its volume is nearly full, enlarge it or remove other files. Otherwise check the disk.",
+        ));
     }
     if let Some(forecast) = view.forecast.as_ref().filter(|forecast| forecast.until_full.is_some_and(|time| time < WARNING_TIME)) {
         found.push(finding(Severity::Warning, describe(forecast), ADVICE));

@@ -57,7 +57,7 @@ fn silent(view: &mut ClusterView, ids: &[u64]) {
 fn what_is_found() {
     use Severity::{Critical, Notice, Warning};
     assert_eq!(after(|_| {}), []);
-    let cases: [(&str, Severity, &str, Vec<Finding>); 16] = [
+    let cases: [(&str, Severity, &str, Vec<Finding>); 18] = [
         (
             "a lost quorum",
             Critical,
@@ -84,6 +84,8 @@ fn what_is_found() {
         ("nobody agrees", Critical, "rejects client requests", after(|v| v.alarms = vec![(Alarm::Corrupt, 0)])),
         ("a full disk", Critical, "The disk of m2 is full", after(|v| usage(&mut v.members[1]).disk_full = true)),
         ("a disk that fills", Warning, "has only 5.4 GB of 107 GB left", after(|v| usage(&mut v.members[1]).disk_free = 5 << 30)),
+        ("a failed reclaim", Warning, "cannot free the disk space", after(|v| v.space.reclaim_error = Some("no room".into()))),
+        ("a full store", Critical, "rejects new objects", after(|v| v.space.is_full = true)),
         ("the quota", Warning, "of the space quota of 8.6 GB are used", after(|v| usage(&mut v.members[0]).quota_usage = 7 << 30)),
         (
             "it lags",

@@ -16,6 +16,7 @@ mod crash {
     mod leaderless;
     mod leases;
     mod linearizable_reads;
+    mod long_reads;
     mod measures;
     mod migration;
     mod mixed;

@@ -146,3 +146,14 @@ fn tasks() {
     take_steps(&mut model, 3);
     assert!(model.ended.last().is_some_and(|ended| !ended.done));
 }
+
+#[test]
+fn defragment_task_fails_if_a_member_cannot_free_its_space() {
+    let mut model = settled(3);
+    model.upkeep.is_defragmenting = true;
+    model.request = Some(TaskRequest { name: "t".into(), uid: "t".into(), confirm: None, ask: PendingTask::Defragment });
+    assert_eq!((take_steps(&mut model, 10).len(), model.ended.len()), (3, 0));
+    (model.upkeep.is_defragmenting, model.upkeep.failed_reclaims) = (false, vec![1]);
+    assert_eq!(take_steps(&mut model, 10), []);
+    assert_eq!(model.ended.iter().map(|ended| ended.done).collect::<Vec<_>>(), [false]);
+}

@@ -74,6 +74,30 @@ fn proof(
     place.try_run("verify", &arguments)
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_finishes_and_verifies_although_every_revision_is_compacted_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let (place, source) = (Place::folder(&dir.path().join("backups")), Server::start(&dir.path().join("source")).await);
+    for n in 0..100 {
+        source.put(&format!("key-{n:03}"), &"x".repeat(300_000)).await;
+    }
+    let client = source.client.clone();
+    let compactor = tokio::spawn(async move {
+        for _ in 0..100_000 {
+            let put = client.put(pb::PutRequest { key: "hot".into(), ..Default::default() }).await.unwrap();
+            client.compact(pb::CompactionRequest { revision: put.header.unwrap().revision, physical: false }).await.unwrap();
+        }
+    });
+    let first = pb::RangeRequest { key: "hot".into(), revision: 101, ..Default::default() };
+    while source.client.range(first.clone()).await.is_ok() {
+        assert!(!compactor.is_finished());
+    }
+    let words = backup(&place, &source, "first", &[]);
+    assert!(!compactor.is_finished() && words["compacted"].as_i64() > Some(101), "{words}");
+    compactor.abort();
+    verify(&place, &words, "first", &dir.path().join("scratch"), &[]).unwrap();
+}
+
 /// Everything that was backed up comes back: a full backup, every revision that deltas lead to, and a time between; a proof holds, a
 /// false one is refused; old backups go with their deltas and foreign objects stay; damage and gaps are told by name.
 async fn whole_life(place: &Place, dir: &Path) {

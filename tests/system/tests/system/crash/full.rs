@@ -267,3 +267,29 @@ fn database_resumes_while_flushes_are_retried() {
     let engine = RocksEngine::open(&small.outside("db"), options).expect("a database");
     assert_eq!(engine.get(ColumnFamilyId::Latest, b"key").expect("a read").as_deref(), Some(&b"value"[..]));
 }
+
+/// Writes five times the volume, spread over all keys, to a store at 85% of its quota.
+#[test]
+#[ignore = "needs root to mount a tmpfs"]
+fn nearly_full_store_of_random_values_runs_on_a_volume_of_twice_its_quota() {
+    use rand::{Rng, RngCore};
+    const VALUE_BYTES: usize = 512 << 10;
+    const KEYS: usize = 870;
+    let small = Small::new("1g");
+    let start = Start { small: false, ..small.start() }.with(&["--quota-backend-bytes=536870912", "--quota-protection=on"]);
+    let server = start.serve();
+    let client = system_tests::crash::client::Client::new(&server.client);
+    let (mut chance, mut value) = (system_tests::crash::chance(1, "values"), vec![0; 2 * VALUE_BYTES]);
+    chance.fill_bytes(&mut value);
+    for n in 0..5 * 2048 {
+        let key = match n {
+            ..KEYS => n,
+            _ if n % 10 == 0 => chance.random_range(0..KEYS),
+            _ => n % 20,
+        };
+        let value = value[n..n + VALUE_BYTES].to_vec().into();
+        let put = quorate_proto::etcdserverpb::PutRequest { key: key.to_string().into(), value, ..Default::default() };
+        client.call(client.kv().put(put)).unwrap_or_else(|error| panic!("put {n}: {error}\n{}", server.log()));
+    }
+    assert!(!server.log().contains("disk is full") && !server.log().contains("cannot free"), "{}", server.log());
+}

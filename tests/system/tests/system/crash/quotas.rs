@@ -230,12 +230,74 @@ fn stalled_backup_does_not_fill_a_protected_store_and_gets_an_error_for_its_gap(
         let is_held = || client.call(agent().stored(backup::StoredRequest { holder: "agent".into(), revision: 1 })).unwrap().held;
         assert!(is_held());
         (0..40).for_each(|_| until("room for a put", || put(&writer, "hot", 300_000).ok()));
-        assert!(!is_held());
+        until("the end of the hold", || (!is_held()).then_some(()));
         let request = backup::DeltasRequest { holder: "agent".into(), from_revision: 2, cluster: 0 };
         let error =
             client.call(agent().deltas(request)).and_then(|mut stream| client.runtime.block_on(stream.message())).unwrap_err();
         assert!(error.code() == Code::OutOfRange && error.message().contains("incomplete"), "{error:?}");
     }
+}
+
+/// Creates `count` objects of `bytes` under `prefix`, and then more from 48 clients at once, until each is rejected.
+fn create_concurrently(group: &Group, prefix: &str, bytes: usize, count: usize) {
+    let clients: Vec<_> = group.places.iter().map(|place| Client::new(&place.client)).collect();
+    (0..count).for_each(|n| put(&clients[0], &format!("{prefix}{n}"), bytes).unwrap());
+    clients.iter().for_each(|client| _ = client.count(prefix, 0).unwrap());
+    std::thread::scope(|scope| {
+        for (writer, place) in group.places.iter().cycle().take(48).enumerate() {
+            let client = Client::new(&place.client);
+            scope.spawn(move || (0..100).find(|n| put(&client, &format!("{prefix}{writer}-{n}"), bytes).is_err()));
+        }
+    });
+}
+
+#[test]
+fn concurrent_creates_leave_the_reserve_to_leases() {
+    for members in [1, 3] {
+        let group = protected(members);
+        let (url, lease) = (&group.places[0].client, "/registry/leases/kube-node-lease/n1");
+        let client = Client::new(url);
+        put(&client, lease, 500).unwrap();
+        create_concurrently(&group, "/registry/pods/a/", 50_000, 45);
+        client.count("/", 0).unwrap();
+        assert!((3_900_000..4_250_000).contains(&client.status().unwrap().db_size), "{:?}", client.status());
+        put(&client, lease, 501).unwrap();
+        let is_full = || page(url, "/metrics").contains("\nquorate_store_full 1");
+        until("the report of a full store", || (put(&client, "/registry/pods/a/more", 50_000).is_err() && is_full()).then_some(()));
+        client.delete_prefix("/registry/pods/").unwrap();
+        until("the end of that report", || (put(&client, "/registry/pods/a/more", 50_000).is_ok() && !is_full()).then_some(()));
+    }
+}
+
+#[test]
+fn concurrent_creates_leave_the_reserve_of_a_prefix_to_small_updates() {
+    let (group, _) = with_rules(3, "/a/ 2000000\n");
+    let client = Client::new(&group.places[0].client);
+    put(&client, "/a/pod", 1000).unwrap();
+    create_concurrently(&group, "/a/", 20_000, 55);
+    client.count("/", 0).unwrap();
+    assert!((1_950_000..2_100_000).contains(&du(&client, "/a/").0), "{:?}", du(&client, "/a/"));
+    put(&client, "/a/pod", 1017).unwrap();
+}
+
+#[test]
+fn updates_wait_for_a_compaction_after_a_create_was_rejected() {
+    let group = protected(1);
+    let client = Client::new(&group.places[0].client);
+    let count = (0..200).take_while(|n| put(&client, &format!("secrets/{n}"), 40_000).is_ok()).count();
+    assert!(count < 100);
+    (0..count).for_each(|n| put(&client, &format!("secrets/{n}"), 40_008).unwrap());
+}
+
+#[test]
+fn kubernetes_under_a_custom_prefix_is_protected_before_its_first_compaction() {
+    let mut group = Group::new(1);
+    group.spawn(0, &[&format!("--initial-cluster={}", group.list(&[0])), "--quota-backend-bytes=3000000"], None);
+    group.ready(0);
+    let client = Client::new(&group.places[0].client);
+    put(&client, "/team_one/namespaces/kube-system", 100).unwrap();
+    (0..120).for_each(|_| put(&client, "/team_one/configmaps/a/hot", 60_000).unwrap());
+    assert_eq!(client.status().unwrap().errors, [""; 0]);
 }
 
 #[test]

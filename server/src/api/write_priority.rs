@@ -1,24 +1,15 @@
-//! Admits the writes that keep Kubernetes operable when its store is at the quota.
+//! Ranks the writes that keep Kubernetes operable when its store is at the quota.
 //!
 //! A reserve of 10% above the quota is open to writes by their priority. No alarm is raised, because
-//! an alarm rejects every put. The decision is local to the member that receives the request.
-
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+//! an alarm rejects every put.
 
 use quorate_proto::{entry, etcdserverpb as pb};
 
-use super::{ApiContext, authz::Caller, status::ApiError};
 use crate::mvcc::Store;
-use crate::quota_protection::COMPACTION_KEY;
+use crate::space::kubernetes::{COMPACTION_KEY, is_etcd_prefix};
 
 /// The growth of an object that still counts as an update. Deleting a namespace adds about 2 KiB to it.
 const MAX_GROWTH_BYTES: usize = 4096;
-/// The stored size of each put's key is read on the connection's thread. Kubernetes writes one key at a time.
-const MAX_PUTS: usize = 8;
-/// How long a write waits for a compaction to free space, unless the election timeout is longer.
-const MAX_WAIT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A write's priority, as the usage up to which it is admitted, in percent of the quota. A class that
 /// exhausts its part of the reserve leaves room for the higher ones.
@@ -31,6 +22,13 @@ pub(super) enum Priority {
 }
 
 impl Priority {
+    pub(super) const COUNT: usize = 4;
+
+    /// Returns an index below [`Priority::COUNT`].
+    pub(super) fn rank(self) -> usize {
+        [Self::SmallGrowth, Self::NoGrowth, Self::Renewal].into_iter().filter(|lower| *lower <= self).count()
+    }
+
     /// Returns the usage up to which a write of this priority is admitted under `quota`.
     pub(super) fn limit(self, quota: u64) -> u64 {
         quota.saturating_add(quota / 100 * (self as u64 - 100))
@@ -59,14 +57,6 @@ pub(super) fn priority(store: &Store, put: &pb::PutRequest, stored_bytes: Option
     }
 }
 
-/// Returns true if `prefix` is an API server's `--etcd-prefix`, and not a resource under one.
-fn is_etcd_prefix(store: &Store, prefix: &[u8]) -> bool {
-    // No choice of a namespace and a name can produce this key under a resource.
-    let service = [prefix, b"/services/specs/default/kubernetes"].concat().into();
-    !prefix.iter().skip(1).any(|byte| *byte == b'/')
-        || store.range(&entry::Range { key: service, count_only: true, ..Default::default() }).is_ok_and(|found| found.count > 0)
-}
-
 pub(super) fn stored_bytes(store: &Store, put: &pb::PutRequest) -> Option<usize> {
     let found = store.range(&entry::Range { key: put.key.clone(), ..Default::default() }).ok()?;
     Some(found.kvs.first()?.decode().ok()?.value.len())
@@ -83,38 +73,6 @@ pub(super) fn puts_of(txn: &pb::TxnRequest) -> Vec<&pb::PutRequest> {
             _ => Vec::new(),
         })
         .collect()
-}
-
-impl ApiContext {
-    /// Admits a write that does not fit `quota` if its priority allows it, or when a compaction makes
-    /// room. A lease grant has no `puts`.
-    pub(super) async fn admit_to_reserve(
-        &self,
-        caller: &Caller,
-        puts: Vec<&pb::PutRequest>,
-        cost: u64,
-        quota: u64,
-    ) -> Result<(), ApiError> {
-        let store = &self.context.store;
-        // The outcome reveals the size of a value, so it must not depend on keys that the caller cannot read.
-        let keys: Vec<(&[u8], &[u8])> = puts.iter().map(|put| (&put.key[..], &[][..])).collect();
-        let mut lowest = Priority::Growth;
-        if puts.len() <= MAX_PUTS && self.allow_reads(caller, keys).await.is_ok() {
-            lowest = puts.iter().map(|put| priority(store, put, stored_bytes(store, put))).min().unwrap_or(Priority::Renewal);
-        }
-        let (limit, began) = (lowest.limit(quota), Instant::now());
-        while store.quota_usage().saturating_add(cost) >= limit {
-            self.context.space.blocked_writes.record(limit.saturating_sub(cost + 1));
-            if began.elapsed() >= MAX_WAIT.max(self.limits.election_timeout) && !self.is_full.swap(true, Ordering::Relaxed) {
-                tracing::warn!(usage = store.quota_usage(), quota, "the store is at its quota; rejecting writes that add data");
-            }
-            if self.is_full.load(Ordering::Relaxed) {
-                return Err(ApiError::NoSpace);
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

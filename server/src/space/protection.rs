@@ -15,15 +15,13 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const USEFUL_PERCENT: u64 = 1;
 /// The usage from which history that is not recent is compacted.
 const START_PERCENT: u64 = 90;
-/// The usage from which a lagging backup may lose history.
-const URGENT_PERCENT: u64 = 95;
 /// The usage from which recent history does not fit. The rest is room for writes during the sweep.
 const FULL_PERCENT: u64 = 98;
 /// The size of a history whose sweep can take longer than a write waits for room.
 const LARGE_HISTORY_BYTES: u64 = 128 << 20;
 /// How long before reaching the quota a fast-growing store compacts such a history.
 const LEAD_TIME: Duration = Duration::from_secs(15);
-/// The minimum time that a sweep waits for a backup. Shorter than the time that a write waits for room.
+/// The minimum time that a sweep waits for a hold while it blocks a write. Shorter than the time that a write waits for room.
 const MIN_SWEEP_DELAY: Duration = Duration::from_secs(1);
 
 /// The store at one moment.
@@ -40,8 +38,8 @@ pub(super) struct Observation {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Compact(i64),
-    /// Lets the sweep up to this revision start although a backup lacks its history.
-    ReleaseBackupHolds(i64),
+    /// Lets the sweep up to this revision start although a backup or a reader needs its history.
+    ExpireHolds(i64),
 }
 
 pub(super) struct Planner {
@@ -86,8 +84,7 @@ impl Planner {
         self.pending_sweep.take_if(|(swept, _)| *swept != seen.swept);
         if seen.swept < seen.compacted {
             let (_, since) = *self.pending_sweep.get_or_insert((seen.swept, seen.now));
-            let is_urgent = percent >= URGENT_PERCENT || shortfall.is_some();
-            return (is_urgent && seen.now - since >= MIN_SWEEP_DELAY).then_some(Action::ReleaseBackupHolds(seen.compacted));
+            return (shortfall.is_some() && seen.now - since >= MIN_SWEEP_DELAY).then_some(Action::ExpireHolds(seen.compacted));
         }
 
         let useful = USEFUL_PERCENT * self.one_percent;
@@ -150,7 +147,7 @@ mod tests {
                     assert!(self.unswept_bytes >= QUOTA / 100, "a compaction freed only {} bytes", self.unswept_bytes);
                     (seen.compacted, self.compactions) = (revision, self.compactions + 1);
                 }
-                Some(Action::ReleaseBackupHolds(_)) => self.is_sweep_held = false,
+                Some(Action::ExpireHolds(_)) => self.is_sweep_held = false,
                 None => {}
             }
         }
@@ -200,21 +197,13 @@ mod tests {
     }
 
     #[test]
-    fn stalled_backup_holds_the_sweep_only_until_the_store_is_nearly_full() {
+    fn hold_expires_only_if_it_blocks_a_write() {
         let mut model = Model::new(100_000);
         model.is_sweep_held = true;
-        while model.is_sweep_held && model.seen.usage < QUOTA {
-            model.step(100, 100);
-        }
-        assert_eq!(model.seen.usage, 950_000);
-    }
-
-    #[test]
-    fn stalled_backup_is_released_although_a_full_store_admits_no_more_writes() {
-        let mut model = Model::new(100_000);
-        model.is_sweep_held = true;
-        (0..4).for_each(|_| model.step(240_000, 240_000));
-        (0..15).for_each(|_| model.step(0, 0));
+        (0..8500).for_each(|_| model.step(100, 100));
+        assert_eq!((model.compactions, model.seen.usage), (1, 950_000));
+        model.seen.required_usage = Some(940_000);
+        (0..2).for_each(|_| model.step(0, 0));
         assert!(model.seen.usage < 900_000, "{}", model.seen.usage);
     }
 

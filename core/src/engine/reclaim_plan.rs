@@ -1,0 +1,235 @@
+//! Decides which SST file of the `log` column family to rewrite next.
+//!
+//! A sweep only writes tombstones. RocksDB schedules compactions by the number of tombstones, so it
+//! does not notice a few large dead values among many small live ones. The [`Ledger`] therefore
+//! tracks the dead bytes of each file. A file is rewritten when half of it is dead, or when it is
+//! the worst file and more than 10% of the store is garbage.
+//!
+//! The ledger is only in memory. The total garbage is always known exactly, so the planner measures
+//! files whenever the ledger cannot explain it, such as after a restart.
+
+use std::collections::HashMap;
+use std::ops::{Range, RangeInclusive};
+
+const MIB: u64 = 1 << 20;
+/// The garbage above which the worst file is rewritten: a share of the store, and a minimum.
+const MAX_GARBAGE_PERCENT: u64 = 10;
+const MIN_EXCESS_BYTES: u64 = 8 * MIB;
+/// No file with less garbage is rewritten, which bounds the bytes written per byte freed.
+const MIN_DEAD_PERCENT: u64 = 8;
+/// A half-dead file is rewritten only if that frees this much.
+const MIN_DEAD_BYTES: u64 = MIB;
+/// This many adjacent small files are merged.
+const MERGED_FILES: usize = 4;
+/// The free space that a rewrite leaves for the WAL and for RocksDB's metadata.
+pub(super) const MARGIN_BYTES: u64 = 4 * MIB;
+
+/// An SST file. `start` and `end` are its first and last key.
+#[derive(Clone, Debug)]
+pub(super) struct Table {
+    pub name: String,
+    pub start: Vec<u8>,
+    pub end: Vec<u8>,
+    pub bytes: u64,
+}
+
+impl Table {
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.start <= other.end && other.start <= self.end
+    }
+}
+
+/// The column family and its disk at one moment.
+pub(super) struct Observation {
+    /// The files that hold values, in key order.
+    pub tables: Vec<Table>,
+    /// The uncompressed size of all rows in all files, and of the dead rows among them.
+    pub raw_bytes: u64,
+    pub garbage_bytes: u64,
+    pub free_bytes: u64,
+    /// Whether a view is open. A rewrite keeps the rows that a view can read.
+    pub has_views: bool,
+}
+
+impl Observation {
+    pub fn has_excess_garbage(&self) -> bool {
+        self.garbage_bytes > MIN_EXCESS_BYTES.max(self.raw_bytes / 100 * MAX_GARBAGE_PERCENT)
+    }
+
+    fn disk_bytes(&self) -> u64 {
+        self.tables.iter().map(|table| table.bytes).sum()
+    }
+}
+
+/// Returns the size of rewritten files in a store of `disk_bytes`. It also bounds the extra space
+/// of one compaction. Larger stores get larger files, because RocksDB keeps only 512 files open.
+pub(super) fn target_file_bytes(disk_bytes: u64) -> u64 {
+    (disk_bytes / 256).next_power_of_two().clamp(16 * MIB, 128 * MIB)
+}
+
+/// The next step. Indexes refer to [`Observation::tables`].
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Plan {
+    Rewrite(Range<usize>),
+    Measure(usize),
+    /// There is too much garbage, and the cheapest useful rewrite needs this many free bytes.
+    NeedsSpace(u64),
+    Nothing,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Entry {
+    /// The dead bytes on disk at the last measurement.
+    measured: Option<u64>,
+    /// The uncompressed size of the rows that were deleted since then.
+    deleted: u64,
+}
+
+/// The dead bytes of each file, by file name.
+#[derive(Default)]
+pub(super) struct Ledger {
+    entries: HashMap<String, Entry>,
+    /// The deleted bytes that views can still read, by the IDs of those views.
+    pinned: HashMap<RangeInclusive<u64>, HashMap<String, u64>>,
+}
+
+impl Ledger {
+    /// Records the deletion of the row `key`, which had `bytes` before compression. `views` spans
+    /// the IDs of the views that can read the row.
+    pub fn record_deletion(&mut self, tables: &[Table], key: &[u8], bytes: u64, views: Option<RangeInclusive<u64>>) {
+        let before = &tables[..tables.partition_point(|table| table.start.as_slice() <= key)];
+        let Some(table) = before.last().filter(|table| key <= table.end.as_slice()) else { return };
+        *match views {
+            Some(views) => self.pinned.entry(views).or_default().entry(table.name.clone()).or_default(),
+            None => &mut self.entries.entry(table.name.clone()).or_default().deleted,
+        } += bytes;
+    }
+
+    /// Records that a rewrite of `table` would produce `live_bytes`.
+    pub fn record_measurement(&mut self, table: &Table, live_bytes: u64) {
+        self.entries.insert(table.name.clone(), Entry { measured: Some(table.bytes.saturating_sub(live_bytes)), deleted: 0 });
+    }
+
+    /// Counts the rows that none of `open_views` can read as dead, and removes the entries of files
+    /// that no longer exist.
+    pub fn update(&mut self, tables: &[Table], open_views: &[u64]) {
+        let released = self.pinned.extract_if(|views, _| !open_views.iter().any(|id| views.contains(id)));
+        for (name, bytes) in released.flat_map(|(_, files)| files) {
+            self.entries.entry(name).or_default().deleted += bytes;
+        }
+        self.entries = tables.iter().filter_map(|table| self.entries.remove_entry(&table.name)).collect();
+    }
+
+    pub fn plan(&self, seen: &Observation) -> Plan {
+        let tables = &seen.tables;
+        let entry = |at: usize| self.entries.get(&tables[at].name).copied().unwrap_or_default();
+        let compression = (seen.disk_bytes() as f64 / seen.raw_bytes.max(1) as f64).min(1.0);
+        let dead = |at: usize| {
+            let Entry { measured, deleted } = entry(at);
+            tables[at].bytes.min(measured.unwrap_or(0) + (deleted as f64 * compression) as u64)
+        };
+        let percent = |at: usize, bytes: u64| bytes.saturating_mul(100) / tables[at].bytes.max(1);
+        let needed = |at: usize| tables[at].bytes - dead(at) + MARGIN_BYTES;
+        let is_due = |at: &usize| match percent(*at, dead(*at)) {
+            50.. if dead(*at) >= MIN_DEAD_BYTES => true,
+            share => share >= MIN_DEAD_PERCENT && seen.has_excess_garbage(),
+        };
+        let due = || (0..tables.len()).filter(is_due);
+        if let Some(at) = due().filter(|at| needed(*at) <= seen.free_bytes).max_by_key(|at| percent(*at, dead(*at))) {
+            return Plan::Rewrite(at..at + 1);
+        }
+        // A measurement also counts the rows that a view keeps, which no rewrite can free.
+        if seen.has_excess_garbage() && !seen.has_views {
+            let is_uncertain = |at: &usize| entry(*at).measured.is_none() || percent(*at, entry(*at).deleted) >= MIN_DEAD_PERCENT;
+            // The newest files have the most garbage.
+            if let Some(at) = (0..tables.len()).rfind(is_uncertain) {
+                return Plan::Measure(at);
+            }
+            if let Some(bytes) = due().map(needed).min() {
+                return Plan::NeedsSpace(bytes);
+            }
+        }
+        let max_merged = (target_file_bytes(seen.disk_bytes()) / 2).min(seen.free_bytes.saturating_sub(MARGIN_BYTES));
+        let is_small = |run: &[Table]| run.iter().map(|table| table.bytes).sum::<u64>() <= max_merged;
+        tables.windows(MERGED_FILES).position(is_small).map_or(Plan::Nothing, |at| Plan::Rewrite(at..at + MERGED_FILES))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a store of incompressible values, in which file `n` holds the key `[n]`.
+    fn store(file_mib: &[u64], garbage_mib: u64) -> Observation {
+        let table = |(n, mib): (u8, &u64)| Table { name: n.to_string(), start: vec![n], end: vec![n], bytes: mib * MIB };
+        let tables = (0..).zip(file_mib).map(table).collect();
+        let raw_bytes = file_mib.iter().sum::<u64>() * MIB;
+        Observation { tables, raw_bytes, garbage_bytes: garbage_mib * MIB, free_bytes: u64::MAX, has_views: false }
+    }
+
+    fn ledger(seen: &Observation, deleted_mib: &[u64]) -> Ledger {
+        let mut ledger = Ledger::default();
+        (0..).zip(deleted_mib).for_each(|(n, mib)| ledger.record_deletion(&seen.tables, &[n], mib * MIB, None));
+        ledger
+    }
+
+    #[test]
+    fn only_half_dead_files_are_rewritten_while_the_garbage_is_small() {
+        let seen = store(&[32; 20], 40);
+        assert_eq!(ledger(&seen, &[1, 15, 8]).plan(&seen), Plan::Nothing);
+        assert_eq!(ledger(&seen, &[1, 16, 23]).plan(&seen), Plan::Rewrite(2..3));
+    }
+
+    #[test]
+    fn worst_file_is_rewritten_when_the_garbage_exceeds_its_share() {
+        let seen = store(&[32; 4], 14);
+        assert_eq!(ledger(&seen, &[3, 6, 5]).plan(&seen), Plan::Rewrite(1..2));
+    }
+
+    #[test]
+    fn unexplained_garbage_is_measured_from_the_newest_file_and_only_once() {
+        let (mut seen, mut ledger) = (store(&[32; 3], 30), Ledger::default());
+        for at in [2, 1, 0] {
+            assert_eq!(ledger.plan(&seen), Plan::Measure(at));
+            ledger.record_measurement(&seen.tables[at], 32 * MIB);
+        }
+        assert_eq!(ledger.plan(&seen), Plan::Nothing);
+        seen.has_views = true;
+        assert_eq!(Ledger::default().plan(&seen), Plan::Nothing);
+    }
+
+    #[test]
+    fn incompressible_garbage_in_a_compressible_store_is_measured_again() {
+        let seen = Observation { raw_bytes: 3200 * MIB, ..store(&[32], 400) };
+        let mut ledger = Ledger::default();
+        ledger.record_measurement(&seen.tables[0], 32 * MIB);
+        ledger.record_deletion(&seen.tables, &[0], 20 * MIB, None);
+        assert_eq!(ledger.plan(&seen), Plan::Measure(0));
+    }
+
+    #[test]
+    fn full_disk_starts_with_a_file_whose_live_rows_fit() {
+        let mut seen = Observation { free_bytes: 10 * MIB, ..store(&[128, 16], 110) };
+        let mut ledger = Ledger::default();
+        [28, 6].iter().zip(&seen.tables).for_each(|(live, table)| ledger.record_measurement(table, live * MIB));
+        assert_eq!(ledger.plan(&seen), Plan::Rewrite(1..2));
+        seen.free_bytes = 9 * MIB;
+        assert_eq!(ledger.plan(&seen), Plan::NeedsSpace(10 * MIB));
+    }
+
+    #[test]
+    fn rows_count_as_dead_only_after_their_views_have_closed() {
+        let (seen, mut ledger) = (Observation { has_views: true, ..store(&[32], 30) }, Ledger::default());
+        ledger.record_deletion(&seen.tables, &[0], 30 * MIB, Some(6..=7));
+        for (open_views, plan) in [([5, 7], Plan::Nothing), ([5, 8], Plan::Rewrite(0..1))] {
+            ledger.update(&seen.tables, &open_views);
+            assert_eq!(ledger.plan(&seen), plan);
+        }
+    }
+
+    #[test]
+    fn adjacent_small_files_are_merged() {
+        assert_eq!(Ledger::default().plan(&store(&[16, 1, 1, 1, 16, 1], 0)), Plan::Nothing);
+        assert_eq!(Ledger::default().plan(&store(&[16, 5, 1, 1, 1, 16], 0)), Plan::Rewrite(1..5));
+    }
+}

@@ -1,0 +1,302 @@
+//! Frees the disk space of deleted rows, one SST file at a time. [`reclaim_plan`] chooses the files.
+
+use std::collections::HashSet;
+
+use bytes::Bytes;
+use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile, SstFileWriter};
+
+use super::view::OwnedSnapshot;
+use super::{RocksEngine, Writer, family_options};
+use crate::engine::reclaim_plan::{self, Ledger, MARGIN_BYTES, Observation, Plan, Table};
+use crate::engine::rocksdb_errors::{fail, fail_io};
+use crate::engine::schema::sys;
+use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError, ReclaimScope, ReclaimStep};
+
+const BOTTOM_LEVEL: i32 = 6;
+/// A smaller file above the bottom level is left to RocksDB's own compactions.
+const MIN_UPPER_TABLE_BYTES: u64 = 1 << 20;
+/// Below this much free space, views that keep garbage on the disk expire. It is room for a WAL
+/// segment, a checkpoint and a rewrite.
+const MIN_FREE_BYTES_FOR_VIEWS: u64 = (64 + 32 + 16) << 20;
+/// The sequence number and type that RocksDB appends to each key.
+const INTERNAL_KEY_BYTES: u64 = 8;
+
+#[derive(Default)]
+pub(super) struct Reclaimer {
+    ledger: Ledger,
+    /// The last plan found nothing to do, and no row was deleted since.
+    is_idle: bool,
+    /// The file size that RocksDB is configured with.
+    target_file_bytes: u64,
+}
+
+fn table(file: &LiveFile) -> Table {
+    let [start, end] = [&file.start_key, &file.end_key].map(|key| key.clone().unwrap_or_default());
+    Table { name: file.name.clone(), start, end, bytes: file.size as u64 }
+}
+
+/// Returns the files of `files` at `level`, in key order.
+fn tables_at(files: &[LiveFile], level: i32) -> Vec<Table> {
+    let mut tables: Vec<Table> = files.iter().filter(|file| file.level == level).map(table).collect();
+    tables.sort_unstable_by(|a, b| a.start.cmp(&b.start));
+    tables
+}
+
+impl RocksEngine {
+    fn log_files(&self) -> Result<Vec<LiveFile>, EngineError> {
+        let mut files = self.db.live_files().map_err(fail)?;
+        files.retain(|file| file.column_family_name == ColumnFamilyId::Log.name());
+        Ok(files)
+    }
+
+    /// Returns the files that hold values, in key order. A file above another one holds mostly tombstones.
+    fn value_tables(&self) -> Result<Vec<Table>, EngineError> {
+        let files = self.log_files()?;
+        let mut tables = tables_at(&files, BOTTOM_LEVEL);
+        for upper in (0..BOTTOM_LEVEL).rev().flat_map(|level| tables_at(&files, level)) {
+            if upper.bytes >= MIN_UPPER_TABLE_BYTES && !tables.iter().any(|table| table.overlaps(&upper)) {
+                tables.insert(tables.partition_point(|table| table.start < upper.start), upper);
+            }
+        }
+        Ok(tables)
+    }
+
+    fn free_bytes(&self) -> Result<u64, EngineError> {
+        let path = &self.db.folder.path;
+        let disk = rustix::fs::statvfs(path).map_err(|error| fail_io(path)(error.into()))?;
+        Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
+    fn observe(&self) -> Result<Observation, EngineError> {
+        let properties = self.db.property_value_cf(self.cf(ColumnFamilyId::Log), "rocksdb.aggregated-table-properties");
+        let properties = properties.map_err(fail)?.unwrap_or_default();
+        let property = |name: &str| {
+            let value = properties.split("; ").find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')?.parse::<u64>().ok());
+            value.ok_or_else(|| EngineError::Io(format!("RocksDB does not report the table property {name:?}")))
+        };
+        let raw_bytes = property("raw key size")? + property("raw value size")? - property("# entries")? * INTERNAL_KEY_BYTES;
+        // The quota usage is the size of the live rows, counted in the same way.
+        let usage = self.get(ColumnFamilyId::Sys, &sys::single(sys::USAGE))?;
+        let usage = usage.and_then(|row| row.as_ref().try_into().ok()).map_or(raw_bytes, u64::from_be_bytes);
+        Ok(Observation {
+            tables: self.value_tables()?,
+            raw_bytes,
+            garbage_bytes: raw_bytes.saturating_sub(usage),
+            free_bytes: self.free_bytes()?,
+            has_views: self.property(ColumnFamilyId::Log, "rocksdb.num-snapshots") > 0,
+        })
+    }
+
+    /// Returns the size that `table` would have without its dead rows. Writes nothing.
+    fn measure(&self, table: &Table) -> Result<u64, EngineError> {
+        let options = family_options(ColumnFamilyId::Log, &self.options, &self.cache, Writer::Checkpoint);
+        let mut output = SstFileWriter::create(&options);
+        output.open("/dev/null").map_err(fail)?;
+        let mut rows = self.passing_cursor(ColumnFamilyId::Log, &table.start, Some(&successor(&table.end)))?;
+        while let Some((key, value)) = rows.row() {
+            output.put(key, value).map_err(fail)?;
+            rows.advance()?;
+        }
+        Ok(output.file_size())
+    }
+
+    /// Compacts the keys from `start` through `end`. RocksDB's C API does not report a failure.
+    fn compact(&self, family: ColumnFamilyId, start: Option<&[u8]>, end: Option<&[u8]>, bottom: BottommostLevelCompaction) {
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        options.set_bottommost_level_compaction(bottom);
+        self.db.compact_range_cf_opt(self.cf(family), start, end, &options);
+    }
+
+    /// Returns the reason why a compaction left the file `name` in place.
+    fn compaction_error(&self, name: &str) -> EngineError {
+        // An empty write returns RocksDB's background error, if that error stops writes.
+        self.write(Batch::default()).err().unwrap_or_else(|| {
+            let (path, free) = (self.db.folder.path.display(), self.free_bytes().unwrap_or(0));
+            EngineError::Io(format!("RocksDB did not rewrite {path}{name}; {free} bytes are free; see {path}/LOG"))
+        })
+    }
+
+    /// Rewrites the adjacent `tables`, and returns the files that replace them.
+    fn rewrite(&self, tables: &[Table]) -> Result<Vec<Table>, EngineError> {
+        let (first, last) = (&tables[0], &tables[tables.len() - 1]);
+        let range = Table { end: last.end.clone(), ..first.clone() };
+        self.flush()?;
+        self.compact(ColumnFamilyId::Log, Some(&range.start), Some(&range.end), BottommostLevelCompaction::ForceOptimized);
+        let mut after = self.value_tables()?;
+        after.retain(|table| table.overlaps(&range));
+        match tables.iter().find(|old| after.iter().any(|new| new.name == old.name)) {
+            Some(kept) => Err(self.compaction_error(&kept.name)),
+            None => Ok(after),
+        }
+    }
+
+    /// Adapts the file size to the size of the store, and enables RocksDB's own compactions.
+    fn configure(&self, reclaimer: &mut Reclaimer) {
+        let bytes = self.target_file_bytes();
+        if std::mem::replace(&mut reclaimer.target_file_bytes, bytes) != bytes {
+            let bytes = bytes.to_string();
+            let options =
+                [("target_file_size_base", &*bytes), ("max_compaction_bytes", &*bytes), ("disable_auto_compactions", "false")];
+            // RocksDB applies the options even if it cannot save them.
+            if let Err(error) = self.db.set_options_cf(self.cf(ColumnFamilyId::Log), &options) {
+                tracing::warn!(%error, "cannot save RocksDB's options");
+            }
+        }
+    }
+
+    fn target_file_bytes(&self) -> u64 {
+        reclaim_plan::target_file_bytes(self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"))
+    }
+
+    /// Prepares a database that was opened with automatic compactions disabled.
+    pub(super) fn start_compactions(&self) {
+        if let Err(error) = self.split_wide_tables() {
+            tracing::warn!(%error, "cannot split the tombstone files of an older release");
+        }
+        self.configure(&mut self.db.reclaimer.lock());
+    }
+
+    /// Splits each tombstone file that spans many files of the bottom level.
+    ///
+    /// Releases up to 0.2.0 wrote such files, and compacting one needs space for a copy of the whole
+    /// store. A compaction into the file's level cuts it at the boundaries of the files below. A
+    /// tombstone between two bottom files causes that compaction, and touches neither of them.
+    fn split_wide_tables(&self) -> Result<(), EngineError> {
+        let files = self.log_files()?;
+        let (bottom, max_bytes) = (tables_at(&files, BOTTOM_LEVEL), 2 * self.target_file_bytes());
+        for upper in tables_at(&files, BOTTOM_LEVEL - 1) {
+            let below: Vec<&Table> = bottom.iter().filter(|table| table.overlaps(&upper)).collect();
+            if below.len() > 1 && below.iter().map(|table| table.bytes).sum::<u64>() > max_bytes {
+                let (gap, mut batch) = (successor(&below[0].end), Batch::default());
+                batch.delete(ColumnFamilyId::Log, gap.clone());
+                self.write(batch)?;
+                self.flush()?;
+                self.compact(ColumnFamilyId::Log, Some(&gap), Some(&gap), BottommostLevelCompaction::Skip);
+            }
+        }
+        Ok(())
+    }
+
+    /// See [`Engine::record_garbage`].
+    pub(super) fn record_deletions(&self, rows: &[(Bytes, u64)]) {
+        // Without the list of files, the planner finds the garbage by measuring.
+        let tables = self.value_tables().unwrap_or_default();
+        let last_key = |snapshot: &OwnedSnapshot| {
+            let mut rows = snapshot.borrow_dependent().raw_iterator_cf(self.cf(ColumnFamilyId::Log));
+            rows.seek_to_last();
+            rows.key().map(<[u8]>::to_vec).unwrap_or_default()
+        };
+        let views: Vec<_> = self.db.views.open().iter().map(|(id, snapshot)| (*id, last_key(snapshot))).collect();
+        let mut reclaimer = self.db.reclaimer.lock();
+        reclaimer.is_idle = false;
+        for (key, bytes) in rows {
+            let mut readers = views.iter().filter(|(_, last_key)| key[..] <= last_key[..]).map(|(id, _)| *id);
+            let readers = readers.next().map(|oldest| oldest..=readers.next_back().unwrap_or(oldest));
+            reclaimer.ledger.record_deletion(&tables, key, *bytes, readers);
+        }
+    }
+
+    /// See [`Engine::reclaim_step`].
+    pub(super) fn take_reclaim_step(&self, scope: ReclaimScope) -> Result<ReclaimStep, EngineError> {
+        let mut reclaimer = self.db.reclaimer.lock();
+        if reclaimer.is_idle {
+            return Ok(ReclaimStep::Idle);
+        }
+        self.configure(&mut reclaimer);
+        let seen = self.observe()?;
+        self.expire_views_on_a_full_disk(&seen);
+        let open_views: Vec<u64> = self.db.views.open().iter().map(|(id, _)| *id).collect();
+        reclaimer.ledger.update(&seen.tables, &open_views);
+        if scope == ReclaimScope::Excess && !seen.has_excess_garbage() {
+            return Ok(ReclaimStep::Postponed);
+        }
+        match reclaimer.ledger.plan(&seen) {
+            Plan::Rewrite(range) => {
+                let old = &seen.tables[range];
+                let new = self.rewrite(old)?;
+                if !seen.has_views {
+                    new.iter().for_each(|table| reclaimer.ledger.record_measurement(table, table.bytes));
+                }
+                let [before, after] = [old, &new].map(|tables| tables.iter().map(|table| table.bytes).sum::<u64>());
+                Ok(ReclaimStep::Progress { freed_bytes: before.saturating_sub(after) })
+            }
+            Plan::Measure(at) => {
+                let table = &seen.tables[at];
+                reclaimer.ledger.record_measurement(table, self.measure(table)?);
+                Ok(ReclaimStep::Progress { freed_bytes: 0 })
+            }
+            Plan::NeedsSpace(bytes) => Err(no_space(bytes, seen.free_bytes)),
+            Plan::Nothing if seen.has_views => Ok(ReclaimStep::Postponed),
+            Plan::Nothing => {
+                reclaimer.is_idle = true;
+                Ok(ReclaimStep::Idle)
+            }
+        }
+    }
+
+    /// Expires all views if the disk is nearly full and they may be the cause.
+    fn expire_views_on_a_full_disk(&self, seen: &Observation) {
+        // An open cursor keeps the files that a compaction has replaced.
+        let [all, live] =
+            ["rocksdb.total-sst-files-size", "rocksdb.live-sst-files-size"].map(|name| self.property(ColumnFamilyId::Log, name));
+        if seen.has_views && seen.free_bytes < MIN_FREE_BYTES_FOR_VIEWS && (seen.has_excess_garbage() || all > live) {
+            let views = self.db.views.expire();
+            if views > 0 {
+                tracing::warn!(
+                    views,
+                    free = seen.free_bytes,
+                    "the disk is nearly full; ending the snapshots and long reads that keep compacted history"
+                );
+            }
+        }
+    }
+
+    /// See [`Engine::reclaim`].
+    pub(super) fn reclaim_all(&self) -> Result<(), EngineError> {
+        self.flush()?;
+        let above_bottom = || -> Result<HashSet<String>, EngineError> {
+            Ok(self
+                .db
+                .live_files()
+                .map_err(fail)?
+                .into_iter()
+                .filter(|file| file.level < BOTTOM_LEVEL)
+                .map(|file| file.name)
+                .collect())
+        };
+        let (before, mut skipped) = (above_bottom()?, Vec::new());
+        let compact = |table: &Table| {
+            let free = self.free_bytes()?;
+            let needed = MARGIN_BYTES + if table.bytes + MARGIN_BYTES <= free { table.bytes } else { self.measure(table)? };
+            if needed > free {
+                return Err(no_space(needed, free));
+            }
+            self.compact(ColumnFamilyId::Log, Some(&table.start), Some(&table.end), BottommostLevelCompaction::Skip);
+            Ok(())
+        };
+        let upper: Vec<Table> = self.log_files()?.iter().filter(|file| file.level < BOTTOM_LEVEL).map(table).collect();
+        // The newest files have the most garbage, so they make room for the others.
+        for table in self.value_tables()?.into_iter().rev() {
+            if upper.iter().any(|upper| upper.overlaps(&table)) && compact(&table).is_err() {
+                skipped.push(table);
+            }
+        }
+        skipped.iter().try_for_each(compact)?;
+        // Because of the compaction filter, files above the bottom level are rewritten rather than moved.
+        ColumnFamilyId::ALL.into_iter().for_each(|family| self.compact(family, None, None, BottommostLevelCompaction::Skip));
+        above_bottom()?.intersection(&before).next().map_or(Ok(()), |name| Err(self.compaction_error(name)))
+    }
+}
+
+/// Returns the first key after `key`. No row has it, because all keys of `log` are revisions.
+fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
+fn no_space(needed: u64, free: u64) -> EngineError {
+    EngineError::NoSpace(format!("rewriting a database file needs {needed} bytes, but only {free} are free"))
+}
+
+#[cfg(test)]
+mod tests;

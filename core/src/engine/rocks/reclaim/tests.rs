@@ -1,0 +1,169 @@
+use std::path::Path;
+use std::sync::Arc;
+
+use rand::RngCore;
+
+use super::*;
+use crate::engine::RocksOptions;
+use crate::mvcc::{FlushPolicy, Store};
+
+const MIB: u64 = 1 << 20;
+const VALUE_BYTES: usize = 256 << 10;
+/// The values of one checkpoint, and thus of one file of 12 MiB.
+const FILE_VALUES: usize = 48;
+
+struct Fixture {
+    engine: Arc<RocksEngine>,
+    store: Store,
+}
+
+impl Fixture {
+    fn open(dir: &Path) -> Self {
+        let engine = Arc::new(RocksEngine::open(dir, RocksOptions::default()).unwrap());
+        let store = Store::open(engine.clone(), FlushPolicy { freeze_bytes: 1 << 30, has_keeper: false }).unwrap();
+        Self { engine, store }
+    }
+
+    /// Returns a store of `files` files with random values.
+    fn filled(dir: &Path, files: usize) -> Self {
+        let fixture = Self::open(dir);
+        (0..files).for_each(|file| fixture.put(file * FILE_VALUES..(file + 1) * FILE_VALUES, VALUE_BYTES));
+        fixture
+    }
+
+    fn put(&self, keys: impl IntoIterator<Item = usize>, bytes: usize) {
+        let mut value = vec![0; bytes];
+        for key in keys {
+            rand::rng().fill_bytes(&mut value);
+            let mut write = self.store.write();
+            write.put(format!("{key:08}").as_bytes(), &value, 0).unwrap();
+            write.finish();
+        }
+        self.checkpoint();
+    }
+
+    fn checkpoint(&self) {
+        let applied = quorate_proto::state::Applied { revision: self.store.revision(), ..Default::default() };
+        self.store.put_sys(sys::single(sys::APPLIED), Some(prost::Message::encode_to_vec(&applied).into()));
+        self.store.freeze();
+        self.store.checkpoint(true).unwrap();
+    }
+
+    fn sweep(&self) {
+        self.store.compact(self.store.revision()).unwrap();
+        self.checkpoint();
+        let mut sweep = self.store.next_sweep().unwrap();
+        while !self.store.sweep(&mut sweep, 1000).unwrap() {}
+        self.checkpoint();
+    }
+
+    fn reclaim(&self) -> ReclaimStep {
+        let mut steps = (0..100).map(|_| self.engine.reclaim_step(ReclaimScope::All).unwrap());
+        steps.find(|step| !matches!(step, ReclaimStep::Progress { .. })).expect("reclaiming ends")
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.engine.value_tables().unwrap().into_iter().map(|table| table.name).collect()
+    }
+
+    fn assert_little_garbage(&self) {
+        let (disk, usage) = (self.engine.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"), self.store.quota_usage());
+        assert!(disk <= usage + (usage / 9).max(8 * MIB) + MIB, "{disk} bytes on disk for {usage}");
+    }
+}
+
+#[test]
+fn churn_beside_rare_updates_of_old_keys_rewrites_no_old_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 6);
+    let old = fixture.names();
+    for cycle in 0..8 {
+        fixture.put((0..FILE_VALUES).map(|n| 1000 + n % 2).chain([cycle * 37]), VALUE_BYTES);
+        fixture.sweep();
+        assert_eq!(fixture.reclaim(), ReclaimStep::Idle);
+        fixture.assert_little_garbage();
+    }
+    assert_eq!(fixture.names()[..6], old);
+    assert!(fixture.names().len() <= 6 + 4, "the small remainders are merged: {:?}", fixture.names());
+}
+
+#[test]
+fn few_large_dead_values_among_many_small_rows_are_reclaimed() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 4);
+    fixture.put(1000..60_000, 10);
+    fixture.put((0..4 * FILE_VALUES).step_by(3), 1);
+    fixture.sweep();
+    fixture.reclaim();
+    fixture.assert_little_garbage();
+}
+
+#[test]
+fn garbage_from_before_a_restart_is_found() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 4);
+    fixture.put(FILE_VALUES..3 * FILE_VALUES - 1, 1);
+    fixture.sweep();
+    let (hash, old) = (fixture.store.hash_kv(0), fixture.names());
+    drop(fixture);
+    let fixture = Fixture::open(dir.path());
+    assert_eq!(fixture.reclaim(), ReclaimStep::Idle);
+    fixture.assert_little_garbage();
+    assert!(fixture.names().contains(&old[0]));
+    assert_eq!(fixture.store.hash_kv(0), hash);
+}
+
+#[test]
+fn view_keeps_its_rows_until_it_expires_and_reclaiming_still_ends() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 2);
+    let (view, hash) = (fixture.store.view(), fixture.store.hash_kv(0));
+    fixture.put(0..2 * FILE_VALUES, 1);
+    fixture.sweep();
+    assert_eq!(fixture.reclaim(), ReclaimStep::Postponed);
+    assert_eq!(view.hash_kv(0), hash);
+
+    let seen = Observation { free_bytes: MIN_FREE_BYTES_FOR_VIEWS - 1, ..fixture.engine.observe().unwrap() };
+    fixture.engine.expire_views_on_a_full_disk(&seen);
+    assert_eq!(view.hash_kv(0), Err(crate::mvcc::ReadError::Compacted));
+    assert_eq!(fixture.reclaim(), ReclaimStep::Idle);
+    fixture.assert_little_garbage();
+}
+
+#[test]
+fn wide_tombstone_file_of_an_older_release_is_split_without_rewriting_values() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 4);
+    let (engine, old) = (&fixture.engine, fixture.names());
+    let unbounded = [("max_compaction_bytes", "4000000000"), ("target_file_size_base", "134217728")];
+    engine.db.set_options_cf(engine.cf(ColumnFamilyId::Log), &unbounded).unwrap();
+    let upper_files = |engine: &RocksEngine| tables_at(&engine.log_files().unwrap(), BOTTOM_LEVEL - 1).len();
+    // Four flushes start a compaction of level 0.
+    for round in 0..4 {
+        let mut batch = Batch::default();
+        for revision in (2 + round..4 * FILE_VALUES as i64).step_by(20) {
+            batch.delete(ColumnFamilyId::Log, crate::engine::schema::log::key(crate::types::Revision::new(revision, 0), false));
+        }
+        engine.write(batch).and_then(|()| engine.flush()).unwrap();
+    }
+    assert!((0..6000).any(|_| upper_files(engine) == 1 || {
+        std::thread::sleep(std::time::Duration::from_millis(10));
+        false
+    }));
+    drop(fixture);
+    let fixture = Fixture::open(dir.path());
+    assert_eq!((upper_files(&fixture.engine), fixture.names()), (4, old));
+}
+
+#[test]
+fn failed_rewrite_is_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 2);
+    fixture.put(1..2 * FILE_VALUES, 1);
+    fixture.sweep();
+    for number in 1..200 {
+        let _ = std::os::unix::fs::symlink("/dev/full", dir.path().join(format!("{number:06}.sst")));
+    }
+    assert!(fixture.engine.reclaim_step(ReclaimScope::All).is_err());
+    assert!(fixture.engine.reclaim().is_err());
+}
