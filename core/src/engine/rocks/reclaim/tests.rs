@@ -72,19 +72,37 @@ impl Fixture {
     }
 }
 
-#[test]
-fn churn_beside_rare_updates_of_old_keys_rewrites_no_old_file() {
-    let dir = tempfile::tempdir().unwrap();
-    let fixture = Fixture::filled(dir.path(), 6);
-    let old = fixture.names();
+/// Overwrites two keys with a file of values, and one old key, in each of eight compaction cycles.
+fn churn(fixture: &Fixture) {
     for cycle in 0..8 {
         fixture.put((0..FILE_VALUES).map(|n| 1000 + n % 2).chain([cycle * 37]), VALUE_BYTES);
         fixture.sweep();
         assert_eq!(fixture.reclaim(), ReclaimStep::Idle);
         fixture.assert_little_garbage();
     }
+}
+
+#[test]
+fn churn_with_rare_updates_of_old_keys_rewrites_no_old_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 6);
+    let (engine, old) = (&fixture.engine, fixture.names());
+    engine.db.set_options_cf(engine.cf(ColumnFamilyId::Log), &[("disable_auto_compactions", "true")]).unwrap();
+    churn(&fixture);
     assert_eq!(fixture.names()[..6], old);
     assert!(fixture.names().len() <= 6 + 4, "the small remainders are merged: {:?}", fixture.names());
+}
+
+/// RocksDB may rewrite an old file by itself. If it rewrote several at once, it would cut them at other keys.
+#[test]
+fn automatic_compactions_rewrite_one_old_file_at_a_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 6);
+    let old = fixture.engine.value_tables().unwrap();
+    churn(&fixture);
+    for (old, new) in old.iter().zip(fixture.engine.value_tables().unwrap()) {
+        assert!(old.start <= new.start && new.end <= old.end, "{old:?} became {new:?}");
+    }
 }
 
 #[test]
