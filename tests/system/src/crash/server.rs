@@ -50,7 +50,7 @@ impl Start {
     pub fn spawn(&self) -> Member {
         let mut member = Member::new(program(), "one");
         member.dir = self.data_dir.clone();
-        // The member ID depends on the advertised peer URL, so that URL is the same at every self.
+        // The member ID depends on the advertised peer URL, so that URL is the same at every start.
         member.peer_advertised = Some("http://127.0.0.1:2380".into());
         member.initial_cluster = Some(harness::initial_cluster([&member]));
         member.inherits_environment = true;
