@@ -16,7 +16,7 @@ CARGO := scripts/libraries.sh cargo
 STAGES := scripts/stages.py
 export PYTHONDONTWRITEBYTECODE := 1
 
-.PHONY: help setup python build ship run test test-system test-full stages lint verify fix unit sim sim-mutations sim-plants fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e robustness upgrade
+.PHONY: help setup python build ship run test test-system test-full stages lint verify fix unit sim sim-mutations sim-plants fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e endurance robustness upgrade
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
@@ -120,5 +120,10 @@ upgrade: build ## three real members from an older build (OLDER=commit) to this 
 
 MINUTES ?= 30
 SEED ?= 1
+endurance: build ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release (root)
+	@ONLY='docker kubernetes-programs' $(STAGES) system
+	@older=$(if $(OLDER),$$(scripts/older.sh $(OLDER))) && OLDER=$${older%/bin/quorate} MINUTES=$(MINUTES) SEED=$(SEED) \
+	  BIN=$(BIN) MEMBER_BIN=$(abspath $(BIN))/member tests/e2e/run.sh endurance
+
 robustness: build ## three real members under faults for MINUTES (30), SEED (1) (root)
 	@$(BIN)/robustness --server $(BIN)/quorate --minutes $(MINUTES) --seed $(SEED) --out $(dir $(BIN))robustness

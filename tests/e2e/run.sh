@@ -1,26 +1,26 @@
 #!/usr/bin/env bash
-# run.sh [short|full|cert-manager|upgrade]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
+# run.sh [short|full|cert-manager|upgrade|endurance]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
 #
 # Brings up the lab with three nodes, builds and imports the image, installs the operator by its chart, makes a cluster of three,
 # puts a second kube-apiserver on it, and works on the cluster, step by step, while clients write and read. After each step every
 # acknowledged write must be there. Prints a line a step: seconds, longest time without an acknowledged write, lost writes.
 # short (make test-system) includes scaling, a rollout, a repair, quorum recovery and a restore in place. full runs every step.
-# cert-manager and upgrade each run one scenario, without those clients.
+# cert-manager, upgrade and endurance each run one scenario, without those clients.
 #
 #   BIN            folder of the release programs (default target/release), quorate-operator and e2e among them
 #   E2E_KEEP       1 leaves the lab running at the end; LAB_RUN=... tests/kubernetes/lab.sh down ends it
 #   CERT_MANAGER, CERT_MANAGER_CRDS   cert-manager's controller, and the folder of its definitions, for cert-manager and upgrade
-#   OLDER          an older release: its programs in bin/, its charts in charts/, for upgrade
+#   OLDER          an older release: its programs in bin/, its charts in charts/, for upgrade and endurance
 #   E2E_ONLY       a pattern: of the steps that work on the running cluster, only those whose name matches
 # Needs what tests/kubernetes needs: root with CAP_SYS_ADMIN, containerd, runc, Go.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 tier=${1:-full}
 case $tier in
-  short|full) ;;
+  short|full|endurance) ;;
   upgrade) : "${OLDER:?must name the directory of an older release}" ;&
   cert-manager) : "${CERT_MANAGER:?must name the controller}" "${CERT_MANAGER_CRDS:?must name the directory of its CRDs}" ;;
-  *) echo "usage: run.sh [short|full|cert-manager|upgrade]" >&2; exit 2 ;;
+  *) echo "usage: run.sh [short|full|cert-manager|upgrade|endurance]" >&2; exit 2 ;;
 esac
 . "$here/../kubernetes/check.sh"
 BIN=$(realpath "${BIN:-$here/../../target/release}")
@@ -45,6 +45,7 @@ mkdir -p "$work/keys"
 . "$here/volume_snapshots.sh"
 . "$here/older.sh"
 . "$here/connections.sh"
+. "$here/endurance.sh"
 load=
 finish() {
   [ -z "$load" ] || touch "$work/stop"
@@ -55,13 +56,14 @@ trap finish EXIT
 images() {
   local i
   "$here/../../scripts/dist.sh" "$BIN" "$work/dist" && "$here/../image/build.sh" localhost/quorate:e2e "$work/dist" "$work/quorate.tar" || return 1
-  mkdir -p "$work/kube" && cp "$LAB_BIN/kube" "$work/kube/kube-apiserver" && "$here/../kubernetes/image.sh" localhost/kube-apiserver:e2e "$work/kube" "$work/kube.tar" || return 1
+  mkdir -p "$work/kube" && cp "$LAB_BIN/kube" "$work/kube/kube-apiserver" && ln -s kube-apiserver "$work/kube/kube-scheduler" &&
+    "$here/../kubernetes/image.sh" localhost/kube-apiserver:e2e "$work/kube" "$work/kube.tar" || return 1
   for i in 1 2 3; do
     lab node "$i" exec ctr -n k8s.io images import "$work/quorate.tar" && lab node "$i" exec ctr -n k8s.io images tag localhost/quorate:e2e localhost/quorate:next || return 1
   done
   lab node 1 exec ctr -n k8s.io images import "$work/kube.tar"
   rm -rf "$work/kube" "$work/kube.tar"
-  [ "$tier" = full ] || return 0
+  [[ $tier = full || $tier = endurance ]] || return 0
   mkdir -p "$work/s3" && cp "$("$here/../harness/s3/build.sh")" "$work/s3/versitygw" && "$here/../kubernetes/image.sh" localhost/s3:e2e "$work/s3" "$work/s3.tar" /versitygw || return 1
   for i in 1 2 3; do lab node "$i" exec ctr -n k8s.io images import "$work/s3.tar" || return 1; done
   rm -rf "$work/s3" "$work/s3.tar"
@@ -108,6 +110,9 @@ case $tier in
     conclude ;;
   upgrade)
     check "clusters and backups of an older release survive an upgrade" older_release_upgraded
+    conclude ;;
+  endurance)
+    endurance
     conclude ;;
 esac
 [ "$tier" = short ] || check "the API server takes what the charts render" charts_accepted

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # build.sh             builds once what the lab is made of and prints the folder that holds it:
 #                      kube (all Kubernetes programs), dns (CoreDNS), helm, and images/*.tar for the nodes
-# build.sh --objects   builds the project's own program objects and prints its path
+# build.sh --objects|--endurance|--kstatus   builds that program of programs/ and prints its path
 # build.sh --snapshots prints the folder with the definitions of VolumeSnapshots, as their makers publish them
 #
 # programs/go.mod and go.sum pin Kubernetes, CoreDNS and Helm to one client-go, so that they share most of the compiling.
@@ -54,26 +54,22 @@ build_lab() {
   build_images "$bin"
 }
 
-# The project's own test program changes more often than Kubernetes, so it has a key of its own.
-build_objects() { mkdir -p "$1/bin"; go_build "$here/programs" "$1/bin/" ./objects; }
-build_kstatus() { go_build "$here/programs" "$1/" ./kstatus; }
+# The project's own test programs change more often than Kubernetes, so each has a key of its own.
+build_program() { go_build "$here/programs" "$1/" "./$program"; }
 
 case ${1:-} in
 '')
   dir=$(once lab "$(key_of "$here"/programs/go.{mod,sum} "$here"/programs/{kube,dns,pause}/main.go "$here/image.sh" <(declare -f version_flags build_images build_lab))" build_lab)
   echo "$dir/bin"
   ;;
---objects)
-  dir=$(once lab-objects "$(key_of "$here"/programs/go.{mod,sum} "$here"/programs/objects/*.go <(declare -f build_objects))" build_objects)
-  echo "$dir/bin/objects"
-  ;;
---kstatus)
-  dir=$(once lab-kstatus "$(key_of "$here"/programs/go.{mod,sum} "$here"/programs/kstatus/main.go <(declare -f build_kstatus))" build_kstatus)
-  echo "$dir/kstatus"
+--objects | --endurance | --kstatus)
+  program=${1#--}
+  dir=$(once "lab-$program" "$(key_of "$here"/programs/go.{mod,sum} "$here/programs/$program"/*.go <(declare -f build_program))" build_program)
+  echo "$dir/$program"
   ;;
 --snapshots)
   module=$(cd "$here/snapshots" && go mod download -json github.com/kubernetes-csi/external-snapshotter/client/v8 | jq -er .Dir) || die "cannot get the definitions of VolumeSnapshots"
   echo "$module/config/crd"
   ;;
-*) die "usage: build.sh [--objects|--kstatus|--snapshots]" ;;
+*) die "usage: build.sh [--objects|--endurance|--kstatus|--snapshots]" ;;
 esac

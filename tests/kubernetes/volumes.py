@@ -1,9 +1,10 @@
 """volumes.py API_URL CA_FILE FOLDER     gives the lab's volume claims a folder each, as a storage provider would.
 
-Two classes: `shared` is bound at once and any node may mount it (the nodes share one file system), like a network disk;
+Three classes: `shared` is bound at once and any node may mount it (the nodes share one file system), like a network disk;
 `node-local` is bound once the pod is placed and pins it to that node, like a local disk. Volumes are of type `local`, which
 unlike hostPath obeys fsGroup, so pods that are not root can write. A released volume and its folder are deleted, unless its reclaim
 policy is Retain. `shared` volumes grow when their claims ask for more; a folder has no size, so only the numbers change.
+`limited` is like `node-local`, but is a loop device of the claimed size in Gi, which kubelet formats as ext4.
 
 Where VolumeSnapshots are defined they are taken as well: processes that have files of the volume open are halted while it is copied, so that
 the copy is what the disk held at one moment. A volume may begin with one.
@@ -25,6 +26,8 @@ API, CA_FILE, FOLDER = sys.argv[1:4]
 PROVISIONER = "quorate.test/folder"
 SNAPSHOTS = "/apis/snapshot.storage.k8s.io/v1"
 POLL = 1
+# The open loop device of each `limited` volume.
+DEVICES = {}
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 TLS = ssl.create_default_context(cafile=CA_FILE)
 # Python's newest default wants an authority key id, which the lab's short-lived certificates do not carry.
@@ -58,10 +61,20 @@ def make_class(name, binding, default):
         "allowVolumeExpansion": name == "shared"})
 
 
+def attach(image, size):
+    """Returns a loop device of `size`. The kernel frees it once it is unmounted and its entry in DEVICES is closed."""
+    with open(image, "wb") as file:
+        file.truncate(int(size.removesuffix("Gi")) << 30)
+    device = open(subprocess.check_output(["losetup", "--find", "--show", image], text=True).strip(), "rb")
+    subprocess.run(["losetup", "--detach", device.name], check=True)
+    os.remove(image)
+    return device
+
+
 def provide(claim):
     meta, spec = claim["metadata"], claim["spec"]
     label, value = "kubernetes.io/os", "linux"
-    if spec["storageClassName"] == "node-local":
+    if spec["storageClassName"] != "shared":
         label, value = "kubernetes.io/hostname", meta.get("annotations", {}).get(SELECTED_NODE)
         if not value:
             return  # its pod has no node yet
@@ -71,8 +84,13 @@ def provide(claim):
     if source.get("kind") == "VolumeSnapshot":
         snapshot = call("GET", "%s/namespaces/%s/volumesnapshots/%s" % (SNAPSHOTS, meta["namespace"], source["name"]))
         copy(os.path.join(FOLDER, "snapshot-" + snapshot["metadata"]["uid"]), path)
-    os.makedirs(path, exist_ok=True)
-    os.chmod(path, 0o777)
+    if spec["storageClassName"] == "limited":
+        if name not in DEVICES:
+            DEVICES[name] = attach(path, spec["resources"]["requests"]["storage"])
+        path = DEVICES[name].name
+    else:
+        os.makedirs(path, exist_ok=True)
+        os.chmod(path, 0o777)
     create("/api/v1/persistentvolumes", {
         "metadata": {"name": name, "annotations": {"pv.kubernetes.io/provisioned-by": PROVISIONER}},
         "spec": {
@@ -156,17 +174,20 @@ def grow(claim):
 
 
 def reclaim(volume):
-    shutil.rmtree(volume["spec"]["local"]["path"], ignore_errors=True)
+    if device := DEVICES.pop(volume["metadata"]["name"], None):
+        device.close()
+    shutil.rmtree(os.path.join(FOLDER, volume["metadata"]["name"]), ignore_errors=True)
     call("DELETE", "/api/v1/persistentvolumes/" + volume["metadata"]["name"])
 
 
 def one_round(have_classes):
     if not have_classes:
         make_class("shared", "Immediate", "true")
+        make_class("limited", "WaitForFirstConsumer", "false")
         make_class("node-local", "WaitForFirstConsumer", "false")
     keep_snapshots()
     for claim in call("GET", "/api/v1/persistentvolumeclaims")["items"]:
-        if claim["status"].get("phase") == "Pending" and claim["spec"].get("storageClassName") in ("shared", "node-local"):
+        if claim["status"].get("phase") == "Pending" and claim["spec"].get("storageClassName") in ("shared", "node-local", "limited"):
             provide(claim)
         if claim["status"].get("phase") == "Bound" and claim["spec"].get("storageClassName") == "shared":
             grow(claim)

@@ -1,0 +1,48 @@
+# shellcheck shell=bash
+# endurance.sh     installs a hosted control plane with backups, and runs tests/kubernetes/programs/endurance on it.
+#
+# Sourced by run.sh. README.md describes the test and its variables.
+: "${here:?}" "${work:?}"
+
+endurance_programs() {
+  (cd "$here/rules" && GOFLAGS=-mod=readonly GOWORK=off go build -buildvcs=false -o "$work/active-alerts" ./active) &&
+    ln -s "$("$here/../kubernetes/build.sh" --endurance)" "$work/endurance"
+}
+
+endurance_cluster() {
+  local charts=${OLDER:-$here/../..}/charts tag=e2e
+  if [ -n "${OLDER:-}" ]; then tag=older; image_of_older || return 1; fi
+  k apply -f "$here/objects/s3.yaml" && install_operator "$charts" "$tag" &&
+    helm install kv "$charts/quorate-cluster" -n demo \
+      --set "storage.size=${VOLUME_GIB:-1}Gi,storage.storageClassName=limited,resources.limits.memory=512Mi,resources.requests.cpu=100m" &&
+    k wait --for=condition=Ready quoratecluster/kv pod/s3 --timeout=180s
+}
+
+endurance_control_plane() {
+  mkdir -p "$work/guest" && cat >"$work/guest/encryption.yaml" <<YAML || return 1
+apiVersion: apiserver.config.k8s.io/v1
+kind: EncryptionConfiguration
+resources: [{resources: [secrets], providers: [{aesgcm: {keys: [{name: first, secret: "$(openssl rand -base64 32)"}]}}]}]
+YAML
+  # A stopping API server serves until kube-proxy has removed it, and then ends its watches.
+  guest_up --encryption-provider-config=/keys/encryption.yaml "--etcd-compaction-interval=$((15 * ${VOLUME_GIB:-1}))s" \
+    --shutdown-delay-duration=3s --shutdown-watch-termination-grace-period=2s &&
+    k apply -f "$here/objects/endurance.yaml" && within 90 g get lease kube-scheduler -n kube-system
+}
+
+endurance_backups() {
+  k apply -f "$here/objects/flowing.yaml" &&
+    k patch quoratebackupschedule flowing --type=merge -p '{"spec":{"schedule":"* * * * *","verify":{"schedule":null}}}'
+}
+
+endurance() {
+  check "the test programs are built" endurance_programs
+  check "helm installs the operator, and three members on size-limited volumes" endurance_cluster
+  check "a kube-apiserver with encryption at rest, and a kube-scheduler" endurance_control_plane
+  check "scheduled, incremental and verified backups" endurance_backups
+  [ "${failed:?}" = 0 ] || return
+  lab exec "$work/endurance" -minutes "${MINUTES:-5}" -seed "${SEED:-1}" -samples "${LOGS:-$BIN/..}/endurance.csv" \
+    -evaluator "$work/active-alerts" -rules "${OLDER:-$here/../..}/charts/quorate-operator/files/alerts.yaml" 2>"$work/endurance.log"
+  check "the run found no fault" test $? = 0
+  check "the operator was refused nothing and did not panic" operator_log_is_clean
+}

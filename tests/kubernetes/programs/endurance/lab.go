@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+
+	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+)
+
+const (
+	namespace        = "demo"
+	resourcePath     = "/apis/quorate.io/v1alpha1/namespaces/" + namespace + "/"
+	clusterPath      = "quorateclusters/kv"
+	memberSelector   = "app.kubernetes.io/name=quorate,apps.kubernetes.io/pod-index"
+	operatorSelector = "app.kubernetes.io/name=quorate-operator"
+	// The NodePort of the hosted API server, on the lab's first node.
+	guestURL = "https://10.90.0.11:30443"
+)
+
+// lab reaches the Kubernetes that runs the operator (host), and the API server under test (guest).
+type lab struct {
+	host, guest      *kubernetes.Clientset
+	quota            int64
+	evaluator, rules string
+}
+
+// resource has the fields that the checks read from Quorate's resources.
+type resource struct {
+	Metadata meta.ObjectMeta
+	Status   struct {
+		ObservedGeneration, DefaultQuotaBytes int64
+		Phase                                 string
+		Operation                             map[string]any
+		Conditions                            []meta.Condition
+		Members                               []struct{ Name, ID, Role, Phase string }
+		Incremental                           struct{ CoveredUntil meta.Time }
+	}
+}
+
+func (r *resource) condition(kind string) meta.Condition {
+	for _, condition := range r.Status.Conditions {
+		if condition.Type == kind {
+			return condition
+		}
+	}
+	return meta.Condition{Type: kind}
+}
+
+func connect(ctx context.Context, evaluator, rules string) (*lab, error) {
+	host, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
+	if err != nil {
+		return nil, err
+	}
+	guest := &rest.Config{Host: guestURL, BearerToken: "guest-token", QPS: -1}
+	host.QPS, guest.Insecure, guest.DisableCompression, guest.ContentType = -1, true, true, runtime.ContentTypeProtobuf
+	l := &lab{host: kubernetes.NewForConfigOrDie(host), guest: kubernetes.NewForConfigOrDie(guest), evaluator: evaluator, rules: rules}
+	var cluster resource
+	err = l.get(ctx, clusterPath, &cluster)
+	l.quota = cluster.Status.DefaultQuotaBytes
+	return l, err
+}
+
+func (l *lab) get(ctx context.Context, path string, into any) error {
+	body, err := l.host.RESTClient().Get().AbsPath(resourcePath + path).DoRaw(ctx)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, into)
+}
+
+func (l *lab) patchSpec(ctx context.Context, spec string) error {
+	body := fmt.Appendf(nil, `{"spec":%s}`, spec)
+	return l.host.RESTClient().Patch(types.MergePatchType).AbsPath(resourcePath + clusterPath).Body(body).Do(ctx).Error()
+}
+
+// readyPods fails unless exactly count pods match selector, and all of them are ready.
+func (l *lab) readyPods(ctx context.Context, selector string, count int) ([]core.Pod, error) {
+	pods, err := l.host.CoreV1().Pods("").List(ctx, meta.ListOptions{LabelSelector: selector})
+	if err != nil {
+		return nil, err
+	}
+	isReady := func(c core.PodCondition) bool { return c.Type == core.PodReady && c.Status == core.ConditionTrue }
+	for _, pod := range pods.Items {
+		if pod.DeletionTimestamp != nil || !slices.ContainsFunc(pod.Status.Conditions, isReady) {
+			return nil, fmt.Errorf("pod %s is not ready", pod.Name)
+		}
+	}
+	if len(pods.Items) != count {
+		return nil, fmt.Errorf("%d pods match %s, want %d", len(pods.Items), selector, count)
+	}
+	return pods.Items, nil
+}
+
+// clientTLS returns the credentials in the cluster's Secret for clients.
+func (l *lab) clientTLS(ctx context.Context, serverName string) (*tls.Config, error) {
+	secret, err := l.host.CoreV1().Secrets(namespace).Get(ctx, "kv-client-tls", meta.GetOptions{})
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(secret.Data["ca.crt"])
+	certificate, err := tls.X509KeyPair(secret.Data["tls.crt"], secret.Data["tls.key"])
+	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{certificate}, ServerName: serverName}, err
+}

@@ -1,0 +1,265 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+const (
+	dataPath       = "/var/lib/quorate"
+	sampleInterval = 2 * time.Second
+	// The bytes that a member may write to its disk per byte put, including received snapshots.
+	maxWriteAmplification = 8
+	// A trend needs this many cycles through all levels.
+	minTrendCycles = 4
+)
+
+// The highest allowed value of each measurement. The bucket holds two kept backups, a new one in
+// parts and assembled, and the incremental files.
+var limits = map[string]float64{
+	"member disk %": 97, "member memory MiB": 512, "member descriptors": 400,
+	"operator memory MiB": 128, "operator descriptors": 200,
+	"agent memory MiB": 512, "agent descriptors": 200,
+	"bucket % of quota": 800,
+}
+
+// monitor samples resources, the scheduler's Lease and the backups throughout the run.
+type monitor struct {
+	*lab
+	workload *workload
+	found    *faults
+	samples  *os.File
+	began    time.Time
+	cycle    atomic.Int64
+	stop     func()
+	// The highest value of each measurement, by cycle.
+	peaks map[string]map[int]float64
+	// The last counter of each member container's volume, and the growth of all of them.
+	deviceWrites map[string]float64
+	writtenBytes float64
+
+	restarts              map[string]int32
+	compactions           map[float64]bool
+	verified              map[string]bool
+	verifiedAt, coveredAt time.Time
+	renewedAt             time.Time
+}
+
+func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path string) (*monitor, error) {
+	samples, err := os.Create(path)
+	if err != nil {
+		return nil, err
+	}
+	fmt.Fprintln(samples, "seconds,pod,measurement,value")
+	now := time.Now()
+	m := &monitor{lab: l, workload: w, found: found, samples: samples, began: now, verifiedAt: now, coveredAt: now, renewedAt: now,
+		peaks: map[string]map[int]float64{}, deviceWrites: map[string]float64{}, restarts: map[string]int32{},
+		compactions: map[float64]bool{}, verified: map[string]bool{}}
+	running, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	m.stop = func() { cancel(); <-done }
+	go func() {
+		defer close(done)
+		for sleep(running, sampleInterval) {
+			found.add("sample", within(ctx, 30*time.Second, m.samplePods))
+			found.add("sample", within(ctx, 30*time.Second, m.sampleBackups))
+			m.sampleLease(ctx)
+		}
+	}()
+	return m, nil
+}
+
+func (m *monitor) record(pod, measurement string, value float64) {
+	fmt.Fprintf(m.samples, "%.0f,%s,%s,%.1f\n", time.Since(m.began).Seconds(), pod, measurement, value)
+	if m.peaks[measurement] == nil {
+		m.peaks[measurement] = map[int]float64{}
+	}
+	peaks, cycle := m.peaks[measurement], int(m.cycle.Load())
+	peaks[cycle] = max(peaks[cycle], value)
+	if limit, ok := limits[measurement]; ok && value > limit {
+		m.found.add(measurement, fmt.Errorf("%s has %.0f, the limit is %.0f", pod, value, limit))
+	}
+}
+
+func (m *monitor) samplePods(ctx context.Context) error {
+	pods, err := m.host.CoreV1().Pods("").List(ctx, meta.ListOptions{})
+	if err != nil {
+		return err
+	}
+	processes := containerProcesses()
+	m.record("", "slowest write ms", float64(time.Duration(m.workload.slowest.Swap(0)).Milliseconds()))
+	for _, pod := range pods.Items {
+		for _, container := range pod.Status.ContainerStatuses {
+			role := roleOf(pod)
+			if last := container.LastTerminationState.Terminated; last != nil && container.RestartCount > m.restarts[string(pod.UID)] {
+				m.restarts[string(pod.UID)] = container.RestartCount
+				if !isExpectedExit(role, last.ExitCode) {
+					m.found.add("restart", fmt.Errorf("%s exited with %d (%s): %s", pod.Name, last.ExitCode, last.Reason, last.Message))
+				}
+			}
+			if process, ok := processes[container.ContainerID]; ok {
+				m.sampleProcess(pod, role, container.ContainerID, process)
+			}
+		}
+	}
+	return nil
+}
+
+// isExpectedExit is true for a member that was removed or has lost its volume.
+func isExpectedExit(role string, code int32) bool {
+	return role == "member" && (code == 4 || code == 6)
+}
+
+func roleOf(pod core.Pod) string {
+	switch {
+	case pod.Labels["apps.kubernetes.io/pod-index"] != "":
+		return "member"
+	case pod.Labels["app.kubernetes.io/name"] == "quorate-operator":
+		return "operator"
+	case pod.Labels["app.kubernetes.io/component"] == "deltas":
+		return "agent"
+	}
+	return pod.Labels["app"]
+}
+
+func (m *monitor) sampleProcess(pod core.Pod, role, container string, p process) {
+	switch role {
+	case "s3":
+		m.record(pod.Name, "bucket % of quota", 100*p.directoryBytes("/data/objects")/float64(m.quota))
+	case "member":
+		m.record(pod.Name, "member disk %", p.usedPercent(dataPath))
+		if total := p.deviceWrites(dataPath); total > 0 {
+			m.writtenBytes += total - cmp.Or(m.deviceWrites[container], total)
+			m.deviceWrites[container] = total
+		}
+		m.sampleMetrics(pod)
+		fallthrough
+	case "operator", "agent":
+		m.record(pod.Name, role+" memory MiB", p.anonymousMiB())
+		m.record(pod.Name, role+" descriptors", p.descriptors())
+	}
+}
+
+// sampleMetrics skips a member that is starting or stopping.
+func (m *monitor) sampleMetrics(pod core.Pod) {
+	if pod.Status.PodIP == "" {
+		return
+	}
+	response, err := (&http.Client{Timeout: time.Second}).Get(metricsURL(pod))
+	if err != nil {
+		return
+	}
+	defer response.Body.Close()
+	page, _ := io.ReadAll(response.Body)
+	m.record(pod.Name, "usage % of quota", 100*numberAfter(page, "quorate_quota_usage_bytes ")/float64(m.quota))
+	if revision := numberAfter(page, "etcd_debugging_mvcc_compact_revision "); revision > 0 {
+		m.compactions[revision] = true
+	}
+	if numberAfter(page, "quorate_reclaim_failing ") > 0 {
+		m.found.add("reclaim", fmt.Errorf("%s cannot free its disk space", pod.Name))
+	}
+}
+
+// sampleLease checks that kube-scheduler renews its Lease. It exits if it loses the Lease.
+func (m *monitor) sampleLease(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	lease, err := m.guest.CoordinationV1().Leases(meta.NamespaceSystem).Get(ctx, "kube-scheduler", meta.GetOptions{})
+	if err == nil && lease.Spec.RenewTime != nil {
+		m.renewedAt = lease.Spec.RenewTime.Time
+		m.record("", "Lease age s", time.Since(m.renewedAt).Seconds())
+	}
+	m.checkAge("Lease renewal", m.renewedAt, 30*time.Second)
+}
+
+func (m *monitor) checkAge(kind string, last time.Time, limit time.Duration) {
+	if time.Since(last) > limit {
+		m.found.add(kind, fmt.Errorf("none since %s", last.Format(time.TimeOnly)))
+	}
+}
+
+func (m *monitor) maxBackupAge() time.Duration {
+	return time.Duration(m.quota>>29+4) * time.Minute
+}
+
+func (m *monitor) sampleBackups(ctx context.Context) error {
+	var backups struct{ Items []resource }
+	var schedule resource
+	if err := errors.Join(m.get(ctx, "quoratebackups", &backups), m.get(ctx, "quoratebackupschedules/flowing", &schedule)); err != nil {
+		return err
+	}
+	for _, backup := range backups.Items {
+		name, failed := backup.Metadata.Name, backup.condition("Failed")
+		if failed.Status == meta.ConditionTrue {
+			m.found.add("backup", fmt.Errorf("%s: %s", name, failed.Message))
+		} else if backup.condition("Verified").Status == meta.ConditionTrue && !m.verified[name] {
+			m.verified[name], m.verifiedAt = true, time.Now()
+		}
+	}
+	if covered := schedule.Status.Incremental.CoveredUntil.Time; covered.After(m.coveredAt) {
+		m.coveredAt = covered
+	}
+	m.checkAge("verified backup", m.verifiedAt, m.maxBackupAge())
+	m.checkAge("incremental backup", m.coveredAt, 3*time.Minute)
+	return nil
+}
+
+// checkTrend fails if each cycle of the second half peaks above the first half, and the last one clearly.
+func checkTrend(peaks []float64) error {
+	early, late := slices.Max(peaks[:len(peaks)/2]), slices.Min(peaks[len(peaks)/2:])
+	if last := peaks[len(peaks)-1]; late > early && last > 1.2*early+8 {
+		return fmt.Errorf("the peaks of the cycles do not level off: %.0f", peaks)
+	}
+	return nil
+}
+
+// finish stops sampling, prints the totals, and checks them. cycles counts the complete cycles.
+func (m *monitor) finish(ctx context.Context, cycles int) {
+	m.stop()
+	// The first backup is of a nearly empty store.
+	m.found.add("verified backup", within(ctx, m.maxBackupAge(), func(ctx context.Context) error {
+		if err := m.sampleBackups(ctx); err != nil || len(m.verified) >= 2 {
+			return err
+		}
+		return fmt.Errorf("only %d backups were verified", len(m.verified))
+	}))
+	for measurement := range limits {
+		if m.peaks[measurement][0] == 0 {
+			m.found.add(measurement, errors.New("it was not measured"))
+		}
+	}
+	for _, measurement := range slices.Sorted(maps.Keys(m.peaks)) {
+		peaks := make([]float64, m.cycle.Load()+1)
+		for cycle := range peaks {
+			peaks[cycle] = m.peaks[measurement][cycle]
+		}
+		log.Printf("peak by cycle: %-22s %.0f", measurement, peaks)
+		if _, ok := limits[measurement]; ok && cycles >= minTrendCycles {
+			m.found.add(measurement, checkTrend(peaks[:cycles]))
+		}
+	}
+	if cycles < minTrendCycles {
+		log.Printf("trends were not checked: they need %d cycles", minTrendCycles)
+	}
+	w := m.workload
+	amplification := m.writtenBytes / float64(3*w.putBytes.Load())
+	if amplification < 1 || amplification > maxWriteAmplification {
+		m.found.add("disk writes", fmt.Errorf("%.1f bytes per byte put, want 1 to %d", amplification, maxWriteAmplification))
+	}
+	log.Printf("%v: %d writes, %d MiB, %d retried, %d rejected while full; %.1f bytes written per byte put; %d compactions seen; %d backups verified",
+		time.Since(m.began).Round(time.Second), w.writes.Load(), w.putBytes.Load()>>20, w.retries.Load(), w.rejections.Load(), amplification, len(m.compactions), len(m.verified))
+	m.found.add("sample", m.samples.Close())
+}
