@@ -34,6 +34,10 @@ pub(super) struct Table {
 }
 
 impl Table {
+    pub fn is_among(&self, tables: &[Self]) -> bool {
+        tables.iter().any(|table| table.name == self.name)
+    }
+
     pub fn overlaps(&self, other: &Self) -> bool {
         self.start <= other.end && other.start <= self.end
     }

@@ -117,7 +117,10 @@ impl RocksEngine {
         })
     }
 
-    /// Rewrites the adjacent `tables`, and returns the files that replace them.
+    /// Rewrites the adjacent `tables`, and returns the files that now hold their keys.
+    ///
+    /// Some of `tables` may remain. RocksDB works in parts of `max_compaction_bytes`, and stops at a part
+    /// whose files it has just written (11.8.1, `max_file_num_to_ignore` in `compaction_picker.cc`).
     fn rewrite(&self, tables: &[Table]) -> Result<Vec<Table>, EngineError> {
         let (first, last) = (&tables[0], &tables[tables.len() - 1]);
         let range = Table { end: last.end.clone(), ..first.clone() };
@@ -125,10 +128,7 @@ impl RocksEngine {
         self.compact(ColumnFamilyId::Log, Some(&range.start), Some(&range.end), BottommostLevelCompaction::ForceOptimized);
         let mut after = self.value_tables()?;
         after.retain(|table| table.overlaps(&range));
-        match tables.iter().find(|old| after.iter().any(|new| new.name == old.name)) {
-            Some(kept) => Err(self.compaction_error(&kept.name)),
-            None => Ok(after),
-        }
+        if tables.iter().all(|old| old.is_among(&after)) { Err(self.compaction_error(&first.name)) } else { Ok(after) }
     }
 
     /// Adapts the file size to the size of the store, and enables RocksDB's own compactions.
@@ -216,7 +216,8 @@ impl RocksEngine {
                 let old = &seen.tables[range];
                 let new = self.rewrite(old)?;
                 if !seen.has_views {
-                    new.iter().for_each(|table| reclaimer.ledger.record_measurement(table, table.bytes));
+                    let written = new.iter().filter(|table| !table.is_among(old));
+                    written.for_each(|table| reclaimer.ledger.record_measurement(table, table.bytes));
                 }
                 let [before, after] = [old, &new].map(|tables| tables.iter().map(|table| table.bytes).sum::<u64>());
                 Ok(ReclaimStep::Progress { freed_bytes: before.saturating_sub(after) })

@@ -174,6 +174,19 @@ fn wide_tombstone_file_of_an_older_release_is_split_without_rewriting_values() {
 }
 
 #[test]
+fn merge_that_rocksdb_ends_early_is_not_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 1);
+    (1..=4).for_each(|file| fixture.put(100 * file..100 * file + 4, VALUE_BYTES));
+    let old = fixture.engine.value_tables().unwrap();
+    // These tombstones join the large file and the first small one.
+    fixture.put([0, 101], 1);
+    fixture.sweep();
+    let new = fixture.engine.rewrite(&old[1..5]).unwrap();
+    assert!(!old[1].is_among(&new) && old[4].is_among(&new), "{old:?} became {new:?}");
+}
+
+#[test]
 fn failed_rewrite_is_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let fixture = Fixture::filled(dir.path(), 2);
