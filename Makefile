@@ -73,9 +73,10 @@ test-full: python ## every stage, at full length (root, Go, Node.js)
 stages: python ## lists the stages with their tiers and prerequisites
 	@$(STAGES) full --list
 
-bench: ship ## side by side with etcd: real pods on three members (root), then small values
-	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static
+bench: ship ## side by side with etcd: real pods on three members (root), the steady state, then small values
+	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static e2fsprogs
 	@BIN=$(DIST) bench/headline.sh --objects 30000
+	@BIN=$(DIST) bench/steady.sh
 	@BIN=$(DIST) bench/run.sh
 
 dist: ship ## the image's root file system, in dist/

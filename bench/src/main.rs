@@ -4,6 +4,7 @@
 //! load     one workload against running endpoints; prints one JSON line
 //! compare  starts both servers itself, alternates runs, keeps raw results as JSON lines
 //! objects  the life of real Kubernetes objects, phase by phase, in several servers
+//! steady   disk writes, disk use and CPU of an old store under updates and compactions
 //! table    the markdown table of kept results
 //! proxy    what many clients cost a member, directly and through a proxy
 //! kube     the load of Kubernetes' API servers for so many nodes
@@ -28,6 +29,7 @@ mod order;
 mod process;
 mod proxy;
 mod size;
+mod steady;
 mod summary;
 mod table;
 
@@ -55,6 +57,8 @@ enum BenchCommand {
     Compare(compare::Options),
     /// Creates, updates, lists, watches and compacts real Kubernetes objects in each server
     Objects(objects::Options),
+    /// Measures an old store over cycles of updates and compactions in each server
+    Steady(steady::Options),
     /// Prints the markdown table of kept results
     Table(table::Options),
     /// One put under strace: is the answer written after the sync that covers it?
@@ -76,6 +80,7 @@ fn main() -> ExitCode {
         BenchCommand::Load(plan) => load::run(&plan, &mut ()).map(|report| println!("{}", report.line())),
         BenchCommand::Compare(options) => compare::run(&options),
         BenchCommand::Objects(options) => objects::run(&options),
+        BenchCommand::Steady(options) => steady::run(&options),
         BenchCommand::Table(options) => table::print(&options),
         BenchCommand::Order(options) => order::run(&options),
         BenchCommand::Proxy(options) => proxy::run(&options),

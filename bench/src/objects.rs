@@ -51,7 +51,7 @@ const IDLE_WINDOW: Duration = Duration::from_millis(500);
 const MAX_SETTLE_TIME: Duration = Duration::from_secs(120);
 
 /// The figures of one run, each with its row label.
-type Figures = Vec<(String, f64)>;
+pub type Figures = Vec<(String, f64)>;
 
 pub fn run(options: &Options) -> Result<(), Failure> {
     let corpus = read_corpus(&options.corpus, options.min_bytes)?;
@@ -67,7 +67,13 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     let security = if options.tls { "mutual TLS" } else { "no TLS" };
     let Options { objects, members, pairs, .. } = options;
     println!("{objects} objects of {mean_bytes} bytes on average; members: {members}; {security}; runs per median: {pairs}.\n");
-    let names: Vec<String> = options.servers.iter().map(|path| name_of(path)).collect();
+    print_medians(&options.servers, &runs);
+    Ok(())
+}
+
+/// Prints a table with a column for each of `servers`. `runs` has the runs of each server.
+pub fn print_medians(servers: &[PathBuf], runs: &[Vec<Figures>]) {
+    let names: Vec<String> = servers.iter().map(|path| name_of(path)).collect();
     println!("| Measure | {} | Ratio |\n|---|{}---|", names.join(" | "), "---|".repeat(names.len()));
     for (row, (label, _)) in runs[0].first().into_iter().flatten().enumerate() {
         let medians: Vec<f64> = runs.iter().filter_map(|runs| median(runs.iter().map(|run| run[row].1).collect())).collect();
@@ -75,10 +81,9 @@ pub fn run(options: &Options) -> Result<(), Failure> {
         let ratio = if medians[0] > 0.0 { format!("{:.2}", medians[medians.len() - 1] / medians[0]) } else { String::new() };
         println!("| {label} | {} | {ratio} |", cells.join(" | "));
     }
-    Ok(())
 }
 
-fn name_of(path: &Path) -> String {
+pub fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
@@ -127,7 +132,7 @@ fn measure(options: &Options, program: &Program, corpus: &[Bytes]) -> Result<Fig
 }
 
 /// Waits for deferred work, so that it counts for the phase that caused it. Returns the cluster's CPU time in µs.
-fn wait_until_idle(cluster: &Cluster) -> Result<f64, Failure> {
+pub fn wait_until_idle(cluster: &Cluster) -> Result<f64, Failure> {
     let (began, mut cpu) = (Instant::now(), cluster.usage()?.cpu_us);
     let idle_us = IDLE_CORES * cluster.pids().len() as f64 * IDLE_WINDOW.as_micros() as f64;
     loop {
