@@ -1,6 +1,6 @@
-//! Bounds the expensive work that requests start: large uploads, large writes, logins and blocking calls.
+//! Bounds the expensive work that requests start: large uploads, large writes and responses, logins and blocking calls.
 //!
-//! A permit is never held while waiting for a client. A connection does not poll the handler of a
+//! A shared permit is never held while waiting for a client. A connection does not poll the handler of a
 //! client that has stopped reading, so every permit is acquired and released in a task of its own.
 //! Cancelling a request removes it from the queue. Work that has started keeps its permit until it
 //! ends. Outside a handler, work starts at once.
@@ -17,6 +17,7 @@ use crate::memory::{ConnectionAccount, RequestAccount};
 pub const MAX_SMALL_WRITE_BYTES: usize = 16 << 10;
 /// A large write fails if the writes before it take longer.
 pub const MAX_WRITE_WAIT: Duration = Duration::from_secs(30);
+const MAX_TURN: Duration = Duration::from_secs(1);
 const PACED_BYTES_PER_SECOND: f64 = 200e6;
 /// The pace while the account is exhausted: the earlier uploads are still arriving.
 const EXHAUSTED_BYTES_PER_SECOND: f64 = 25e6;
@@ -74,12 +75,53 @@ pub async fn run_login<T: Send + 'static>(hashing: impl Future<Output = T> + Sen
     .await
 }
 
-/// Runs `work` on the blocking pool when a slot is free.
+/// A response's turn to load its next part. Drop it when that part has been sent.
+#[must_use]
+pub struct ResponseTurn {
+    _holder: Option<AbortOnDropHandle<()>>,
+}
+
+/// Makes the large responses of a connection load their parts in turn, if the account is filling up.
+/// A turn lapses after [`MAX_TURN`], so a stream that the client does not read cannot block the others.
+/// In an exhausted account it does not lapse, and such a stream is rejected instead.
+pub async fn pace_response() -> ResponseTurn {
+    let is_filling = |connection: &Arc<ConnectionAccount>| connection.total().used() > connection.total().limit() / 4;
+    while let Some(connection) = current_connection().filter(is_filling) {
+        let (start, started) = tokio::sync::oneshot::channel();
+        let holder = AbortOnDropHandle::new(tokio::spawn(async move {
+            let _permit = connection.gates.responses.acquire().await;
+            let _ = start.send(());
+            tokio::time::sleep(MAX_TURN).await;
+            while connection.total().is_exhausted() {
+                tokio::time::sleep(MAX_TURN).await;
+            }
+        }));
+        // The task fails only if the runtime stops. A turn lapses unused only while the connection's output is full.
+        if started.await.is_err() || !holder.is_finished() {
+            return ResponseTurn { _holder: Some(holder) };
+        }
+    }
+    ResponseTurn { _holder: None }
+}
+
+/// A queue for the blocking pool. Each has its own slots, so a get never waits for lists.
+#[derive(Clone, Copy)]
+pub enum Lane {
+    Short,
+    Long,
+}
+
+/// Runs `work` in [`Lane::Long`].
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
+    run_in_lane(Lane::Long, work).await
+}
+
+/// Runs `work` on the blocking pool when a slot of `lane` is free.
+pub async fn run_in_lane<T: Send + 'static>(lane: Lane, work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     let Some(connection) = current_connection() else { return tokio::task::spawn_blocking(work).await };
     in_task(async move {
-        let own = connection.gates.slots.clone().acquire_owned().await;
-        let shared = connection.total().gates.slots.clone().acquire_owned().await;
+        let own = connection.gates.slots[lane as usize].clone().acquire_owned().await;
+        let shared = connection.total().gates.slots[lane as usize].clone().acquire_owned().await;
         tokio::task::spawn_blocking(move || {
             let _permits = (own, shared);
             work()
@@ -106,7 +148,7 @@ mod tests {
 
     use super::*;
     use crate::MemoryAccount;
-    use crate::gates::CONNECTION_SLOTS;
+    use crate::gates::{CONNECTION_SLOTS, RESPONSE_TURNS};
 
     const LONG: Duration = Duration::from_secs(60);
     const BRIEF: Duration = Duration::from_millis(5);
@@ -123,10 +165,26 @@ mod tests {
             assert!(timeout(BRIEF, busy.scope(call)).await.is_err());
         }
         assert_eq!(other.scope(run_blocking(|| 7)).await.unwrap(), 7);
+        assert_eq!(busy.scope(run_in_lane(Lane::Short, || 8)).await.unwrap(), 8);
         drop(releases);
         // A queued call that was cancelled never starts.
         busy.scope(run_blocking(|| ())).await.unwrap();
         assert!(started.load(SeqCst) <= *CONNECTION_SLOTS);
+    }
+
+    #[tokio::test]
+    async fn unsent_responses_delay_only_their_own_connection_and_only_for_one_turn() {
+        let account = MemoryAccount::new(1 << 20, || false);
+        let [busy, other] = [(); 2].map(|()| account.open(None).request(1 << 18));
+        let mut turns = Vec::new();
+        for _ in 0..RESPONSE_TURNS {
+            turns.push(busy.scope(pace_response()).await);
+        }
+        assert!(timeout(BRIEF, busy.scope(pace_response())).await.is_err());
+        assert!(timeout(MAX_TURN / 2, other.scope(pace_response())).await.is_ok());
+        turns.pop();
+        turns.push(timeout(MAX_TURN / 2, busy.scope(pace_response())).await.unwrap());
+        assert!(timeout(LONG, busy.scope(pace_response())).await.is_ok());
     }
 
     #[tokio::test]

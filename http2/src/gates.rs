@@ -7,7 +7,9 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 /// Large writes in progress may total this fraction of the account. A write exists in about five
 /// copies on its way through the log.
 const WRITE_SHARE: usize = 12;
-/// Blocking calls that one connection may run at a time. All connections may run four times as many.
+/// One response of a connection is read from the store while another one is sent.
+pub(crate) const RESPONSE_TURNS: usize = 2;
+/// Blocking calls that one connection may run at a time in each lane. All connections may run four times as many.
 pub(crate) static CONNECTION_SLOTS: LazyLock<usize> =
     LazyLock::new(|| std::thread::available_parallelism().map_or(4, |n| n.get().max(4)));
 
@@ -16,7 +18,8 @@ pub(crate) struct SharedGates {
     /// In KiB.
     writes: Arc<Semaphore>,
     max_write_permits: u32,
-    pub(crate) slots: Arc<Semaphore>,
+    /// By [`crate::admission::Lane`].
+    pub(crate) slots: [Arc<Semaphore>; 2],
 }
 
 /// Passed before the shared gates, so that one connection cannot fill their queues.
@@ -24,7 +27,8 @@ pub(crate) struct ConnectionGates {
     /// Logins pass no shared gate here, because hashing has its own limit.
     pub(crate) logins: Semaphore,
     pub(crate) uploads: Mutex<()>,
-    pub(crate) slots: Arc<Semaphore>,
+    pub(crate) responses: Semaphore,
+    pub(crate) slots: [Arc<Semaphore>; 2],
 }
 
 impl SharedGates {
@@ -34,7 +38,7 @@ impl SharedGates {
             uploads: Mutex::default(),
             writes: Arc::new(Semaphore::new(max_write_permits as usize)),
             max_write_permits,
-            slots: Arc::new(Semaphore::new(4 * *CONNECTION_SLOTS)),
+            slots: std::array::from_fn(|_| Arc::new(Semaphore::new(4 * *CONNECTION_SLOTS))),
         }
     }
 
@@ -50,7 +54,8 @@ impl Default for ConnectionGates {
         Self {
             logins: Semaphore::new(*CONNECTION_SLOTS),
             uploads: Mutex::default(),
-            slots: Arc::new(Semaphore::new(*CONNECTION_SLOTS)),
+            responses: Semaphore::new(RESPONSE_TURNS),
+            slots: std::array::from_fn(|_| Arc::new(Semaphore::new(*CONNECTION_SLOTS))),
         }
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! | Charged | Effect |
 //! |---|---|
+//! | above 25% of the limit | The streamed responses of a connection take turns. |
 //! | above half of the limit | Large uploads are paced, and lists are read while they are sent. |
 //! | above the limit | Requests that have stalled for [`STALL_TIMEOUT`] are rejected. |
 //! | above the limit, and the process is full | The heaviest connections lose requests at once. |

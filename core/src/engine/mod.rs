@@ -10,6 +10,7 @@ mod rocks;
 mod rocksdb_errors;
 mod rocksdb_manifest;
 pub mod schema;
+mod slow_reads;
 mod sorted_file;
 
 pub use mem::MemEngine;
@@ -202,6 +203,10 @@ pub trait Engine: Send + Sync + 'static {
     }
     /// Returns true if no read waits for a disk.
     fn is_in_memory(&self) -> bool {
+        false
+    }
+    /// Returns true if a read has recently waited for the disk.
+    fn has_slow_reads(&self) -> bool {
         false
     }
     /// Records the keys and sizes of rows of `log` that were just deleted.

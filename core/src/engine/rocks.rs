@@ -6,7 +6,8 @@ mod view;
 
 use super::rocksdb_errors::{fail, fail_io};
 use super::rocksdb_manifest::{self, ManifestPreview};
-use super::sorted_file::{SortedFile, Staging};
+use super::slow_reads::SlowReads;
+use super::sorted_file::{SortedFile, Staging, WRITEBACK_BYTES};
 use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, ReclaimScope, ReclaimStep, SortedRows};
 use crate::env::{failpoint, scheduling};
 use bytes::Bytes;
@@ -65,6 +66,7 @@ pub struct RocksEngine {
 struct Database {
     rocks: DB,
     views: view::Views,
+    slow_reads: SlowReads,
     reclaimer: Mutex<reclaim::Reclaimer>,
     // After the database: a folder is removed only when it is closed.
     folder: Folder,
@@ -74,7 +76,8 @@ struct Database {
 impl Database {
     fn new(rocks: DB, dir: &Path, _preview: Option<ManifestPreview>) -> Arc<Self> {
         let folder = Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) };
-        Arc::new(Self { rocks, views: view::Views::default(), reclaimer: Mutex::default(), folder, _preview })
+        let (views, slow_reads) = (view::Views::default(), SlowReads::new());
+        Arc::new(Self { rocks, views, slow_reads, reclaimer: Mutex::default(), folder, _preview })
     }
 }
 
@@ -276,12 +279,13 @@ impl RocksEngine {
     /// `Corrupt` when it is damaged, `Locked` when another process has it open.
     pub fn open(dir: &Path, o: RocksOptions) -> Result<Self, EngineError> {
         start_threads(&o);
-        let mut db = Options::default();
+        // A flush or compaction waits for each step of its writeback, so a WAL sync queues behind at most one step.
+        let mut db = Options::default().get_options_from_string("strict_bytes_per_sync=true").map_err(fail)?;
         db.create_if_missing(true);
         db.create_missing_column_families(true);
         db.set_atomic_flush(true);
         db.set_max_background_jobs(o.background_jobs);
-        db.set_bytes_per_sync(1 << 20);
+        db.set_bytes_per_sync(WRITEBACK_BYTES);
         db.set_max_open_files(512);
         db.set_keep_log_file_num(2);
         db.set_max_log_file_size(1 << 20);
@@ -348,7 +352,7 @@ impl RocksEngine {
         }
         let _snapshot = self.use_snapshot(&mut read)?;
         let mut it = self.db.raw_iterator_cf_opt(self.cf(family), read);
-        it.seek(lower);
+        self.db.slow_reads.observe(|| it.seek(lower));
         let cursor = RocksCursor { it, pin: self.pin.as_deref(), _snapshot };
         cursor.check()?;
         Ok(Box::new(cursor))
@@ -400,7 +404,7 @@ impl Engine for RocksEngine {
         scheduling::give_way_between_rows();
         let mut read = ReadOptions::default();
         let _snapshot = self.use_snapshot(&mut read)?;
-        let found = self.db.get_pinned_cf_opt(self.cf(family), key, &read).map_err(fail)?;
+        let found = self.db.slow_reads.observe(|| self.db.get_pinned_cf_opt(self.cf(family), key, &read)).map_err(fail)?;
         Ok(found.map(|v| Bytes::copy_from_slice(&v)))
     }
 
@@ -418,7 +422,8 @@ impl Engine for RocksEngine {
         let _snapshot = self.use_snapshot(&mut read)?;
         for places in order.chunks(AT_ONCE) {
             scheduling::give_way();
-            let found = self.db.batched_multi_get_cf_opt(self.cf(family), places.iter().map(|place| &keys[*place]), true, &read);
+            let wanted = places.iter().map(|place| &keys[*place]);
+            let found = self.db.slow_reads.observe(|| self.db.batched_multi_get_cf_opt(self.cf(family), wanted, true, &read));
             for (place, row) in places.iter().zip(found) {
                 let Some(row) = row.map_err(fail)? else { continue };
                 bytes += row.len();
@@ -505,6 +510,10 @@ impl Engine for RocksEngine {
 
     fn is_expired(&self) -> bool {
         self.pin.as_ref().is_some_and(|pin| pin.check().is_err())
+    }
+
+    fn has_slow_reads(&self) -> bool {
+        self.db.slow_reads.is_slow(std::time::Instant::now())
     }
 
     fn retire(&self) {

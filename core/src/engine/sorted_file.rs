@@ -77,12 +77,30 @@ impl SortedFile {
     }
 }
 
-/// Bytes that the kernel copies in less than a slice.
-const PIECE: u64 = 512 << 10;
+/// The bytes that one background writer has in the disk's queue at a time.
+pub(super) const WRITEBACK_BYTES: u64 = 1 << 20;
 
+/// Copies at the pace of the disk. Syncing the whole file at once would delay the WAL's syncs.
 fn copy(from: &File, to: &mut File) -> io::Result<()> {
-    while io::copy(&mut from.take(PIECE), to)? > 0 {
+    while io::copy(&mut from.take(WRITEBACK_BYTES), to)? == WRITEBACK_BYTES {
+        write_back(to)?;
         scheduling::give_way();
     }
     Ok(())
+}
+
+/// Waits for the previous writeback of `file`, and starts the next one. A later sync does not report its error again.
+#[expect(unsafe_code, reason = "rustix does not wrap sync_file_range")]
+fn write_back(file: &File) -> io::Result<()> {
+    // SAFETY: the call takes no pointer, and `file` keeps the descriptor open.
+    if unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE) }
+        == 0
+    {
+        return Ok(());
+    }
+    match io::Error::last_os_error() {
+        // Some sandboxes do not provide the call.
+        error if matches!(error.kind(), io::ErrorKind::Unsupported | io::ErrorKind::PermissionDenied) => Ok(()),
+        error => Err(error),
+    }
 }

@@ -54,6 +54,8 @@ enum Listed {
 const GROUP: usize = 256 << 10;
 /// A read may load this multiple of the bytes that it was asked for.
 const MAX_OVERSHOOT: usize = 4;
+/// A smaller single pair is always kept in memory.
+const MIN_STORED_PAIR_BYTES: usize = 16 << 10;
 /// Bytes that a pair takes beside its own.
 const BESIDE: usize = 64;
 
@@ -222,12 +224,27 @@ impl StoredPairs {
     }
 }
 
+/// Returns true if `query` selects at most one pair.
+fn is_single(query: &Range) -> bool {
+    query.range_end.is_empty() || query.limit == 1
+}
+
+impl RangeResult {
+    /// Returns true if the result is one large pair for which `keep` has no room.
+    pub(crate) fn has_unaffordable_pair(&self, keep: Keep) -> bool {
+        matches!(&self.kvs[..], [pair] if pair.0.len() >= MIN_STORED_PAIR_BYTES && !keep(pair.0.len()))
+    }
+}
+
 impl StoreVersion {
     /// See [`super::Store::range_sparing`].
     pub(super) fn range_sparing(self: &Arc<Self>, q: &Range, keep: Keep) -> Result<RangeResult, ReadError> {
         self.stats.ranges.fetch_add(1, Ordering::Relaxed);
         self.at_newest(q, |current| {
             let mut result = self.range_sparing_at(q, current, keep, Caches::Use)?;
+            if is_single(q) && result.has_unaffordable_pair(keep) {
+                result = self.list_at(q, current, &mut |_| false, Caches::Use)?;
+            }
             result.stored.iter_mut().try_for_each(|stored| stored.measure())?;
             Ok(result)
         })
@@ -241,7 +258,7 @@ impl StoreVersion {
         keep: Keep,
         caches: Caches,
     ) -> Result<RangeResult, ReadError> {
-        if q.range_end.is_empty() || q.count_only || q.limit == 1 {
+        if is_single(q) || q.count_only {
             return self.range_at(q, current, caches);
         }
         self.list_at(q, current, keep, caches)

@@ -456,7 +456,7 @@ impl RaftLoop {
                 None => {
                     // Alone there are no heartbeats to send meanwhile; with more to write, apply and log work side by side.
                     let is_free = self.driver.alone() && self.inbox.is_empty() && self.waiting.is_empty();
-                    self.apply.entries(effects.committed, is_free);
+                    self.apply.entries(effects.committed, is_free && !self.inner.store.has_slow_reads());
                 }
             }
         }

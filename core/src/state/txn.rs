@@ -179,9 +179,6 @@ pub(super) fn delete_steps(delete: &entry::DeleteRange) -> usize {
     1 + usize::from(delete.prev_kv)
 }
 
-/// A smaller single pair is always kept in memory.
-const MIN_STORED_PAIR_BYTES: usize = 16 << 10;
-
 fn read_branch(store: &Store, txn: &entry::Txn, path: &Path, at: i64, keep: Keep) -> Result<TxnOutcome, ReadError> {
     let mut nested = path.nested.iter();
     let mut ops = Vec::new();
@@ -191,7 +188,7 @@ fn read_branch(store: &Store, txn: &entry::Txn, path: &Path, at: i64, keep: Keep
                 check_range(store, q, at)?;
                 let mut result = store.range_at(q, at, keep)?;
                 // Many large single pairs must not add up beyond what `keep` allows.
-                if matches!(&result.kvs[..], [pair] if pair.0.len() >= MIN_STORED_PAIR_BYTES && !keep(pair.0.len())) {
+                if result.has_unaffordable_pair(keep) {
                     result = store.range_stored_at(q, at)?;
                 }
                 result.stored.iter_mut().try_for_each(|stored| stored.measure())?;

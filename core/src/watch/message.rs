@@ -116,6 +116,11 @@ impl WatchMessage {
         Self::Canceled { id, revision, compact_revision: 0, reason: reason.to_owned() }
     }
 
+    /// Returns true if a previous pair of this message must still be read from the store.
+    pub(super) fn lacks_previous(&self) -> bool {
+        matches!(self, Self::Events { events, .. } if events.prev_kv && events.events.iter().any(|event| event.prev.get().is_none()))
+    }
+
     /// Bytes this message is charged for while it waits.
     pub(super) fn size(&self) -> usize {
         match self {

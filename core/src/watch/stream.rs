@@ -151,15 +151,29 @@ impl StreamReceiver {
         Ok(WatchMessage::Events { id, events: events.read(&*self.handle.shared.history, usize::MAX)?, revision, fragment: false })
     }
 
-    fn poll(&mut self, waker: &Waker) -> Poll<Option<WatchMessage>> {
-        if let Some(message) = self.next_taken() {
-            return Poll::Ready(Some(message));
+    /// Waits until [`StreamReceiver::next_taken`] has a message. Returns false if the stream is over.
+    pub async fn ready(&mut self) -> bool {
+        std::future::poll_fn(|context| self.poll_take(context.waker())).await
+    }
+
+    /// Returns true if [`StreamReceiver::next_taken`] reads the store for one of the taken messages.
+    pub fn needs_store(&self) -> bool {
+        self.rest.iter().chain(&self.taken).any(WatchMessage::lacks_previous)
+    }
+
+    fn poll_take(&mut self, waker: &Waker) -> Poll<bool> {
+        if !self.pieces.is_empty() || self.rest.is_some() || !self.taken.is_empty() {
+            return Poll::Ready(true);
         }
         let StreamHandle { shared, shard, key } = &self.handle;
-        if !shared.take(*shard, *key, &mut self.taken, waker) {
-            return Poll::Ready(None);
+        match shared.take(*shard, *key, &mut self.taken, waker) {
+            true if self.taken.is_empty() => Poll::Pending,
+            is_open => Poll::Ready(is_open),
         }
-        self.next_taken().map_or(Poll::Pending, |message| Poll::Ready(Some(message)))
+    }
+
+    fn poll(&mut self, waker: &Waker) -> Poll<Option<WatchMessage>> {
+        self.poll_take(waker).map(|is_open| if is_open { self.next_taken() } else { None })
     }
 
     /// Does for a message what was kept off the publish path: reads the pairs before, cuts fragments.

@@ -19,7 +19,7 @@ use crate::auth::AccessKind;
 use crate::mvcc::Store;
 use crate::space::{PrefixQuotas, QuotaUsage, Reservation};
 
-/// The stored size of each put's key is read on the connection's thread. Kubernetes writes one key at a time.
+/// Reading the stored sizes of this many puts counts as one small read. Kubernetes writes one key at a time.
 const MAX_PRIORITIZED_PUTS: usize = 8;
 /// How long a write waits for room, unless the election timeout is longer.
 const MAX_WAIT: Duration = Duration::from_secs(5);
@@ -83,9 +83,10 @@ impl ApiContext {
             let prefixes = if has_prefixes { self.reserve_in_prefixes(caller, cost, &puts).await? } else { Some(Vec::new()) };
             let mut room = self.reserve_in_store(cost, class.map_or(Priority::Growth, |(priority, _)| priority));
             if class.is_none() && !matches!(room, Check::Reserved(_)) {
-                if space.update_protection(&self.context.store, puts.first().map_or(&[], |put| &put.key)) {
+                let (shared, hint) = (space.clone(), puts.first().map(|put| put.key.clone()).unwrap_or_default());
+                if self.look(true, move |store| Ok(shared.update_protection(store, &hint))).await? {
                     drop(prefixes);
-                    class = Some(self.classify(caller, &puts).await);
+                    class = Some(self.classify(caller, &puts).await?);
                     continue;
                 }
                 if let Check::Blocked(..) = room {
@@ -151,16 +152,20 @@ impl ApiContext {
     }
 
     /// Returns the lowest priority of `puts`, and whether one of them grows its value. A lease grant has no puts.
-    async fn classify(&self, caller: &Caller, puts: &[&pb::PutRequest]) -> (Priority, bool) {
+    async fn classify(&self, caller: &Caller, puts: &[&pb::PutRequest]) -> Result<(Priority, bool), Status> {
         // The outcome reveals the size of a value, so it must not depend on keys that the caller cannot read.
         let keys: Vec<(&[u8], &[u8])> = puts.iter().map(|put| (&put.key[..], &[][..])).collect();
         if puts.len() > MAX_PRIORITIZED_PUTS || self.allow_reads(caller, keys).await.is_err() {
-            return (Priority::Growth, true);
+            return Ok((Priority::Growth, true));
         }
-        puts.iter().fold((Priority::Renewal, puts.is_empty()), |(lowest, grows), put| {
-            let stored = stored_bytes(&self.context.store, put);
-            (priority(&self.context.store, put, stored).min(lowest), grows || stored.is_none_or(|bytes| put.value.len() > bytes))
-        })
+        let puts: Vec<pb::PutRequest> = puts.iter().copied().cloned().collect();
+        let read = move |store: &Store| {
+            Ok(puts.iter().fold((Priority::Renewal, puts.is_empty()), |(lowest, grows), put| {
+                let stored = stored_bytes(store, put);
+                (priority(store, put, stored).min(lowest), grows || stored.is_none_or(|bytes| put.value.len() > bytes))
+            }))
+        };
+        self.look(true, read).await
     }
 
     async fn raise_nospace_alarm(&self) {

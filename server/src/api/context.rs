@@ -14,7 +14,7 @@ use std::{
 
 use jiff::Timestamp;
 use prost::Message;
-use quorate_http2::admission::{self, MAX_SMALL_WRITE_BYTES, MAX_WRITE_WAIT};
+use quorate_http2::admission::{self, Lane, MAX_SMALL_WRITE_BYTES, MAX_WRITE_WAIT};
 use quorate_proto::{entry, etcdserverpb::ResponseHeader};
 use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
 
@@ -437,7 +437,7 @@ impl ApiContext {
         result
     }
 
-    /// Runs a read: at once when it is small, else on the blocking pool. What a member that is set aside holds is not shown.
+    /// Runs a read: at once if it is small and the disk is fast, else on the blocking pool. What a member that is set aside holds is not shown.
     pub async fn read<T: Send + 'static>(
         &self,
         small: bool,
@@ -457,12 +457,12 @@ impl ApiContext {
         small: bool,
         work: impl FnOnce(&Store) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, Status> {
-        if small {
+        if small && !self.context.store.has_slow_reads() {
             return work(&self.context.store).map_err(read_status);
         }
-        let store = self.context.store.clone();
+        let (store, lane) = (self.context.store.clone(), if small { Lane::Short } else { Lane::Long });
         // Boxed, because every small read would copy this large future.
-        match Box::pin(admission::run_blocking(move || work(&store))).await {
+        match Box::pin(admission::run_in_lane(lane, move || work(&store))).await {
             Ok(result) => result.map_err(read_status),
             Err(error) => Err(Status::unknown(format!("read did not finish: {error}"))),
         }

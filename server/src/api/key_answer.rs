@@ -8,7 +8,7 @@ use std::{collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
-use quorate_http2::{Charge, UnaryAnswer};
+use quorate_http2::{Charge, UnaryAnswer, admission};
 use quorate_proto::{RawKv, etcdserverpb as pb};
 use tonic::Status;
 
@@ -22,6 +22,8 @@ use crate::mvcc::{StoredPairs, repeated_len};
 pub(super) const PIECE: usize = 64 << 10;
 /// Bytes of pairs read at once for an answer that is not in memory.
 const READ: usize = 4 * PIECE;
+/// The most that such a read usually loads.
+const MAX_READ: usize = 4 * READ;
 /// Bytes before a field's payload, at most.
 const FIELD_HEAD: usize = 16;
 
@@ -109,10 +111,7 @@ impl<R: Lists> KeyAnswer<R> {
         let selected: usize = self.stored.iter().flatten().map(|pairs| pairs.selected_bytes()).sum();
         memory.set(memory.bytes().max(self.message.encoded_len()) + selected);
         let Parts { parts, length } = self.message.into_parts(&mut self.stored);
-        let rest = generate(|out| async move {
-            let _memory = memory;
-            send(&ctx, parts, out).await
-        });
+        let rest = generate(|out| async move { send(&ctx, parts, memory, out).await });
         Ok(UnaryAnswer { first: head(length, 0)?.into(), rest: Some(rest) })
     }
 }
@@ -225,22 +224,31 @@ impl Lists for pb::TxnResponse {
     }
 }
 
-async fn send(ctx: &ApiContext, parts: Vec<Part>, out: Yielder<Bytes>) -> Result<(), Status> {
+async fn send(ctx: &ApiContext, parts: Vec<Part>, mut memory: Charge, out: Yielder<Bytes>) -> Result<(), Status> {
     let mut pieces = Pieces { piece: Vec::new(), out };
     for part in parts {
         match part {
-            Part::Encoded(bytes) => pieces.put(None, bytes.into()).await,
-            Part::Held(field, pairs) => pieces.put_pairs(field, pairs).await,
-            Part::Stored(field, mut stored) => loop {
-                let pairs;
-                (pairs, stored) = ctx.read(false, move |_| Ok((stored.read(READ)?, stored))).await?;
-                if pairs.is_empty() {
-                    break;
+            Part::Encoded(bytes) => pieces.put(None, bytes.into(), &mut memory).await,
+            Part::Held(field, pairs) => pieces.put_pairs(field, pairs, &mut memory).await,
+            Part::Stored(field, mut stored) => {
+                let mut remaining = stored.encoded_len();
+                while remaining > 0 {
+                    let _turn = admission::pace_response().await;
+                    let mut buffered = Charge::current();
+                    // An estimate, so that the other responses of a burst wait for their turn.
+                    buffered.try_add(MAX_READ.min(remaining as usize));
+                    let read = move |_: &_| {
+                        let pairs = stored.read(READ)?;
+                        buffered.set(repeated_len(&pairs) as usize);
+                        Ok((pairs, stored, buffered))
+                    };
+                    let pairs;
+                    (pairs, stored, buffered) = ctx.read(false, read).await?;
+                    let rest = remaining.checked_sub(buffered.bytes() as u64).filter(|_| !pairs.is_empty());
+                    remaining = rest.ok_or_else(|| Status::internal("the response differs from its announced length"))?;
+                    pieces.put_pairs(field, pairs, &mut buffered).await;
                 }
-                let mut buffered = Charge::current();
-                buffered.set(repeated_len(&pairs) as usize);
-                pieces.put_pairs(field, pairs).await;
-            },
+            }
         }
     }
     if !pieces.piece.is_empty() {
@@ -256,14 +264,14 @@ struct Pieces {
 }
 
 impl Pieces {
-    async fn put_pairs(&mut self, field: u32, pairs: Vec<RawKv>) {
+    async fn put_pairs(&mut self, field: u32, pairs: Vec<RawKv>, charge: &mut Charge) {
         for RawKv(pair) in pairs {
-            self.put(Some(field), pair).await;
+            self.put(Some(field), pair, charge).await;
         }
     }
 
-    /// Adds bytes, as they are or as a field.
-    async fn put(&mut self, field: Option<u32>, bytes: Bytes) {
+    /// Adds bytes, as they are or as a field. `charge` covers them.
+    async fn put(&mut self, field: Option<u32>, bytes: Bytes, charge: &mut Charge) {
         let is_large = bytes.len() >= PIECE;
         if !is_large {
             let least = if self.piece.is_empty() { PIECE + PIECE / 8 } else { 0 };
@@ -280,6 +288,8 @@ impl Pieces {
         }
         // A large pair is a piece by itself, and is not copied.
         if is_large {
+            // The connection charges each piece that it is given.
+            charge.set(charge.bytes().saturating_sub(bytes.len()));
             self.out.send(bytes).await;
         }
     }

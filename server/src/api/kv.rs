@@ -7,7 +7,7 @@ use std::{future::Future, sync::Arc};
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_http2::Charge;
+use quorate_http2::{Charge, admission};
 use quorate_proto::{RawKv, entry, etcdserverpb as pb, mvccpb::KeyValue};
 use tonic::{Request, Response, Status};
 
@@ -18,7 +18,7 @@ use super::{
     call_info::CallInfo,
     context::{CountingSender, LearnerPolicy, mismatched},
     decode,
-    key_answer::{KeyAnswer, Lists, Stored},
+    key_answer::{KeyAnswer, Lists, PIECE, Stored},
     kv_wire, quota,
     status::read_status,
     stream::GeneratorStream,
@@ -163,7 +163,8 @@ async fn list(ctx: &ApiContext, caller: Caller, request: pb::RangeRequest) -> An
     let read = move |store: &Store, query: &entry::Range| {
         // A list that does not fit keeps none of its pairs.
         let mut keep = |bytes| {
-            let fits = memory.try_add(bytes);
+            // Streaming a value of at most one piece would save no memory.
+            let fits = (query.range_end.is_empty() && bytes <= PIECE) || memory.try_add(bytes);
             if !fits {
                 memory.set(0);
             }
@@ -369,9 +370,14 @@ async fn range_stream(
     let mut range = KeyRange::from_request(&query.key, &query.range_end);
     let mut sent = 0;
     loop {
+        let _turn = admission::pace_response().await;
+        // Without an estimate, a burst of streams would all start to read before the first chunk is charged.
+        let mut estimate = Charge::current();
+        estimate.try_add(target);
         let (from, keys, pages) = (range, chunk_keys as usize, reader.clone());
         let Page { kvs, next } =
             ctx.read(chunk_keys <= FIRST_CHUNK_KEYS, move |store| pages.page(store, &from, keys, 2 * target, keys_only)).await?;
+        drop(estimate);
         ctx.still_allowed(&allowed)?;
         let kvs = sorted_chunk(kvs, query.sort_target(), query.keys_only)?;
         sent += kvs.len() as i64;

@@ -69,18 +69,26 @@ async fn serve(
                 // A client may stop asking and go on listening.
                 None => open = false,
             },
-            message = messages.recv() => match message {
-                Some(first) => {
-                    let (frames, long) = gather(&ctx, first, &mut messages, &mut claims);
-                    if frames.answers() > 0 {
-                        out.send_many(frames.answers(), frames).await;
-                    }
-                    if let Some(long) = long {
-                        Box::pin(long.send(&ctx, fragment_bytes, &mut out)).await?;
-                    }
+            is_open = messages.ready() => {
+                if !is_open {
+                    return Err(ApiError::Stopped.into());
                 }
-                None => return Err(ApiError::Stopped.into()),
-            },
+                let header = ctx.header(0);
+                let gathered;
+                if ctx.context.store.has_slow_reads() && messages.needs_store() {
+                    let read = move |_: &_| Ok((gather(header, &mut messages, &mut claims), messages, claims));
+                    (gathered, messages, claims) = Box::pin(ctx.look(true, read)).await?;
+                } else {
+                    gathered = gather(header, &mut messages, &mut claims);
+                }
+                let (frames, long) = gathered;
+                if frames.answers() > 0 {
+                    out.send_many(frames.answers(), frames).await;
+                }
+                if let Some(long) = long {
+                    Box::pin(long.send(&ctx, fragment_bytes, &mut out)).await?;
+                }
+            }
             changed = changes.changed(), if claims.may_be_lost() => {
                 if changed.is_ok() {
                     let lost = claims.lost(&ctx.context.shared.auth().table());
@@ -94,12 +102,11 @@ async fn serve(
 /// A message and those that came with it, as far as they leave together: a put that many watches of a stream see comes as many messages at once.
 /// A long revision leaves by itself, after them.
 fn gather(
-    ctx: &ApiContext,
-    first: WatchMessage,
+    header: pb::ResponseHeader,
     messages: &mut StreamReceiver,
     claims: &mut WatchPermissions,
 ) -> (Frames, Option<LongAnswer>) {
-    let (mut frames, mut next) = (Frames::new(ctx.header(0)), Some(first));
+    let (mut frames, mut next) = (Frames::new(header), messages.next_taken());
     while let Some(message) = next {
         claims.told(&message);
         match answer(message) {

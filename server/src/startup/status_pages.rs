@@ -51,7 +51,13 @@ impl HealthSource for HealthState {
                 self.0.read_barrier().await.map_err(|e| format!("etcdserver: {e}"))?;
             }
             let probe = entry::Range { key: bytes::Bytes::from_static(b"health"), limit: 1, ..Default::default() };
-            self.0.store().range(&probe).map(|_| ()).map_err(|e| format!("etcdserver: mvcc: {e}"))
+            let store = self.0.store().clone();
+            let read = move || store.range(&probe).map(|_| ()).map_err(|e| format!("etcdserver: mvcc: {e}"));
+            if !self.0.store().has_slow_reads() {
+                return read();
+            }
+            // Probes do not queue behind clients, because kubelet would restart a busy member.
+            tokio::task::spawn_blocking(read).await.map_err(|e| e.to_string())?
         })
     }
 }

@@ -11,6 +11,7 @@ mod crash {
     mod damage;
     mod fixtures;
     mod full;
+    mod heavy_reads;
     mod kill;
     mod large_deletions;
     mod leaderless;
