@@ -82,7 +82,7 @@ pub struct ResponseTurn {
 }
 
 /// Makes the large responses of a connection load their parts in turn, if the account is filling up.
-/// A turn lapses after [`MAX_TURN`], so a stream that the client does not read cannot block the others.
+/// A turn lapses after [`MAX_TURN`], so a stream that the client does not read only delays the others.
 /// In an exhausted account it does not lapse, and such a stream is rejected instead.
 pub async fn pace_response() -> ResponseTurn {
     let is_filling = |connection: &Arc<ConnectionAccount>| connection.total().used() > connection.total().limit() / 4;
@@ -104,7 +104,7 @@ pub async fn pace_response() -> ResponseTurn {
     ResponseTurn { _holder: None }
 }
 
-/// A queue for the blocking pool. Each has its own slots, so a get never waits for lists.
+/// A queue for the blocking pool. Each has its own slots, so a small get never waits for lists.
 #[derive(Clone, Copy)]
 pub enum Lane {
     Short,

@@ -1,8 +1,8 @@
 //! The memory account of a set of ports.
 //!
 //! Every buffer that a client can make the server hold has a [`Charge`], which counts towards its
-//! request, its connection and the account. A charge covers bytes that exist, never bytes that a
-//! client has only announced, and nothing ever waits for a charge to be released.
+//! request, its connection and the account. A charge covers bytes that exist or are being read,
+//! never bytes that a client has only announced, and nothing ever waits for a charge to be released.
 //!
 //! | Charged | Effect |
 //! |---|---|
