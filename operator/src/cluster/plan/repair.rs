@@ -30,7 +30,7 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
             Some(slot),
             StepId::ReplaceLearner,
             remove,
-            format!("remove learner {slot}, which lost its data, to add it again"),
+            format!("remove learner {slot}, whose data is lost or outdated, to add it again"),
         ));
     }
     if member.started && member.healthy {
@@ -59,7 +59,7 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
 
 /// What the member knew is gone, of no use, or where nobody reaches it.
 fn is_lost(observed: &ClusterView, member: &Member) -> bool {
-    observed.lost_data(member) || observed.damaged(member) || is_off(observed, member)
+    observed.lost_data(member) || observed.damaged(member) || is_off(observed, member) || member.needs_empty_volume
 }
 
 fn is_off(observed: &ClusterView, member: &Member) -> bool {
@@ -73,6 +73,7 @@ pub(super) fn lost_member(view: &PlanInput<'_>) -> Option<Decision> {
     let slot = member.slot?;
     let (id, what) = match observed.lost_data(member) {
         _ if is_off(observed, member) => (StepId::RemoveSilentMember, "its node is permanently down"),
+        _ if member.needs_empty_volume => (StepId::RemoveOutdatedMember, "it needs a snapshot that does not fit on its volume"),
         true => (StepId::RemoveEmptyMember, "its volume is missing"),
         false if observed.pod(slot).is_some_and(|pod| pod.node_lost) => {
             (StepId::RemoveStrandedMember, "the node of its local volume no longer exists")
