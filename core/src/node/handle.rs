@@ -528,7 +528,7 @@ impl NodeHandle {
 
     /// Returns true if this member still needs a snapshot that did not fit on its disk.
     pub fn lacks_space_for_snapshot(&self) -> bool {
-        self.receiver().index_without_space().is_some_and(|index| self.wants_snapshot(index))
+        self.receiver().index_without_space().is_some_and(|index| self.is_fenced() || self.wants_snapshot(index))
     }
 
     /// The view that was announced to a follower as a snapshot at this index, while it is kept.

@@ -75,9 +75,14 @@ impl Receiver {
     /// Removes the rows of a transfer that filled the disk, and postpones the next one. Blocks on the disk.
     pub fn give_up_for_space(&self, staging: &Staging, attempt: u64, now: Instant) {
         if staging.abandon(attempt) || staging.is_over() {
-            let shortage = Shortage { index: staging.index, free_bytes: self.folders.free(), at: now };
-            *self.shortage.lock() = Some(shortage);
+            self.record_shortage(staging.index, now);
         }
+    }
+
+    /// Records that the snapshot at `index` does not fit. Blocks on the disk.
+    pub fn record_shortage(&self, index: u64, now: Instant) {
+        let shortage = Shortage { index, free_bytes: self.folders.free(), at: now };
+        *self.shortage.lock() = Some(shortage);
     }
 
     /// Returns true while another transfer would only fill the disk again. Blocks on the disk.

@@ -557,6 +557,7 @@ fn members_view(
             healthy: answer.is_some_and(|answer| is_up_to_date(answer, survey)),
             // An empty store reports a size of 1. Replacing it would free nothing.
             needs_empty_volume: answer.is_some_and(|status| lacks_space_for_snapshot(status) && status.db_size > 1),
+            needs_larger_volume: answer.is_some_and(|status| lacks_space_for_snapshot(status) && status.db_size <= 1),
         }
     };
     members.iter().map(view).collect()

@@ -209,6 +209,8 @@ pub struct Member {
     pub healthy: bool,
     /// It needs a snapshot that does not fit beside its outdated data.
     pub needs_empty_volume: bool,
+    /// It has no data, and its snapshot still does not fit.
+    pub needs_larger_volume: bool,
 }
 
 /// A volume that a member wrote on.

@@ -69,7 +69,14 @@ impl SnapshotStreamReceiver {
             return Err(Status::resource_exhausted("the peer has no disk space for a snapshot"));
         }
         let handle = node.clone();
-        let (staging, attempt, place) = blocking(move || handle.receiver().begin(view, index)).await?;
+        let (staging, attempt, place) = blocking(move || {
+            let begun = handle.receiver().begin(view, index);
+            if begun.as_ref().is_err_and(SnapshotError::is_no_space) {
+                handle.receiver().record_shortage(index, Instant::now());
+            }
+            begun
+        })
+        .await?;
         tracing::info!(
             from = format!("{:016x}", message.from),
             index,

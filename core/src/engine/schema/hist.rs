@@ -11,8 +11,8 @@ pub struct Superseded {
     pub rev: Revision,
     pub tombstone: bool,
     pub next: Revision,
-    /// The length of the superseded KeyValue. Stored only if both versions are puts: every release
-    /// then deletes this row in the same batch as the KeyValue, so no sweep frees its bytes twice.
+    /// The length of the superseded KeyValue. Stored only if both versions are puts: a row that
+    /// leads to a deletion can outlive its KeyValue, whose bytes a sweep would then free twice.
     pub kv_bytes: Option<KvBytes>,
 }
 

@@ -24,7 +24,7 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
             format!("remove learner {slot}: it is no longer needed"),
         ));
     }
-    if is_lost(observed, member) {
+    if is_lost(observed, member) && (observed.wish.automatic_repair || !member.needs_empty_volume) {
         return Some(Decision::act(
             kind,
             Some(slot),
@@ -48,6 +48,11 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
     if needed && !member.healthy && observed.wish.automatic_repair {
         let text = format!("remove learner {slot}, which does not start, so that a lost member can be replaced");
         return Some(Decision::act(kind, Some(slot), StepId::WithdrawLearner, remove, text));
+    }
+    if member.needs_larger_volume || member.needs_empty_volume {
+        let message =
+            format!("the store does not fit on the volume of member {slot}: raise spec.storage.size, or free space on its disk");
+        return Some(Decision::blocked(kind, Some(slot), Reason::VolumeTooSmall, message));
     }
     Some(Decision::wait(
         kind,

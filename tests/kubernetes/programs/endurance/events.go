@@ -19,6 +19,7 @@ const (
 )
 
 // Each event returns when its effect is complete and the cluster has three healthy members.
+// The long outage must stay last.
 var events = []struct {
 	name string
 	run  func(context.Context, *lab, *rand.Rand) error

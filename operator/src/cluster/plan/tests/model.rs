@@ -428,7 +428,8 @@ impl Model {
             leader: member.id == self.leader,
             silent: !self.alive(member),
             healthy: self.healthy(member),
-            needs_empty_volume: member.behind > NEVER_CATCHES_UP / 2,
+            needs_empty_volume: member.behind > NEVER_CATCHES_UP / 2 && !member.learner,
+            needs_larger_volume: member.behind > NEVER_CATCHES_UP / 2 && member.learner,
         };
         let heard = self.deaf == 0;
         ClusterView {
