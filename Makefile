@@ -121,7 +121,8 @@ upgrade: build ## three real members from an older build (OLDER=commit) to this 
 
 MINUTES ?= 30
 SEED ?= 1
-endurance: build ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release (root)
+endurance: setup ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release (root)
+	$(CARGO) build --release --workspace $(addprefix --bin=,quorate quoratectl quorate-operator e2e member)
 	@ONLY='docker kubernetes-programs' $(STAGES) system
 	@older=$(if $(OLDER),$$(scripts/older.sh $(OLDER))) && OLDER=$${older%/bin/quorate} MINUTES=$(MINUTES) SEED=$(SEED) \
 	  BIN=$(BIN) MEMBER_BIN=$(abspath $(BIN))/member tests/e2e/run.sh endurance

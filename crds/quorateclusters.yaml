@@ -3897,7 +3897,7 @@ spec:
                   mode:
                     default: Auto
                     description: |-
-                      `Auto`: the operator replaces a member whose volume is lost or corrupt, if the other members
+                      `Auto`: the operator replaces a member whose volume is lost, corrupt or too full to catch up, if the others
                       have a quorum. `Manual`: the operator only reports the fault in the status. Default: Auto.
                     enum:
                     - Auto

@@ -410,6 +410,9 @@ names! {
         /// A store of volume snapshots does not support incremental backups.
         /// Remedy: Remove `spec.incremental`, or use another type of store.
         VolumeSnapshots,
+        /// A joining member has no disk space for a copy of the store.
+        /// Remedy: Raise `spec.storage.size`, or free space on the member's disk.
+        VolumeTooSmall,
         /// Maintenance, a backup or incremental backups wait for a prerequisite.
         /// Remedy: If this persists, fix the cause in the message.
         Waiting,

@@ -15,6 +15,9 @@ pub use raw_kv::RawKv;
 /// The encoded `FileDescriptorSet` of all packages, with the field names exactly as in the .proto files and no comments.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
+/// Starts the entry in `StatusResponse.errors` of a member that needs a snapshot and has no space for it.
+pub const SNAPSHOT_DOES_NOT_FIT: &str = "SnapshotDoesNotFit";
+
 /// etcd's client services: KV, Watch, Lease, Cluster, Maintenance, Auth.
 #[allow(clippy::all, missing_docs, rustdoc::all)]
 pub mod etcdserverpb {

@@ -10,7 +10,7 @@ use super::interval_counts::IntervalCounts;
 use super::memtable::{Memtable, Row};
 use super::old_versions::OldVersions;
 use crate::engine::schema::latest::Latest;
-use crate::engine::schema::{hist, log, sys};
+use crate::engine::schema::{hist, kv_bytes, log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
 use crate::env::failpoint::{self, Failpoint};
 use crate::types::KeyRange;
@@ -73,13 +73,16 @@ impl StoreVersion {
         reach(base, Failpoint::CheckpointLog)?;
         let mut superseded = delta.by_key().filter_map(|row| {
             let (rev, tombstone) = row.prev?;
-            Some((hist::key(&row.key, rev).into(), hist::value(tombstone, row.rev).into()))
+            Some((hist::key(&row.key, rev).into(), hist::value(tombstone, row.rev, row.prev_bytes).into()))
         });
         base.write_sorted(ColumnFamilyId::Hist, &mut superseded)?;
         reach(base, Failpoint::CheckpointHist)?;
         let mut latest = delta.newest_rows(b"").map(|row| {
             let Row { rev, tombstone, create, version, lease, .. } = *row;
-            (Cow::from(&row.key[..]), Latest { rev, tombstone, create, version, lease }.encode().into())
+            (
+                Cow::from(&row.key[..]),
+                Latest { rev, tombstone, create, version, lease, kv_bytes: kv_bytes(&row.kv) }.encode().into(),
+            )
         });
         base.write_sorted(ColumnFamilyId::Latest, &mut latest)?;
         reach(base, Failpoint::CheckpointLatest)?;

@@ -5,7 +5,7 @@
 //! checkpoint thread, the only writer of the durable rows, over rows a checkpoint has made durable; it is safe to cut short and
 //! start again.
 
-use super::{ReadError, StoreVersion};
+use super::{ReadError, StoreVersion, row_usage};
 use crate::engine::schema::latest::Latest;
 use crate::engine::schema::{hist, log, sys};
 use crate::engine::{Batch, ColumnFamilyId, EngineError};
@@ -131,7 +131,13 @@ impl StoreVersion {
                 break;
             }
             seen += 1;
-            if old.next.main <= target || (old.tombstone && old.rev.main < target) {
+            if let Some(bytes) = old.kv_bytes.filter(|_| old.next.main <= target) {
+                // A put replaced a put, so there is no deletion to look for.
+                let row = log::key(old.rev, false);
+                freed.push((row.clone(), row_usage(false, bytes.get() as usize) as u64));
+                batch.delete(ColumnFamilyId::Log, row);
+                batch.delete(ColumnFamilyId::Hist, Bytes::copy_from_slice(k));
+            } else if old.next.main <= target || (old.tombstone && old.rev.main < target) {
                 let row = log::key(old.rev, old.tombstone);
                 if let Some(kv) = self.base.get(ColumnFamilyId::Log, &row)? {
                     freed.push(freed_row(&row, &kv));
@@ -209,8 +215,10 @@ impl StoreVersion {
 
 #[cfg(test)]
 mod tests {
+    use super::{Latest, Ordering};
     use crate::engine::schema::{hist, log, sys};
     use crate::engine::{Batch, ColumnFamilyId, Engine, MemEngine};
+    use crate::mvcc::hooked_engine::Hooked;
     use crate::mvcc::{FlushPolicy, Store};
     use crate::types::{KeyRange, RangeEnd, Revision};
     use std::sync::Arc;
@@ -244,7 +252,7 @@ mod tests {
         // What a checkpoint of the key's next life had written when the process ended.
         let (rev, next) = (Revision { main: deleted, sub: 0 }, Revision { main: deleted + 2, sub: 0 });
         let mut batch = Batch::default();
-        batch.put(ColumnFamilyId::Hist, hist::key(b"k", rev), hist::value(true, next));
+        batch.put(ColumnFamilyId::Hist, hist::key(b"k", rev), hist::value(true, next, None));
         base.write(batch).unwrap();
         drop(store);
         let store = open();
@@ -258,6 +266,53 @@ mod tests {
         }
         let usage = base.get(ColumnFamilyId::Sys, &sys::single(sys::USAGE)).unwrap().unwrap();
         assert_eq!(i64::from_be_bytes(usage.as_ref().try_into().unwrap()), sum);
+    }
+
+    /// Returns the values that the sweeps read. `is_old` selects the revisions whose rows lose their lengths.
+    fn values_read_by_sweeps(deletes: bool, is_old: impl Fn(i64) -> bool) -> usize {
+        let base = Arc::<Hooked>::default();
+        let store = Store::open(Arc::new(base.clone()), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap();
+        for round in 0..200 {
+            let (mut write, key) = (store.write(), vec![(round * round / 5 % 3) as u8]);
+            if !(deletes
+                && round % 4 == 3
+                && write.delete_range(&KeyRange { start: key.clone().into(), end: RangeEnd::Single }).unwrap() > 0)
+            {
+                write.put(&key, &vec![7; round * 3], 0).unwrap();
+            }
+            write.finish();
+            if round % 3 == 0 {
+                store.compact(store.revision()).unwrap();
+            }
+            store.freeze();
+            store.checkpoint(true).unwrap();
+            if is_old(store.revision()) {
+                let latest = Latest::decode(&base.get(ColumnFamilyId::Latest, &key).unwrap().unwrap()).unwrap();
+                let mut batch = Batch::default();
+                batch.put(ColumnFamilyId::Latest, key, Latest { kv_bytes: None, ..latest }.encode());
+                base.write(batch).unwrap();
+            }
+            let Some(mut sweep) = store.next_sweep() else { continue };
+            while !store.sweep(&mut sweep, 2).unwrap() {}
+            let (mut cursor, mut sizes) = (base.cursor(ColumnFamilyId::Log, &[], None).unwrap(), Vec::new());
+            while let Some((key, kv)) = cursor.row() {
+                sizes.push((key.len() + kv.len()) as u64);
+                cursor.advance().unwrap();
+            }
+            assert_eq!(store.quota_usage(), sizes.iter().sum::<u64>(), "round {round}");
+            assert!(sizes.len() <= 3, "round {round}: {sizes:?}");
+        }
+        base.asked.load(Ordering::SeqCst)
+    }
+
+    #[test]
+    fn sweep_of_updates_reads_no_value() {
+        assert_eq!(values_read_by_sweeps(false, |_| false), 0);
+    }
+
+    #[test]
+    fn usage_stays_exact_with_deletions_and_rows_without_lengths() {
+        assert!(values_read_by_sweeps(true, |_| false) < values_read_by_sweeps(true, |revision| revision % 5 < 2));
     }
 
     /// A key that begins its next life between two parts of a sweep leaves no deletion behind.

@@ -7,7 +7,7 @@
 use super::seen_keys::SeenKeys;
 use super::{HistoryRow, row_usage};
 use crate::engine::schema::latest::Latest;
-use crate::engine::schema::{hist, log, sys};
+use crate::engine::schema::{hist, kv_bytes, log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
 use crate::types::{LeaseId, Revision};
 use bytes::Bytes;
@@ -54,16 +54,17 @@ impl<'a> HistoryImport<'a> {
     /// When the rows cannot be read or written.
     pub fn row(&mut self, row: HistoryRow, found: &KeyValue) -> Result<(), EngineError> {
         let HistoryRow { revision, tombstone, kv } = row;
-        let before =
-            self.before(&found.key)?.map(|latest| (latest.rev, latest.tombstone)).or(tombstone.then_some((UNKNOWN, false)));
+        let latest = self.before(&found.key)?;
+        let prev_bytes = latest.filter(|latest| !latest.tombstone && !tombstone).and_then(|latest| latest.kv_bytes);
+        let before = latest.map(|latest| (latest.rev, latest.tombstone)).or(tombstone.then_some((UNKNOWN, false)));
         if let Some((rev, was_tombstone)) = before {
-            self.batch.put(ColumnFamilyId::Hist, hist::key(&found.key, rev), hist::value(was_tombstone, revision));
+            self.batch.put(ColumnFamilyId::Hist, hist::key(&found.key, rev), hist::value(was_tombstone, revision, prev_bytes));
             // A compaction at this revision removes the previous version, but keeps a deletion.
             self.max_swept = self.max_swept.min(if rev == UNKNOWN { revision.main } else { revision.main - 1 });
         }
         let numbers = if tombstone { (0, 0, 0) } else { (found.create_revision, found.version, found.lease) };
         let (create, version, lease) = numbers;
-        self.newest.insert(found.key.clone(), Latest { rev: revision, tombstone, create, version, lease });
+        self.newest.insert(found.key.clone(), Latest { rev: revision, tombstone, create, version, lease, kv_bytes: kv_bytes(&kv) });
         self.usage += row_usage(tombstone, kv.len());
         self.batch.put(ColumnFamilyId::Log, log::key(revision, tombstone), kv);
         if self.batch.size() >= BATCH { self.write() } else { Ok(()) }

@@ -113,12 +113,12 @@ impl KvCache {
     ) -> Result<Option<VersionRef>, E> {
         if let Some(pair) = self.shard(key).lock().get(key, self.half).filter(|pair| pair.rev.main <= at) {
             let CachedKv { rev, numbers, kv } = pair.clone();
-            return Ok(Some(VersionRef { rev, tombstone: false, numbers: Some(numbers), kv: Some(kv) }));
+            return Ok(Some(VersionRef { rev, tombstone: false, numbers: Some(numbers), kv: Some(kv), kv_bytes: None }));
         }
         let epoch = self.epoch.load(Ordering::Acquire);
         let loaded = load()?;
         // Only the newest durable version has `numbers`.
-        if let Some(VersionRef { rev, tombstone: false, numbers: Some(numbers), kv: Some(kv) }) = loaded.clone() {
+        if let Some(VersionRef { rev, tombstone: false, numbers: Some(numbers), kv: Some(kv), .. }) = loaded.clone() {
             self.insert(key, CachedKv { rev, numbers, kv }, epoch);
         }
         Ok(loaded)
@@ -203,7 +203,7 @@ mod tests {
     }
 
     fn version(main: i64, kv: Bytes) -> VersionRef {
-        VersionRef { rev: Revision::new(main, 0), tombstone: false, numbers: Some((2, main - 1, 0)), kv: Some(kv) }
+        VersionRef { rev: Revision::new(main, 0), tombstone: false, numbers: Some((2, main - 1, 0)), kv: Some(kv), kv_bytes: None }
     }
 
     fn fill(cache: &KvCache, key: &[u8], found: VersionRef) {

@@ -10,6 +10,7 @@ use super::VersionRef;
 use super::import::UNKNOWN;
 use super::key_hash::{Hashed, hash};
 use super::sorted_keys::SortedKeys;
+use crate::engine::schema::{KvBytes, kv_bytes};
 use crate::types::{KeyRange, LeaseId, Revision};
 use bytes::Bytes;
 use hashbrown::HashTable;
@@ -28,6 +29,8 @@ pub struct Row {
     pub kv: Bytes,
     /// The version this one superseded.
     pub prev: Option<(Revision, bool)>,
+    /// The length of that version's KeyValue, if it is known and both versions are puts.
+    pub prev_bytes: Option<KvBytes>,
 }
 
 impl Row {
@@ -37,6 +40,7 @@ impl Row {
             tombstone: self.tombstone,
             numbers: Some((self.create, self.version, self.lease)),
             kv: Some(self.kv.clone()),
+            kv_bytes: kv_bytes(&self.kv),
         }
     }
 
@@ -255,7 +259,7 @@ mod tests {
     fn row(key: u8, main: i64) -> Row {
         let key = Bytes::from(vec![key; 3]);
         let (rev, kv) = (Revision { main, sub: 0 }, key.clone());
-        Row { key, rev, tombstone: false, create: 1, version: 1, lease: 0, kv, prev: None }
+        Row { key, rev, tombstone: false, create: 1, version: 1, lease: 0, kv, prev: None, prev_bytes: None }
     }
 
     proptest! {

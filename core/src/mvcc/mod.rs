@@ -111,6 +111,8 @@ pub struct VersionRef {
     pub numbers: Option<(i64, i64, LeaseId)>,
     /// The encoded KeyValue when it is in memory.
     pub kv: Option<Bytes>,
+    /// The length of the encoded KeyValue, if the lookup found it.
+    pub kv_bytes: Option<crate::engine::schema::KvBytes>,
 }
 
 /// Whether a read may use the caches that readers fill: [`kv_cache`] and [`counts`].

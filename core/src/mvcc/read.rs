@@ -80,14 +80,14 @@ impl StoreVersion {
         let at = at.min(self.revision());
         if row.rev.main <= at {
             let numbers = Some((row.create, row.version, row.lease));
-            return Ok(Some(VersionRef { rev: row.rev, tombstone: row.tombstone, numbers, kv: None }));
+            return Ok(Some(VersionRef { rev: row.rev, tombstone: row.tombstone, numbers, kv: None, kv_bytes: row.kv_bytes }));
         }
         let Some(old) = old_versions.find(key, at)? else { return Ok(None) };
         // What superseded it has no row any more: it was a deletion, and a sweep that has not come as far as this row removed it.
         if old.next.main <= at && !mutation::is(Mutation::HalfSweptRead) {
             return Ok(None);
         }
-        Ok(Some(VersionRef { rev: old.rev, tombstone: old.tombstone, numbers: None, kv: None }))
+        Ok(Some(VersionRef { rev: old.rev, tombstone: old.tombstone, numbers: None, kv: None, kv_bytes: old.kv_bytes }))
     }
 
     /// The encoded KeyValue of a version.
@@ -116,7 +116,7 @@ impl StoreVersion {
     }
 
     /// Returns the key-values of the first versions, at least one. Returns fewer than all if that would
-    /// read more than `max_bytes`, because the size of a value is unknown until it is read.
+    /// read more than `max_bytes`, because the size of a value may be unknown until it is read.
     pub(super) fn load_prefix(&self, mut found: &[VersionRef], max_bytes: usize) -> Result<Vec<RawKv>, EngineError> {
         let mut rows = loop {
             let wanted: Vec<Bytes> = found.iter().filter(|f| f.kv.is_none()).map(|f| log::key(f.rev, f.tombstone)).collect();
@@ -135,6 +135,24 @@ impl StoreVersion {
 
     /// See [`super::Store::previous`].
     pub fn previous(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<RawKv>, ReadError> {
+        self.read_previous(key, before, hold, |found| self.load(found))
+    }
+
+    /// See [`super::Store::previous_bytes`].
+    pub fn previous_bytes(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<usize>, ReadError> {
+        self.read_previous(key, before, hold, |found| match found.kv_bytes {
+            Some(bytes) => Ok(bytes.get() as usize),
+            None => Ok(self.load(found)?.0.len()),
+        })
+    }
+
+    fn read_previous<T>(
+        &self,
+        key: &[u8],
+        before: i64,
+        hold: Option<&ReadHold>,
+        read: impl FnOnce(&VersionRef) -> Result<T, EngineError>,
+    ) -> Result<Option<T>, ReadError> {
         let is_gone = || match hold {
             Some(hold) => before - 1 < hold.revision().max(self.sweeping.load(Ordering::SeqCst)),
             None => before - 1 < self.compact_revision(),
@@ -143,7 +161,7 @@ impl StoreVersion {
             return Ok(None);
         }
         match self.get_at(key, before - 1)? {
-            Some(found) if !found.tombstone => match self.load(&found) {
+            Some(found) if !found.tombstone => match read(&found) {
                 Ok(kv) => Ok(Some(kv)),
                 Err(_) if is_gone() => Ok(None),
                 Err(e) => Err(e.into()),

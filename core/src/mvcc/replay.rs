@@ -29,6 +29,7 @@ impl StoreVersion {
         if prev.is_some_and(|(before, _)| before >= *rev) {
             return Err(wrong("its key was changed later"));
         }
+        let prev_bytes = newest.as_ref().filter(|f| !f.tombstone && !tombstone).and_then(|f| f.kv_bytes);
         // (create, version, lease) of what it replaces.
         let live = newest.filter(|f| !f.tombstone).map(|f| self.numbers(&f)).transpose()?;
         let old_lease = live.map_or(0, |l| l.2);
@@ -52,7 +53,8 @@ impl StoreVersion {
             }
         }
         let (create, version) = if *tombstone { (0, 0) } else { (found.create_revision, found.version) };
-        let row = Row { key: found.key, rev: *rev, tombstone: *tombstone, create, version, lease, kv: kv.clone(), prev };
+        let row =
+            Row { key: found.key, rev: *rev, tombstone: *tombstone, create, version, lease, kv: kv.clone(), prev, prev_bytes };
         self.layers.write().active.push(row);
         Ok(())
     }

@@ -377,7 +377,8 @@ mod tests {
         let query = &Range::default();
         let mut ranking = Ranking { best: Vec::new(), bytes: 0, query, limit: 3, descends: true, more: false };
         for main in 0..1000 {
-            ranking.push(main, VersionRef { rev: Revision::new(main, 0), tombstone: false, numbers: None, kv: None });
+            ranking
+                .push(main, VersionRef { rev: Revision::new(main, 0), tombstone: false, numbers: None, kv: None, kv_bytes: None });
             assert!(ranking.best.len() < 6);
         }
     }

@@ -287,6 +287,11 @@ impl Store {
         self.rows.load_full().previous(key, before, hold)
     }
 
+    /// Returns the length of what [`Store::previous`] returns, usually without reading it.
+    pub fn previous_bytes(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<usize>, ReadError> {
+        self.rows.load_full().previous_bytes(key, before, hold)
+    }
+
     /// Returns the events from `from` on, up to main revision `to`, until their KeyValues make about
     /// `max_bytes`. Compacted events stay readable until they are swept.
     pub fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {

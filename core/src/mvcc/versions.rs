@@ -73,7 +73,7 @@ impl Versions {
         next.byte = self.steps.len() - rest.len();
         next.held += usize::from(kv.is_some());
         next.read += 1;
-        Some(VersionRef { rev: Revision { main: next.last, sub }, tombstone: false, numbers: None, kv })
+        Some(VersionRef { rev: Revision { main: next.last, sub }, tombstone: false, numbers: None, kv, kv_bytes: None })
     }
 }
 

@@ -202,7 +202,8 @@ impl WriteTxn {
         });
         self.puts += 1;
         self.put_bytes += (key.len() + value.len()) as u64;
-        let row = Row { key, rev, tombstone: false, create, version, lease, kv, prev };
+        let prev_bytes = live.as_ref().and_then(|found| found.kv_bytes);
+        let row = Row { key, rev, tombstone: false, create, version, lease, kv, prev, prev_bytes };
         self.store.layers.write().active.push_at(place, row, hashed.hash);
         Ok(live)
     }
@@ -281,7 +282,8 @@ impl WriteTxn {
                 has_prev: true,
                 lease: 0,
             });
-            let row = Row { key, rev, tombstone: true, create: 0, version: 0, lease: 0, kv: kept, prev: Some((found.rev, false)) };
+            let prev = Some((found.rev, false));
+            let row = Row { key, rev, tombstone: true, create: 0, version: 0, lease: 0, kv: kept, prev, prev_bytes: None };
             self.store.layers.write().active.push(row);
             deleted.push(found);
         }

@@ -526,6 +526,11 @@ impl NodeHandle {
         }
     }
 
+    /// Returns true if this member still needs a snapshot that did not fit on its disk.
+    pub fn lacks_space_for_snapshot(&self) -> bool {
+        self.receiver().index_without_space().is_some_and(|index| self.is_fenced() || self.wants_snapshot(index))
+    }
+
     /// The view that was announced to a follower as a snapshot at this index, while it is kept.
     pub fn announced_view(&self, index: u64) -> Option<Arc<PinnedSnapshot>> {
         self.0.view.lock().clone().filter(|v| v.applied.index == index)

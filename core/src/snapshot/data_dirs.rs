@@ -42,7 +42,7 @@ pub struct RocksDataDirs {
 impl DataDirs for RocksDataDirs {
     fn make(&self, index: u64) -> Result<(String, Box<dyn Engine>), EngineError> {
         let name = fresh(index);
-        let base = RocksEngine::open(&self.member.join(&name), self.rocks)?;
+        let base = RocksEngine::open(&self.member.join(&name), self.rocks).inspect_err(|_| self.discard(&name))?;
         Ok((name, Box::new(base)))
     }
 

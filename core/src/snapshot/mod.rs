@@ -67,14 +67,21 @@ pub enum SnapshotError {
     Refused(String),
 }
 
+impl SnapshotError {
+    pub fn is_no_space(&self) -> bool {
+        match self {
+            Self::Io { error, .. } => matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded),
+            other => matches!(other, Self::Base(EngineError::NoSpace(_))),
+        }
+    }
+}
+
 /// What kept rows from being taken up, as a fault of theirs.
 impl From<SnapshotError> for EngineError {
     fn from(e: SnapshotError) -> Self {
         match e {
             SnapshotError::Base(e) => e,
-            SnapshotError::Io { ref error, .. } if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
-                Self::NoSpace(e.to_string())
-            }
+            e if e.is_no_space() => Self::NoSpace(e.to_string()),
             e => Self::Io(e.to_string()),
         }
     }

@@ -17,6 +17,7 @@ use prost::Message;
 use quorate_proto::state::Applied;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 /// Takes snapshots in, one at a time. A complete one keeps the place until it is [`Receiver::settled`].
 ///
@@ -24,7 +25,22 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 pub struct Receiver {
     folders: Arc<dyn DataDirs>,
     staging: Mutex<Option<Arc<Staging>>>,
+    shortage: Mutex<Option<Shortage>>,
 }
+
+/// A transfer that filled the disk.
+#[derive(Clone, Copy)]
+struct Shortage {
+    index: u64,
+    /// The free space after the transfer's rows were removed.
+    free_bytes: u64,
+    at: Instant,
+}
+
+/// After a shortage, a transfer starts again with this much more free space.
+const RETRY_FREE_BYTES: u64 = 16 << 20;
+/// It also starts after this time, because the sender's store may have shrunk.
+const RETRY_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The rows of one transfer.
 pub struct Staging {
@@ -53,7 +69,31 @@ struct State {
 impl Receiver {
     /// Rows are built beside those in use, in folders of their own.
     pub fn new(folders: Arc<dyn DataDirs>) -> Self {
-        Self { folders, staging: Mutex::default() }
+        Self { folders, staging: Mutex::default(), shortage: Mutex::default() }
+    }
+
+    /// Removes the rows of a transfer that filled the disk, and postpones the next one. Blocks on the disk.
+    pub fn give_up_for_space(&self, staging: &Staging, attempt: u64, now: Instant) {
+        if staging.abandon(attempt) || staging.is_over() {
+            self.record_shortage(staging.index, now);
+        }
+    }
+
+    /// Records that the snapshot at `index` does not fit. Blocks on the disk.
+    pub fn record_shortage(&self, index: u64, now: Instant) {
+        let shortage = Shortage { index, free_bytes: self.folders.free(), at: now };
+        *self.shortage.lock() = Some(shortage);
+    }
+
+    /// Returns true while another transfer would only fill the disk again. Blocks on the disk.
+    pub fn should_wait_for_space(&self, now: Instant) -> bool {
+        let Some(shortage) = *self.shortage.lock() else { return false };
+        now < shortage.at + RETRY_INTERVAL && self.folders.free().saturating_sub(shortage.free_bytes) < RETRY_FREE_BYTES
+    }
+
+    /// Returns the index of the last snapshot, if it did not fit on the disk.
+    pub fn index_without_space(&self) -> Option<u64> {
+        self.shortage.lock().map(|shortage| shortage.index)
     }
 
     /// A count that rises with every chunk while the rows of a snapshot arrive or are handed over; `None` when none do. Never waits: a
@@ -103,6 +143,7 @@ impl Receiver {
             over: AtomicBool::new(false),
         });
         *slot = Some(staging.clone());
+        *self.shortage.lock() = None;
         Ok((staging, 1, ReadCursor::default()))
     }
 
@@ -341,6 +382,18 @@ mod tests {
         send(&staging, attempt, 5).unwrap();
         assert!(!staging.abandon(attempt), "it is being handed over");
         assert_eq!(folders.discarded.lock().len(), 1);
+    }
+
+    #[test]
+    fn transfer_that_filled_the_disk_is_removed_and_retried_later() {
+        let folders = Arc::new(RefusingDataDirs::default());
+        let (receiver, now) = (Receiver::new(folders.clone()), Instant::now());
+        let (staging, attempt, _) = receiver.begin(1, 5).unwrap();
+        receiver.give_up_for_space(&staging, attempt, now);
+        assert_eq!((receiver.index_without_space(), folders.discarded.lock().len()), (Some(5), 1));
+        assert_eq!([now, now + RETRY_INTERVAL].map(|now| receiver.should_wait_for_space(now)), [true, false]);
+        receiver.begin(2, 6).unwrap();
+        assert_eq!(receiver.index_without_space(), None);
     }
 
     /// Rows that are not those which were announced give their place free as well.

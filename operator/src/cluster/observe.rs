@@ -530,7 +530,11 @@ fn volume_view(claim: &PersistentVolumeClaim, cluster: &ValidatedCluster) -> Vol
 /// A member knows a leader and has applied nearly all that anybody has.
 pub fn is_up_to_date(answer: &StatusResponse, survey: &ClusterProbe) -> bool {
     let furthest = survey.answers.values().map(|answer| answer.raft_index).max().unwrap_or(0);
-    answer.leader != 0 && answer.raft_applied_index + LAG >= furthest
+    answer.leader != 0 && answer.raft_applied_index + LAG >= furthest && !lacks_space_for_snapshot(answer)
+}
+
+fn lacks_space_for_snapshot(status: &StatusResponse) -> bool {
+    status.errors.iter().any(|error| error.starts_with(quorate_client::proto::SNAPSHOT_DOES_NOT_FIT))
 }
 
 fn members_view(
@@ -551,6 +555,9 @@ fn members_view(
             leader: member.id == leader,
             silent: answer.is_none(),
             healthy: answer.is_some_and(|answer| is_up_to_date(answer, survey)),
+            // An empty store reports a size of 1. Replacing it would free nothing.
+            needs_empty_volume: answer.is_some_and(|status| lacks_space_for_snapshot(status) && status.db_size > 1),
+            needs_larger_volume: answer.is_some_and(|status| lacks_space_for_snapshot(status) && status.db_size <= 1),
         }
     };
     members.iter().map(view).collect()

@@ -36,6 +36,8 @@ names! {
         RemoveStrandedMember,
         /// It refuses its data.
         RemoveDamagedMember,
+        /// A snapshot does not fit beside its outdated data.
+        RemoveOutdatedMember,
         /// Its volume is to be of another storage class.
         RemoveToMoveVolume,
         WaitForPod,

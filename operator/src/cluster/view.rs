@@ -207,6 +207,10 @@ pub struct Member {
     pub silent: bool,
     /// It answers, knows a leader, and has applied nearly all that is committed.
     pub healthy: bool,
+    /// It needs a snapshot that does not fit beside its outdated data.
+    pub needs_empty_volume: bool,
+    /// It has no data, and its snapshot still does not fit.
+    pub needs_larger_volume: bool,
 }
 
 /// A volume that a member wrote on.

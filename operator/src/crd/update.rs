@@ -68,7 +68,7 @@ pub enum UpdateStrategy {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RepairSpec {
-    /// `Auto`: the operator replaces a member whose volume is lost or corrupt, if the other members
+    /// `Auto`: the operator replaces a member whose volume is lost, corrupt or too full to catch up, if the others
     /// have a quorum. `Manual`: the operator only reports the fault in the status. Default: Auto.
     #[serde(default)]
     pub mode: RepairMode,

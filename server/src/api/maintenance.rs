@@ -148,6 +148,12 @@ pub fn status(ctx: &ApiContext) -> pb::StatusResponse {
         errors.push(format!("memberID:{} alarm:{}", alarm.member, alarm_name(alarm.kind)));
     }
     errors.extend(ctx.context.store.reclaim_error().map(|error| format!("{RECLAIM_FAILED}: {error}")));
+    if ctx.context.node.lacks_space_for_snapshot() {
+        errors.push(format!(
+            "{}: this member cannot catch up; enlarge its volume, or replace the member",
+            quorate_proto::SNAPSHOT_DOES_NOT_FIT
+        ));
+    }
     pb::StatusResponse {
         header: Some(ctx.header_now()),
         version: ctx.limits.etcd_version.clone(),

@@ -15,6 +15,8 @@ use tonic::{Status, Streaming};
 /// How long the rows of a transfer that broke off wait for another attempt. A sender that can go on with them does so within seconds;
 /// after a change of the leader nobody can, and they may be as many as those in use.
 const KEPT: Duration = Duration::from_secs(10 * 60);
+/// Delays the rejection of an offer that would not fit, because the sender retries immediately.
+const NO_SPACE_PAUSE: Duration = Duration::from_secs(3);
 
 /// One attempt of a transfer.
 pub(super) struct SnapshotStreamReceiver {
@@ -30,6 +32,7 @@ fn refused(e: SnapshotError) -> Status {
     match e {
         SnapshotError::Refused(text) => Status::unavailable(text),
         SnapshotError::Damaged(_) => Status::data_loss(e.to_string()),
+        e if e.is_no_space() => Status::resource_exhausted(e.to_string()),
         e => Status::internal(e.to_string()),
     }
 }
@@ -61,7 +64,19 @@ impl SnapshotStreamReceiver {
             return Err(Status::already_exists(format!("already have the data of the snapshot at entry {index}")));
         }
         let handle = node.clone();
-        let (staging, attempt, place) = blocking(move || handle.receiver().begin(view, index)).await?;
+        if blocking(move || Ok(handle.receiver().should_wait_for_space(Instant::now()))).await? {
+            tokio::time::sleep(NO_SPACE_PAUSE).await;
+            return Err(Status::resource_exhausted("the peer has no disk space for a snapshot"));
+        }
+        let handle = node.clone();
+        let (staging, attempt, place) = blocking(move || {
+            let begun = handle.receiver().begin(view, index);
+            if begun.as_ref().is_err_and(SnapshotError::is_no_space) {
+                handle.receiver().record_shortage(index, Instant::now());
+            }
+            begun
+        })
+        .await?;
         tracing::info!(
             from = format!("{:016x}", message.from),
             index,
@@ -106,6 +121,12 @@ impl SnapshotStreamReceiver {
             let over = came || answer.is_err();
             if let Err(status) = &answer {
                 tracing::warn!(reason = status.message(), "rejected a snapshot");
+                if status.code() == tonic::Code::ResourceExhausted {
+                    let (node, staging, attempt) = (self.node.clone(), self.staging.clone(), self.attempt);
+                    let _ =
+                        tokio::task::spawn_blocking(move || node.receiver().give_up_for_space(&staging, attempt, Instant::now()))
+                            .await;
+                }
             }
             if answers.send(answer).await.is_err() || over {
                 return came;

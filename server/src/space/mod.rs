@@ -71,7 +71,7 @@ fn read_replaced_bytes(store: &Store, event: &Event, hold: Option<&ReadHold>) ->
     if event.create {
         return Ok(0);
     }
-    store.previous(&event.key, event.revision.main, hold)?.map(|kv| row_bytes(&kv.0)).ok_or(ReadError::Compacted)
+    store.previous_bytes(&event.key, event.revision.main, hold)?.map(|bytes| ROW as i64 + bytes as i64).ok_or(ReadError::Compacted)
 }
 
 /// Returns the size of an encoded KeyValue as `du` and the store's quota count it.

@@ -4,8 +4,7 @@
 //! counter applies the new changes of the keys that it has already passed. It therefore needs no
 //! old revision, and is exact when the last page is done.
 
-use std::collections::{BTreeSet, HashMap};
-use std::hash::BuildHasher;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -22,8 +21,6 @@ const PAGE_BYTES: usize = 1 << 20;
 const PAGE_KEYS: usize = 2000;
 /// The most that a stored row takes beside its key and value.
 const MAX_ROW_OVERHEAD: u64 = 80;
-/// [`Counter::sizes`] is cleared when it has this many keys, which take about 9 MB.
-const MAX_CACHED_SIZES: usize = if cfg!(test) { 50 } else { 400_000 };
 
 /// One quota and its usage, in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -88,9 +85,6 @@ struct Counter {
     hold: Option<ReadHold>,
     /// One for each quota of the table.
     counts: Vec<Count>,
-    /// The sizes at `revision` of recently written keys, by the key's hash. They save reading the value
-    /// that an update replaces. Must be cleared whenever the counter may miss a change of one of these keys.
-    sizes: HashMap<u64, u32>,
 }
 
 /// The quotas in force. Methods that take the store read from it and may block.
@@ -133,7 +127,6 @@ impl PrefixQuotas {
         }
         tracing::info!(rules = counts.len(), "loaded the prefix quotas");
         counter.counts = counts;
-        counter.sizes = HashMap::new();
         self.table.store(Arc::new(table));
     }
 
@@ -195,7 +188,6 @@ impl PrefixQuotas {
         let mut result = counter.apply_changes(&table, store);
         if result.is_err() {
             counter.counts = table.quotas.iter().map(|quota| Count::new(&quota.prefix)).collect();
-            counter.sizes.clear();
         } else if counts_page {
             result = counter.count_page(&table, store);
         }
@@ -234,19 +226,12 @@ impl Counter {
         let mut next = Revision::new(from + 1, 0);
         loop {
             let page = store.events(next, to, PAGE_BYTES)?;
-            if self.sizes.len() >= MAX_CACHED_SIZES {
-                self.sizes.clear();
-            }
             for event in page.events.iter().filter(|event| table.covering(&event.key).next().is_some()) {
-                let (hash, bytes) = (self.sizes.hasher().hash_one(&event.key), live_bytes(event));
-                let replaced = match self.sizes.insert(hash, bytes as u32) {
-                    Some(cached) => cached.into(),
-                    None => read_replaced_bytes(store, event, hold.as_ref())?,
-                };
+                let growth = live_bytes(event) - read_replaced_bytes(store, event, hold.as_ref())?;
                 for at in table.covering(&event.key) {
                     let count = &mut self.counts[at];
                     if count.uncounted_from.as_ref().is_none_or(|uncounted| event.key < uncounted) {
-                        count.bytes += bytes - replaced;
+                        count.bytes += growth;
                     }
                 }
             }

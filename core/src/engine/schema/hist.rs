@@ -1,8 +1,8 @@
 //! `hist`: one row for each superseded version. Key: the user key escaped (0x00 becomes 0x00 0xff), 0x00 0x00, then the inverted
 //! revision, so that a seek at revision R finds the newest superseded version at or before R. Value: flags (bit 0: the superseded
-//! version is a deletion), then the superseding revision as varints.
+//! version is a deletion), then the superseding revision as varints, and optionally [`Superseded::kv_bytes`].
 
-use super::{put_varint, take_varint};
+use super::{KvBytes, put_kv_bytes, put_varint, take_kv_bytes, take_varint};
 use crate::types::Revision;
 
 /// A superseded version and what came after it.
@@ -11,6 +11,9 @@ pub struct Superseded {
     pub rev: Revision,
     pub tombstone: bool,
     pub next: Revision,
+    /// The length of the superseded KeyValue. Stored only if both versions are puts: a row that
+    /// leads to a deletion can outlive its KeyValue, whose bytes a sweep would then free twice.
+    pub kv_bytes: Option<KvBytes>,
 }
 
 fn prefix(user_key: &[u8], extra: usize) -> Vec<u8> {
@@ -43,11 +46,12 @@ pub fn key(user_key: &[u8], rev: Revision) -> Vec<u8> {
     out
 }
 
-pub fn value(tombstone: bool, next: Revision) -> Vec<u8> {
+pub fn value(tombstone: bool, next: Revision, kv_bytes: Option<KvBytes>) -> Vec<u8> {
     let mut out = Vec::with_capacity(16);
     out.push(tombstone as u8);
     put_varint(&mut out, next.main as u64);
     put_varint(&mut out, next.sub as u64);
+    put_kv_bytes(&mut out, kv_bytes);
     out
 }
 
@@ -73,7 +77,7 @@ pub fn parse(key: &[u8], mut value: &[u8]) -> Option<(Vec<u8>, Superseded)> {
     let (&flags, rest) = value.split_first()?;
     value = rest;
     let next = Revision { main: take_varint(&mut value)? as i64, sub: take_varint(&mut value)? as i64 };
-    Some((user_key, Superseded { rev, tombstone: flags & 1 != 0, next }))
+    Some((user_key, Superseded { rev, tombstone: flags & 1 != 0, next, kv_bytes: take_kv_bytes(value) }))
 }
 
 #[cfg(test)]
@@ -92,7 +96,7 @@ mod tests {
         }
         assert!(rows.windows(2).all(|w| w[0].0 < w[1].0), "rows must sort by user key, then newest first");
         for (row, k, main) in &rows {
-            let (user_key, s) = parse(row, &value(true, Revision::new(*main + 1, 0))).unwrap();
+            let (user_key, s) = parse(row, &value(true, Revision::new(*main + 1, 0), None)).unwrap();
             assert_eq!((user_key.as_slice(), s.rev, s.tombstone), (*k, Revision::new(*main, 1), true));
             assert!(row.as_slice() < upper(k).as_slice() && seek_key(k, *main).as_slice() <= row.as_slice());
             assert!(seek_key(k, *main - 1).as_slice() > row.as_slice());

@@ -12,12 +12,31 @@ pub mod latest;
 pub mod log;
 pub mod sys;
 
+/// The length of an encoded KeyValue. Rows written by 0.2.0 and earlier do not have it.
+pub type KvBytes = std::num::NonZeroU32;
+
+/// Returns the length of `kv`, as `latest` and `hist` store it.
+pub fn kv_bytes(kv: &[u8]) -> Option<KvBytes> {
+    KvBytes::new(kv.len().try_into().ok()?)
+}
+
 pub(crate) fn put_varint(out: &mut Vec<u8>, mut v: u64) {
     while v >= 0x80 {
         out.push((v as u8) | 0x80);
         v >>= 7;
     }
     out.push(v as u8);
+}
+
+/// Appends the optional last field of a row: the length of an encoded KeyValue.
+fn put_kv_bytes(out: &mut Vec<u8>, kv_bytes: Option<KvBytes>) {
+    if let Some(bytes) = kv_bytes {
+        put_varint(out, bytes.get().into());
+    }
+}
+
+fn take_kv_bytes(mut rest: &[u8]) -> Option<KvBytes> {
+    KvBytes::new(take_varint(&mut rest)?.try_into().ok()?)
 }
 
 pub(crate) fn take_varint(input: &mut &[u8]) -> Option<u64> {

@@ -176,3 +176,23 @@ async fn strange_images() {
     assert_eq!(strange([("a", true), ("b", false), ("b", false)]).await, [1, 2]);
     assert_eq!(strange([("a", false), ("a", false), ("a", false)]).await, [0; 0]);
 }
+
+#[test]
+fn member_without_space_needs_an_empty_volume_only_if_it_has_data() {
+    let cluster = validate(&sample(), Some("q:1")).unwrap();
+    let observe = |db_size, error: &str| {
+        let status = StatusResponse {
+            header: Some(Default::default()),
+            leader: 7,
+            db_size,
+            errors: vec![error.into()],
+            ..Default::default()
+        };
+        let survey = ClusterProbe { answers: [(0, status)].into(), ..Default::default() };
+        let member = members_view(&cluster, &[Default::default()], &survey).remove(0);
+        (member.healthy, member.needs_empty_volume, member.needs_larger_volume)
+    };
+    assert_eq!(observe(5000, "SnapshotDoesNotFit: text"), (false, true, false));
+    assert_eq!(observe(1, "SnapshotDoesNotFit: text"), (false, false, true));
+    assert_eq!(observe(5000, "memberID:7 alarm:NOSPACE"), (true, false, false));
+}

@@ -24,13 +24,13 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
             format!("remove learner {slot}: it is no longer needed"),
         ));
     }
-    if is_lost(observed, member) {
+    if is_lost(observed, member) && (observed.wish.automatic_repair || !member.needs_empty_volume) {
         return Some(Decision::act(
             kind,
             Some(slot),
             StepId::ReplaceLearner,
             remove,
-            format!("remove learner {slot}, which lost its data, to add it again"),
+            format!("remove learner {slot}, whose data is lost or outdated, to add it again"),
         ));
     }
     if member.started && member.healthy {
@@ -49,6 +49,11 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
         let text = format!("remove learner {slot}, which does not start, so that a lost member can be replaced");
         return Some(Decision::act(kind, Some(slot), StepId::WithdrawLearner, remove, text));
     }
+    if member.needs_larger_volume || member.needs_empty_volume {
+        let message =
+            format!("the store does not fit on the volume of member {slot}: raise spec.storage.size, or free space on its disk");
+        return Some(Decision::blocked(kind, Some(slot), Reason::VolumeTooSmall, message));
+    }
     Some(Decision::wait(
         kind,
         Some(slot),
@@ -59,7 +64,7 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
 
 /// What the member knew is gone, of no use, or where nobody reaches it.
 fn is_lost(observed: &ClusterView, member: &Member) -> bool {
-    observed.lost_data(member) || observed.damaged(member) || is_off(observed, member)
+    observed.lost_data(member) || observed.damaged(member) || is_off(observed, member) || member.needs_empty_volume
 }
 
 fn is_off(observed: &ClusterView, member: &Member) -> bool {
@@ -73,6 +78,7 @@ pub(super) fn lost_member(view: &PlanInput<'_>) -> Option<Decision> {
     let slot = member.slot?;
     let (id, what) = match observed.lost_data(member) {
         _ if is_off(observed, member) => (StepId::RemoveSilentMember, "its node is permanently down"),
+        _ if member.needs_empty_volume => (StepId::RemoveOutdatedMember, "it needs a snapshot that does not fit on its volume"),
         true => (StepId::RemoveEmptyMember, "its volume is missing"),
         false if observed.pod(slot).is_some_and(|pod| pod.node_lost) => {
             (StepId::RemoveStrandedMember, "the node of its local volume no longer exists")

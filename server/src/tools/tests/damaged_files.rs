@@ -27,7 +27,11 @@ pub(in crate::tools) async fn saved(level: u32, etcd: Option<&str>) -> Vec<u8> {
         };
         let rev = Revision::new(main, 0);
         batch.put(ColumnFamilyId::Log, log::key(rev, false), kv.encode_to_vec());
-        batch.put(ColumnFamilyId::Latest, kv.key, Latest { rev, tombstone: false, create: main, version: 1, lease: 0 }.encode());
+        batch.put(
+            ColumnFamilyId::Latest,
+            kv.key,
+            Latest { rev, tombstone: false, create: main, version: 1, lease: 0, kv_bytes: None }.encode(),
+        );
     }
     batch.put(ColumnFamilyId::Sys, sys::single(sys::APPLIED), Applied { revision: 199, ..Default::default() }.encode_to_vec());
     batch.put(ColumnFamilyId::Sys, sys::single(sys::FEATURE_LEVEL), level.to_be_bytes().to_vec());

@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc"
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
@@ -138,16 +135,7 @@ func checkObjects(ctx context.Context, l *lab, informer cache.SharedInformer, ob
 
 // storedObjects reads the keys of one member. A key's version shows a write that was applied twice.
 func storedObjects(ctx context.Context, l *lab, pod core.Pod) (seen []object, _ error) {
-	const name = "kv-client.demo.svc"
-	config, err := l.clientTLS(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	// clientv3 verifies the certificate against the endpoint's host.
-	dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", pod.Status.PodIP+":2379")
-	})
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + name + ":2379"}, DialOptions: []grpc.DialOption{dialer}, TLS: config, Logger: zap.NewNop()})
+	client, err := l.dialMember(ctx, pod)
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ const (
 )
 
 // Each event returns when its effect is complete and the cluster has three healthy members.
+// The long outage must stay last.
 var events = []struct {
 	name string
 	run  func(context.Context, *lab, *rand.Rand) error
@@ -28,6 +29,7 @@ var events = []struct {
 	{"scaling", scale},
 	{"lost volume", loseVolume},
 	{"certificate renewal", renewCertificates},
+	{"long outage", stopMember},
 }
 
 // settle waits until the operator is idle, and size healthy members each pass check.
@@ -107,6 +109,55 @@ func loseVolume(ctx context.Context, l *lab, random *rand.Rand) error {
 		}
 		return err
 	})
+}
+
+// stopMember keeps a random member down until it needs a snapshot. In a nearly full store, the
+// snapshot does not fit beside the member's data, and the operator must replace the member.
+func stopMember(ctx context.Context, l *lab, random *rand.Rand) error {
+	pods, err := l.readyPods(ctx, memberSelector, 3)
+	if err != nil {
+		return err
+	}
+	at := random.IntN(3)
+	stopped, other := pods[at], pods[(at+1)%3]
+	err = errors.Join(
+		l.cordonNodes(ctx, true),
+		l.host.CoreV1().Pods(namespace).Delete(ctx, stopped.Name, meta.DeleteOptions{}),
+		within(ctx, time.Minute, func(ctx context.Context) error {
+			pod, err := l.host.CoreV1().Pods(namespace).Get(ctx, stopped.Name, meta.GetOptions{})
+			if err == nil && pod.UID == stopped.UID {
+				return fmt.Errorf("%s has not stopped", pod.Name)
+			}
+			return err
+		}),
+		outrunLog(ctx, l, other),
+		l.cordonNodes(ctx, false))
+	return errors.Join(err, settle(ctx, l, 3, func(_ context.Context, pod core.Pod) error {
+		if pod.Name == stopped.Name && numberAfter(readMetrics(pod), "etcd_snap_db_save_total_duration_seconds_count ") == 0 {
+			return fmt.Errorf("%s has received no snapshot", pod.Name)
+		}
+		return nil
+	}))
+}
+
+// outrunLog commits more entries than the members retain, and waits until they have trimmed their logs.
+func outrunLog(ctx context.Context, l *lab, pod core.Pod) error {
+	const entries = 5500
+	client, err := l.dialMember(ctx, pod)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, eventTimeout)
+	defer cancel()
+	for range entries {
+		if _, err := client.Delete(ctx, "absent"); err != nil {
+			return err
+		}
+	}
+	// Each of kube-apiserver's compactions causes a checkpoint.
+	sleep(ctx, time.Duration(l.quota>>29)*20*time.Second)
+	return ctx.Err()
 }
 
 // renewCertificates requests a new name, and waits until every member serves a certificate for it.

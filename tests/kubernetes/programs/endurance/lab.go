@@ -5,10 +5,15 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
 	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -40,7 +45,6 @@ type resource struct {
 	Metadata meta.ObjectMeta
 	Status   struct {
 		ObservedGeneration, DefaultQuotaBytes int64
-		Phase                                 string
 		Operation                             map[string]any
 		Conditions                            []meta.Condition
 		Members                               []struct{ Name, ID, Role, Phase string }
@@ -112,4 +116,31 @@ func (l *lab) clientTLS(ctx context.Context, serverName string) (*tls.Config, er
 	roots.AppendCertsFromPEM(secret.Data["ca.crt"])
 	certificate, err := tls.X509KeyPair(secret.Data["tls.crt"], secret.Data["tls.key"])
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{certificate}, ServerName: serverName}, err
+}
+
+// dialMember returns a client that uses only the member in pod.
+func (l *lab) dialMember(ctx context.Context, pod core.Pod) (*clientv3.Client, error) {
+	const name = "kv-client.demo.svc"
+	config, err := l.clientTLS(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	// clientv3 verifies the certificate against the endpoint's host.
+	dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", pod.Status.PodIP+":2379")
+	})
+	return clientv3.New(clientv3.Config{Endpoints: []string{"https://" + name + ":2379"}, DialOptions: []grpc.DialOption{dialer}, TLS: config, Logger: zap.NewNop()})
+}
+
+func (l *lab) cordonNodes(ctx context.Context, isCordoned bool) error {
+	nodes, err := l.host.CoreV1().Nodes().List(ctx, meta.ListOptions{})
+	if err != nil {
+		return err
+	}
+	patch := fmt.Appendf(nil, `{"spec":{"unschedulable":%t}}`, isCordoned)
+	for _, node := range nodes.Items {
+		_, patchErr := l.host.CoreV1().Nodes().Patch(ctx, node.Name, types.MergePatchType, patch, meta.PatchOptions{})
+		err = errors.Join(err, patchErr)
+	}
+	return err
 }

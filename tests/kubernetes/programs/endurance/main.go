@@ -12,6 +12,7 @@ import (
 	"log"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"time"
 )
@@ -88,6 +89,11 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 	for ; rounds < max(len(levels), len(events)) || time.Now().Before(deadline); rounds++ {
 		if rounds%len(events) == 0 {
 			order = random.Perm(len(events))
+		}
+		if rounds == 0 {
+			// Every run stops a member of a full store, which only a replacement can repair.
+			outage, full := slices.Index(order, len(events)-1), slices.IndexFunc(levels, level.isFull)
+			order[outage], order[full] = order[full], order[outage]
 		}
 		began, level, event := time.Now(), levels[rounds%len(levels)], events[order[rounds%len(events)]]
 		m.cycle.Store(int64(rounds / len(levels)))

@@ -118,9 +118,9 @@ func (m *monitor) samplePods(ctx context.Context) error {
 	return nil
 }
 
-// isExpectedExit is true for a member that was removed or has lost its volume.
+// isExpectedExit is true for a member that was removed.
 func isExpectedExit(role string, code int32) bool {
-	return role == "member" && (code == 4 || code == 6)
+	return role == "member" && code == 6
 }
 
 func roleOf(pod core.Pod) string {
@@ -153,17 +153,25 @@ func (m *monitor) sampleProcess(pod core.Pod, role, container string, p process)
 	}
 }
 
-// sampleMetrics skips a member that is starting or stopping.
-func (m *monitor) sampleMetrics(pod core.Pod) {
+// readMetrics returns nil for a member that is starting or stopping.
+func readMetrics(pod core.Pod) []byte {
 	if pod.Status.PodIP == "" {
-		return
+		return nil
 	}
 	response, err := (&http.Client{Timeout: time.Second}).Get(metricsURL(pod))
 	if err != nil {
-		return
+		return nil
 	}
 	defer response.Body.Close()
 	page, _ := io.ReadAll(response.Body)
+	return page
+}
+
+func (m *monitor) sampleMetrics(pod core.Pod) {
+	page := readMetrics(pod)
+	if page == nil {
+		return
+	}
 	m.record(pod.Name, "usage % of quota", 100*numberAfter(page, "quorate_quota_usage_bytes ")/float64(m.quota))
 	if revision := numberAfter(page, "etcd_debugging_mvcc_compact_revision "); revision > 0 {
 		m.compactions[revision] = true

@@ -171,7 +171,7 @@ func (w *workload) put(ctx context.Context, o *object) error {
 	secret := &core.Secret{ObjectMeta: meta.ObjectMeta{Name: o.name, ResourceVersion: o.revision}, Data: map[string][]byte{"value": value}}
 	var stored *core.Secret
 	var rejection error
-	began := time.Now()
+	began, isRetry := time.Now(), false
 	err := within(ctx, writeTimeout, func(ctx context.Context) (err error) {
 		if o.writes == 0 {
 			stored, err = w.secrets.Create(ctx, secret, meta.CreateOptions{})
@@ -187,6 +187,7 @@ func (w *workload) put(ctx context.Context, o *object) error {
 		}
 		if err != nil {
 			w.retries.Add(1)
+			isRetry = true
 		}
 		return err
 	})
@@ -195,6 +196,9 @@ func (w *workload) put(ctx context.Context, o *object) error {
 	}
 	if checksum(stored) != checksum(secret) {
 		return fmt.Errorf("%s does not have the written value: %v", o.name, rejection)
+	}
+	if rejection != nil && !isRetry {
+		w.found.add("rejected write was applied", rejection)
 	}
 	o.revision, o.checksum, o.writes = stored.ResourceVersion, checksum(secret), o.writes+1
 	w.writes.Add(1)

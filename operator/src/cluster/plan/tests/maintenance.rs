@@ -157,3 +157,26 @@ fn defragment_task_fails_if_a_member_cannot_free_its_space() {
     assert_eq!(take_steps(&mut model, 10), []);
     assert_eq!(model.ended.iter().map(|ended| ended.done).collect::<Vec<_>>(), [false]);
 }
+
+#[test]
+fn member_without_space_for_a_snapshot_gets_an_empty_volume_unless_repair_is_manual() {
+    let mut model = settled(3);
+    let follower = model.members.iter_mut().find(|member| member.id != model.leader).unwrap();
+    follower.behind = super::model::NEVER_CATCHES_UP;
+    let (id, slot) = (follower.id, follower.slot);
+    let volume = model.volumes[&slot].uid;
+    model.wish.automatic_repair = false;
+    assert_eq!(take_steps(&mut model, 20), []);
+    model.wish.automatic_repair = true;
+    assert_eq!(take_steps(&mut model, 100).first(), Some(&Step::Remove { member: id }));
+    assert!(model.settled() && model.volumes[&slot].uid != volume);
+}
+
+#[test]
+fn empty_learner_without_space_is_reported_and_not_replaced() {
+    let mut model = settled(3);
+    let follower = model.members.iter_mut().find(|member| member.id != model.leader).unwrap();
+    (follower.learner, follower.behind) = (true, super::model::NEVER_CATCHES_UP);
+    assert_eq!(take_steps(&mut model, 20), []);
+    assert_eq!(model.operation.unwrap().step_id.unwrap().as_str(), "VolumeTooSmall");
+}

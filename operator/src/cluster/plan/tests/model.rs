@@ -74,6 +74,9 @@ pub(super) struct ModelMember {
     pub(super) behind: u64,
 }
 
+/// The value of [`ModelMember::behind`] for a member that has no space for its snapshot.
+pub(super) const NEVER_CATCHES_UP: u64 = 1 << 40;
+
 pub(super) struct Model {
     pub(super) seed: u64,
     pub(super) dice: Dice,
@@ -425,6 +428,8 @@ impl Model {
             leader: member.id == self.leader,
             silent: !self.alive(member),
             healthy: self.healthy(member),
+            needs_empty_volume: member.behind > NEVER_CATCHES_UP / 2 && !member.learner,
+            needs_larger_volume: member.behind > NEVER_CATCHES_UP / 2 && member.learner,
         };
         let heard = self.deaf == 0;
         ClusterView {

@@ -293,3 +293,38 @@ fn nearly_full_store_of_random_values_runs_on_a_volume_of_twice_its_quota() {
     }
     assert!(!server.log().contains("disk is full") && !server.log().contains("cannot free"), "{}", server.log());
 }
+
+#[test]
+#[ignore = "needs root to mount a tmpfs"]
+fn follower_reports_a_snapshot_that_does_not_fit_and_catches_up_once_it_has_space() {
+    use rand::RngCore;
+    use system_tests::crash::client::Client;
+    let (small, mut group) = (Small::new("128m"), Group::new(3));
+    std::fs::write(small.outside("filler"), vec![1; 104 << 20]).expect("a filler");
+    group.places[2].dir = small.outside("data");
+    let list = group.list(&[0, 1, 2]);
+    let flags = ["--initial-cluster", &list, "--snapshot-catchup-entries", "2"];
+    (0..3).for_each(|at| group.spawn(at, &flags, None));
+    (0..3).for_each(|at| group.ready(at));
+    group.stop(2);
+    let (writer, mut chance) = (Client::new(&group.places[0].client), system_tests::crash::chance(1, "values"));
+    for key in 0..40 {
+        let mut value = vec![0; 1 << 20];
+        chance.fill_bytes(&mut value);
+        let put =
+            quorate_proto::etcdserverpb::PutRequest { key: format!("k{key}").into(), value: value.into(), ..Default::default() };
+        wait_for("a put", || writer.call(writer.kv().put(put.clone())).is_ok());
+    }
+
+    group.spawn(2, &flags, None);
+    let follower = Client::new(&group.places[2].client);
+    let is_reported = |error: &String| error.starts_with(quorate_proto::SNAPSHOT_DOES_NOT_FIT);
+    wait_for("the status error", || follower.status().is_ok_and(|status| status.errors.iter().any(is_reported)));
+    wait_for("a rejected offer", || (0..2).any(|at| group.log(at).contains("no disk space for a snapshot")));
+    std::fs::write(small.outside("probe"), vec![1; 8 << 20]).expect("the received part was removed");
+
+    small.free();
+    let expected = writer.hash(0).expect("a hash").hash;
+    wait_for("the follower's data", || follower.hash(0).is_ok_and(|response| response.hash == expected));
+    wait_for("a status without errors", || follower.status().is_ok_and(|status| status.errors.is_empty()));
+}
