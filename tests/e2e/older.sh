@@ -21,7 +21,7 @@ pods_follow_the_upgrade() {
 }
 older_release_upgraded() {
   local CLUSTER=elder KEYS before result
-  image_of_older && helm install quorate-operator "$OLDER/charts/quorate-operator" -n quorate-system --wait --timeout 120s --set image.repository=localhost/quorate,image.tag=older,image.pullPolicy=Never &&
+  image_of_older && install_operator "$OLDER/charts" older &&
     older_cluster replicas=3 && fill 1 50 && store_here && backed_up elder-before && fill 51 60 && before=$(pods -o 'jsonpath={.items[*].metadata.uid}') || return 1
   cert_manager_up && (CLUSTER=issued && older_cluster 'replicas=3,tls.mode=CertManager,tls.issuerRef.name=own' && fill 1 10) || return 1
   helm upgrade quorate-operator "$here/../../charts/quorate-operator" -n quorate-system --wait --timeout 120s --set image.repository=localhost/quorate,image.tag=e2e,image.pullPolicy=Never &&

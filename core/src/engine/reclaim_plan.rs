@@ -2,8 +2,9 @@
 //!
 //! A sweep only writes tombstones. RocksDB schedules compactions by the number of tombstones, so it
 //! does not notice a few large dead values among many small live ones. The [`Ledger`] therefore
-//! tracks the dead bytes of each file. A file is rewritten when half of it is dead, or when it is
-//! the worst file and more than 10% of the store is garbage.
+//! tracks the dead bytes of each file. A file is rewritten when 80% of it is dead, or when it is
+//! the worst file and more than 10% of the store is garbage. The newest files rank lower, because
+//! the next sweep usually deletes most of their remaining rows.
 //!
 //! The ledger is only in memory. The total garbage is always known exactly, so the planner measures
 //! files whenever the ledger cannot explain it, such as after a restart.
@@ -17,8 +18,11 @@ const MAX_GARBAGE_PERCENT: u64 = 10;
 const MIN_EXCESS_BYTES: u64 = 8 * MIB;
 /// No file with less garbage is rewritten, which bounds the bytes written per byte freed.
 const MIN_DEAD_PERCENT: u64 = 8;
-/// A half-dead file is rewritten only if that frees this much.
+/// A file with this share and this amount of garbage is always rewritten.
+const MOSTLY_DEAD_PERCENT: u64 = 80;
 const MIN_DEAD_BYTES: u64 = MIB;
+/// Among this many newest files, the garbage of a file is weighted by its age.
+const YOUNG_FILES: usize = 12;
 /// This many adjacent small files are merged.
 const MERGED_FILES: usize = 4;
 /// The free space that a rewrite leaves for the WAL and for RocksDB's metadata.
@@ -134,12 +138,12 @@ impl Ledger {
         };
         let percent = |at: usize, bytes: u64| bytes.saturating_mul(100) / tables[at].bytes.max(1);
         let needed = |at: usize| tables[at].bytes - dead(at) + MARGIN_BYTES;
-        let is_due = |at: &usize| match percent(*at, dead(*at)) {
-            50.. if dead(*at) >= MIN_DEAD_BYTES => true,
-            share => share >= MIN_DEAD_PERCENT && seen.has_excess_garbage(),
-        };
+        let share = |at: usize| percent(at, dead(at));
+        let is_mostly_dead = |at: usize| share(at) >= MOSTLY_DEAD_PERCENT && dead(at) >= MIN_DEAD_BYTES;
+        let is_due = |at: &usize| is_mostly_dead(*at) || (share(*at) >= MIN_DEAD_PERCENT && seen.has_excess_garbage());
+        let weight = |at: usize| if is_mostly_dead(at) { YOUNG_FILES } else { YOUNG_FILES.min(tables.len() - at) };
         let due = || (0..tables.len()).filter(is_due);
-        if let Some(at) = due().filter(|at| needed(*at) <= seen.free_bytes).max_by_key(|at| percent(*at, dead(*at))) {
+        if let Some(at) = due().filter(|at| needed(*at) <= seen.free_bytes).max_by_key(|at| share(*at) * weight(*at) as u64) {
             return Plan::Rewrite(at..at + 1);
         }
         // A measurement also counts the rows that a view keeps, which no rewrite can free.
@@ -178,16 +182,26 @@ mod tests {
     }
 
     #[test]
-    fn only_half_dead_files_are_rewritten_while_the_garbage_is_small() {
-        let seen = store(&[32; 20], 40);
-        assert_eq!(ledger(&seen, &[1, 15, 8]).plan(&seen), Plan::Nothing);
-        assert_eq!(ledger(&seen, &[1, 16, 23]).plan(&seen), Plan::Rewrite(2..3));
+    fn only_mostly_dead_files_are_rewritten_while_the_garbage_is_small() {
+        let seen = store(&[32; 20], 60);
+        assert_eq!(ledger(&seen, &[1, 25, 8]).plan(&seen), Plan::Nothing);
+        assert_eq!(ledger(&seen, &[1, 26, 28]).plan(&seen), Plan::Rewrite(2..3));
     }
 
     #[test]
     fn worst_file_is_rewritten_when_the_garbage_exceeds_its_share() {
         let seen = store(&[32; 4], 14);
         assert_eq!(ledger(&seen, &[3, 6, 5]).plan(&seen), Plan::Rewrite(1..2));
+    }
+
+    #[test]
+    fn young_file_waits_for_older_ones_unless_it_is_mostly_dead() {
+        let seen = store(&[32; 14], 50);
+        for (old_mib, young_mib, expected) in [(6, 21, 0), (6, 26, 12), (2, 21, 12)] {
+            let mut deleted_mib = [2; 14];
+            (deleted_mib[0], deleted_mib[12]) = (old_mib, young_mib);
+            assert_eq!(ledger(&seen, &deleted_mib).plan(&seen), Plan::Rewrite(expected..expected + 1));
+        }
     }
 
     #[test]

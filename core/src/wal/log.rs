@@ -54,9 +54,9 @@ pub struct Options {
 }
 
 impl Default for Options {
-    /// 4 MiB growing to 64 MiB; a random salt.
+    /// 4 MiB growing to 32 MiB; a random salt.
     fn default() -> Self {
-        Options { segment_first: failpoint::segment_bytes().unwrap_or(4 << 20), segment_most: 64 << 20, salt: rand::random() }
+        Options { segment_first: failpoint::segment_bytes().unwrap_or(4 << 20), segment_most: 32 << 20, salt: rand::random() }
     }
 }
 

@@ -95,7 +95,7 @@ impl Reclaimable {
         let page = store.events(self.next, store.revision(), PAGE_BYTES)?;
         for event in page.events {
             let Revision { main, sub } = event.revision;
-            let replaced = if event.has_prev { store.previous(&event.key, main, None)? } else { None };
+            let replaced = if event.has_prev { store.previous_bytes(&event.key, main, None)? } else { None };
             if self.tombstones.0 < main {
                 let (_, bytes) = std::mem::replace(&mut self.tombstones, (main, 0));
                 self.add(main, bytes);
@@ -103,7 +103,7 @@ impl Reclaimable {
             if event.delete {
                 self.tombstones.1 += ROW + event.key.len() as u64;
             }
-            self.add(main, replaced.map_or(0, |kv| ROW + kv.0.len() as u64));
+            self.add(main, replaced.map_or(0, |bytes| ROW + bytes as u64));
             self.next = Revision::new(main, sub + 1);
         }
         Ok(page.next.is_none())

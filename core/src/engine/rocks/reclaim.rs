@@ -15,8 +15,8 @@ use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError, ReclaimScope, Re
 const BOTTOM_LEVEL: i32 = 6;
 /// A smaller file above the bottom level is left to RocksDB's own compactions.
 const MIN_UPPER_TABLE_BYTES: u64 = 1 << 20;
-/// Below this much free space, views that keep garbage on the disk expire. It is room for a WAL
-/// segment, a checkpoint and a rewrite.
+/// Below this much free space, views that keep garbage on the disk expire. It is room for two WAL
+/// segments, a checkpoint and a rewrite.
 const MIN_FREE_BYTES_FOR_VIEWS: u64 = (64 + 32 + 16) << 20;
 /// The sequence number and type that RocksDB appends to each key.
 const INTERNAL_KEY_BYTES: u64 = 8;
