@@ -66,7 +66,7 @@ pub enum EngineError {
     #[error("{0}")]
     Newer(String),
     /// The view from [`Engine::view`] can no longer be read.
-    #[error("the read was stopped, because the disk is nearly full and the read kept compacted history on it")]
+    #[error("the read was stopped, because the disk is nearly full or the leader's snapshot replaced the database")]
     ViewExpired,
 }
 
@@ -195,7 +195,7 @@ pub trait Engine: Send + Sync + 'static {
     fn flush(&self) -> Result<(), EngineError>;
     fn sizes(&self) -> EngineSizes;
     /// Returns a read-only view of the rows as they are now. The view expires if it keeps deleted
-    /// rows on a nearly full disk.
+    /// rows on a nearly full disk, or if the engine is retired.
     fn view(&self) -> Arc<dyn Engine>;
     /// Returns true if this is a view that has expired.
     fn is_expired(&self) -> bool {

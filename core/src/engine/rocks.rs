@@ -59,7 +59,7 @@ pub struct RocksEngine {
     cache: Cache,
     staging: Option<Staging>,
     /// Set in a view.
-    pin: Option<Arc<view::Pin>>,
+    snapshot: Option<Arc<view::OwnedSnapshot>>,
 }
 
 /// The open database, which an engine shares with its views.
@@ -314,7 +314,7 @@ impl RocksEngine {
             }
         }
         let db = DB::open_cf_descriptors(&db, dir, families).map_err(fail)?;
-        let engine = Self { db: Database::new(db, dir, None), options: o, cache, staging: Staging::open(dir), pin: None };
+        let engine = Self { db: Database::new(db, dir, None), options: o, cache, staging: Staging::open(dir), snapshot: None };
         engine.start_compactions();
         Ok(engine)
     }
@@ -325,17 +325,17 @@ impl RocksEngine {
     /// `Corrupt` when it is damaged or no folder of rows.
     pub fn open_read_only(dir: &Path, o: RocksOptions) -> Result<Self, EngineError> {
         let (db, preview) = read_only(dir, o)?;
-        Ok(Self { db: Database::new(db, dir, preview), options: o, cache: Cache::new_lru_cache(0), staging: None, pin: None })
+        Ok(Self { db: Database::new(db, dir, preview), options: o, cache: Cache::new_lru_cache(0), staging: None, snapshot: None })
     }
 
     fn cf(&self, family: ColumnFamilyId) -> &ColumnFamily {
         self.db.cf_handle(family.name()).expect("every family was opened")
     }
 
-    /// Sets the snapshot of a view in `read`. The caller must keep the result for as long as it uses `read`.
-    fn use_snapshot(&self, read: &mut ReadOptions) -> Result<Option<Arc<view::OwnedSnapshot>>, EngineError> {
-        let snapshot = self.pin.as_ref().map(|pin| pin.snapshot()).transpose()?;
-        Ok(snapshot.inspect(|snapshot| read.set_snapshot(snapshot.borrow_dependent())))
+    fn use_snapshot(&self, read: &mut ReadOptions) {
+        if let Some(snapshot) = &self.snapshot {
+            read.set_snapshot(snapshot.borrow_dependent());
+        }
     }
 
     fn cursor_with<'a>(
@@ -350,10 +350,10 @@ impl RocksEngine {
             // RocksDB asserts lower <= upper; an interval turned round is an empty one.
             read.set_iterate_upper_bound(upper.max(lower));
         }
-        let _snapshot = self.use_snapshot(&mut read)?;
+        self.use_snapshot(&mut read);
         let mut it = self.db.raw_iterator_cf_opt(self.cf(family), read);
         self.db.slow_reads.observe(|| it.seek(lower));
-        let cursor = RocksCursor { it, pin: self.pin.as_deref(), _snapshot };
+        let cursor = RocksCursor { it };
         cursor.check()?;
         Ok(Box::new(cursor))
     }
@@ -365,13 +365,10 @@ impl RocksEngine {
 
 struct RocksCursor<'a> {
     it: DBRawIteratorWithThreadMode<'a, DB>,
-    pin: Option<&'a view::Pin>,
-    _snapshot: Option<Arc<view::OwnedSnapshot>>,
 }
 
 impl RocksCursor<'_> {
     fn check(&self) -> Result<(), EngineError> {
-        self.pin.map_or(Ok(()), view::Pin::check)?;
         self.it.status().map_err(fail)
     }
 }
@@ -403,7 +400,7 @@ impl Engine for RocksEngine {
     fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         scheduling::give_way_between_rows();
         let mut read = ReadOptions::default();
-        let _snapshot = self.use_snapshot(&mut read)?;
+        self.use_snapshot(&mut read);
         let found = self.db.slow_reads.observe(|| self.db.get_pinned_cf_opt(self.cf(family), key, &read)).map_err(fail)?;
         Ok(found.map(|v| Bytes::copy_from_slice(&v)))
     }
@@ -419,7 +416,7 @@ impl Engine for RocksEngine {
         order.sort_unstable_by_key(|place| &keys[*place]);
         let (mut rows, mut bytes) = (vec![None; keys.len()], 0);
         let mut read = ReadOptions::default();
-        let _snapshot = self.use_snapshot(&mut read)?;
+        self.use_snapshot(&mut read);
         for places in order.chunks(AT_ONCE) {
             scheduling::give_way();
             let wanted = places.iter().map(|place| &keys[*place]);
@@ -453,7 +450,7 @@ impl Engine for RocksEngine {
     ) -> Result<Box<dyn Cursor + 'a>, EngineError> {
         let mut read = ReadOptions::default();
         read.fill_cache(false);
-        if self.pin.is_some() && upper.is_none() {
+        if self.snapshot.is_some() && upper.is_none() {
             read.set_readahead_size(READ_AHEAD);
         }
         self.cursor_with(read, family, lower, upper)
@@ -505,11 +502,7 @@ impl Engine for RocksEngine {
     }
 
     fn view(&self) -> Arc<dyn Engine> {
-        Arc::new(self.open_view())
-    }
-
-    fn is_expired(&self) -> bool {
-        self.pin.as_ref().is_some_and(|pin| pin.check().is_err())
+        Arc::new(view::View::of(self))
     }
 
     fn has_slow_reads(&self) -> bool {
@@ -518,6 +511,7 @@ impl Engine for RocksEngine {
 
     fn retire(&self) {
         self.db.folder.retired.store(true, Ordering::Release);
+        self.db.views.expire();
     }
 
     fn record_garbage(&self, rows: &[(Bytes, u64)]) {

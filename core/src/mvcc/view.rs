@@ -1,8 +1,8 @@
 //! Views for long reads, which must finish whatever is compacted meanwhile.
 //!
 //! A view is a copy of the memtables and a RocksDB snapshot. It delays no sweep. Its rows stay on
-//! the disk until it is dropped, or until it expires because the disk is nearly full. A read of an
-//! expired view returns [`ReadError::Compacted`].
+//! the disk until it is dropped, or until it expires because the disk is nearly full or a snapshot
+//! replaces the database. A read of an expired view returns [`ReadError::Compacted`].
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};

@@ -80,7 +80,15 @@ pub(super) fn open_state(
     replay: &Replay,
 ) -> Result<(Arc<Store>, StateMachine), StartError> {
     let mark = replay.snapshot.as_ref().map_or(0, |s| s.index);
-    let mut store = open_rows(&data_dirs::current(&paths.dir)?, settings)?;
+    let current = data_dirs::current(&paths.dir)?;
+    let mut store = match open_rows(&current, settings) {
+        // A replaced database or a partial snapshot may take the space that opening needs.
+        Err(StartError::Base(crate::engine::EngineError::NoSpace(_))) if find_rows(paths, settings, replay)?.0 == current => {
+            data_dirs::clean(&paths.dir)?;
+            open_rows(&current, settings)?
+        }
+        opened => opened?,
+    };
     let mut machine = StateMachine::open(store.clone())?;
     if machine.position().index < mark
         && let Some(name) = data_dirs::staged(&paths.dir, mark)?

@@ -47,6 +47,9 @@ impl DataDirs for RocksDataDirs {
     }
 
     fn mark_ready(&self, name: &str, index: u64) -> Result<(), SnapshotError> {
+        if self.free() < INSTALL_BYTES {
+            return Err(EngineError::NoSpace("no space is left to install the snapshot".into()).into());
+        }
         mark_ready(&self.member, name, index)
     }
 
@@ -79,6 +82,9 @@ impl DataDirs for RocksDataDirs {
         wrote.and_then(|()| RealFiles.free(&self.member)).unwrap_or(0)
     }
 }
+
+/// The free space for opening a received database. The old one is deleted only afterwards.
+const INSTALL_BYTES: u64 = 8 << 20;
 
 const FIRST: &str = "db";
 const POINTER: &str = "CURRENT";

@@ -328,3 +328,34 @@ fn follower_reports_a_snapshot_that_does_not_fit_and_catches_up_once_it_has_spac
     wait_for("the follower's data", || follower.hash(0).is_ok_and(|response| response.hash == expected));
     wait_for("a status without errors", || follower.status().is_ok_and(|status| status.errors.is_empty()));
 }
+
+#[test]
+#[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
+fn snapshot_is_rejected_if_it_leaves_no_space_to_open_it() {
+    use quorate_core::snapshot::data_dirs::{DataDirs, RocksDataDirs};
+    let small = Small::new("24m");
+    let dirs = RocksDataDirs { member: small.outside(""), rocks: RocksOptions::default() };
+    let name = dirs.make(5).expect("a database").0;
+    std::fs::write(small.outside("filler"), vec![1; 23 << 20]).expect("a filler");
+    assert!(dirs.mark_ready(&name, 5).is_err_and(|error| error.is_no_space()));
+    small.free();
+    dirs.mark_ready(&name, 5).expect("the snapshot fits");
+    dirs.take_up(5).expect("the database opens");
+}
+
+#[test]
+#[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
+fn member_starts_on_a_disk_that_a_partial_snapshot_filled() {
+    let (small, runtime) = (Small::new("48m"), runtime());
+    let mut server = small.start().serve();
+    let load = Load { clients: 1, requests: 5, keys: 30, value: 1500, life: 1, compact_to: 0 };
+    let record = runtime.block_on(load::run(&server.client, load, 1));
+    assert!(server.stop().success());
+    drop(server);
+    let partial = small.outside("data/member/db.99.0000000000000001");
+    std::fs::create_dir(&partial).expect("a directory");
+    small.fill();
+    std::fs::rename(small.outside("filler"), partial.join("000009.sst")).expect("the filler moves");
+    let server = small.start().serve();
+    runtime.block_on(Ledger::default().check(&server.client, &record)).expect("the data is complete");
+}
