@@ -25,7 +25,7 @@ const MAX_PRIORITIZED_PUTS: usize = 8;
 const MAX_WAIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The reservations of an admitted write. Keep this until the write is applied.
+/// The reservations of an admitted write. [`super::unsettled_writes::Proposed`] keeps them until it is applied.
 #[derive(Default)]
 #[must_use]
 pub struct Admitted {

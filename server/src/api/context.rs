@@ -60,6 +60,7 @@ pub struct ApiContext {
     pub(super) listeners: Listeners,
     /// By priority: a write waited for room in vain, and none was admitted since. Further writes do not wait.
     pub(super) has_given_up: [AtomicBool; super::write_priority::Priority::COUNT],
+    pub(super) unsettled_writes: super::unsettled_writes::UnsettledWrites,
 }
 
 /// Whether a learner, which has no vote and may lag, serves the call.
@@ -76,7 +77,14 @@ impl ApiContext {
     pub fn new(context: Context, limits: Limits) -> ApiContext {
         let versions = ClientVersions::new(context.metrics.clone());
         context.store.set_quota(u64::try_from(limits.quota_bytes).unwrap_or(u64::MAX));
-        ApiContext { context, limits, versions, listeners: Listeners::default(), has_given_up: Default::default() }
+        ApiContext {
+            context,
+            limits,
+            versions,
+            listeners: Listeners::default(),
+            has_given_up: Default::default(),
+            unsettled_writes: Default::default(),
+        }
     }
 
     /// Runs a unary method. `learner` looks at the message, since a learner serves some requests of a method and not others.

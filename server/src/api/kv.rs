@@ -11,6 +11,7 @@ use quorate_http2::{Charge, admission};
 use quorate_proto::{RawKv, entry, etcdserverpb as pb, mvccpb::KeyValue};
 use tonic::{Request, Response, Status};
 
+use super::unsettled_writes::Proposed;
 use super::{
     ApiContext, Method,
     activity::Touches,
@@ -183,8 +184,9 @@ fn range_response(result: RangeResult, header: pb::ResponseHeader) -> pb::RangeR
 
 async fn put(ctx: &ApiContext, caller: Caller, request: pb::PutRequest) -> Answered<pb::PutResponse> {
     let (cost, puts) = (quota::put_cost(&request), || vec![&request]);
-    let _admitted = ctx.admit_write(&caller, cost, puts).await?;
-    match ctx.propose(&caller, entry::command::Op::Put(decode::put(request)?)).await? {
+    let admitted = ctx.admit_write(&caller, cost, puts).await?;
+    let op = entry::command::Op::Put(decode::put(request)?);
+    match Proposed::new(ctx, admitted).settle(ctx.propose(&caller, op).await)? {
         (ApplyResult::Put { prev, stored: None }, header) => Ok(pb::PutResponse { header: Some(header), prev_kv: prev }.into()),
         (ApplyResult::Put { stored, .. }, header) => {
             let message = pb::PutResponse { header: Some(header), prev_kv: None };
@@ -217,12 +219,14 @@ pub async fn txn(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> R
 
 async fn txn_with_lists(ctx: &ApiContext, caller: Caller, request: pb::TxnRequest) -> Answered<pb::TxnResponse> {
     let (cost, puts) = (quota::txn_cost(&request), || super::write_priority::puts_of(&request));
-    let _admitted = ctx.admit_write(&caller, cost, puts).await?;
+    let admitted = ctx.admit_write(&caller, cost, puts).await?;
     let txn = decode::txn(request, ctx.limits.max_txn_ops)?;
     if decode::is_read_only(&txn) {
         return read_txn(ctx, caller, txn).await;
     }
-    let (ApplyResult::Txn(outcome), header) = ctx.propose(&caller, entry::command::Op::Txn(txn)).await? else {
+    let (ApplyResult::Txn(outcome), header) =
+        Proposed::new(ctx, admitted).settle(ctx.propose(&caller, entry::command::Op::Txn(txn)).await)?
+    else {
         return Err(mismatched(Method::Txn));
     };
     let mut stored = Stored::new();

@@ -10,6 +10,7 @@ use quorate_proto::{entry, etcdserverpb as pb};
 use rand::Rng;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::unsettled_writes::Proposed;
 use super::{
     ApiContext, Method,
     authz::Caller,
@@ -113,9 +114,10 @@ impl pb::lease_server::Lease for Lease {
 
 /// Grants a lease, under a random positive id unless the client names one.
 pub async fn grant(ctx: &ApiContext, caller: Caller, request: pb::LeaseGrantRequest) -> Result<pb::LeaseGrantResponse, Status> {
-    let _admitted = ctx.admit_write(&caller, quota::lease_cost(), Vec::new).await?;
+    let admitted = ctx.admit_write(&caller, quota::lease_cost(), Vec::new).await?;
     let id = if request.id == 0 { rand::rng().random_range(1..=i64::MAX) } else { request.id };
-    match ctx.propose(&caller, entry::command::Op::LeaseGrant(entry::LeaseGrant { id, ttl: request.ttl })).await? {
+    let op = entry::command::Op::LeaseGrant(entry::LeaseGrant { id, ttl: request.ttl });
+    match Proposed::new(ctx, admitted).settle(ctx.propose(&caller, op).await)? {
         (ApplyResult::LeaseGrant { id, ttl }, header) => {
             Ok(pb::LeaseGrantResponse { header: Some(header), id, ttl, error: String::new() })
         }

@@ -11,6 +11,7 @@ use quorate_proto::{entry, etcdserverpb::TxnRequest, migration as pb};
 use tokio::io::AsyncWriteExt;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::unsettled_writes::Proposed;
 use super::{ApiContext, Method, context::LearnerPolicy, decode, quota, status::ApiError};
 use crate::state::{ApplyResult, IMPORT_LEVEL, TAKEOVER_LEVEL};
 
@@ -101,10 +102,10 @@ impl pb::migration_server::Migration for Migration {
                 }
                 let mut charge = Charge::current();
                 let txn = receive_txn(pieces, MAX_REPLAY_BYTES.max(self.0.limits.max_request_bytes), &mut charge).await?;
-                let _admitted =
+                let admitted =
                     self.0.admit_under(&caller, quota::txn_cost(&txn), false, || super::write_priority::puts_of(&txn)).await?;
                 let op = entry::command::Op::Txn(decode::accepted_txn(txn)?);
-                let (result, revision) = self.0.propose_of_any_size(&caller, op).await?;
+                let (result, revision) = Proposed::new(&self.0, admitted).settle(self.0.propose_of_any_size(&caller, op).await)?;
                 Ok(pb::ReplayResponse { succeeded: matches!(result, ApplyResult::Txn(outcome) if outcome.succeeded), revision })
             })
             .await

@@ -43,6 +43,7 @@ pub mod stream;
 mod tests;
 mod trace;
 mod unary;
+mod unsettled_writes;
 pub mod watch;
 mod watch_frame;
 mod watch_long;

@@ -104,6 +104,11 @@ impl Space {
         }
     }
 
+    /// Returns true if admission keeps a reserve, for the store or for a prefix.
+    pub fn has_reserve(&self) -> bool {
+        self.is_protected.load(Relaxed) || !self.quotas.is_empty()
+    }
+
     /// Returns and publishes whether quota protection applies. `hint` is a recently written key.
     pub fn update_protection(&self, store: &Store, hint: &[u8]) -> bool {
         let is_protected = self.protection.unwrap_or_else(|| self.detector.detect(store, hint));

@@ -31,6 +31,8 @@ pub(super) struct Observation {
     pub has_alarm: bool,
     /// This member has rejected a new object, and the usage has not fallen enough for it since.
     pub is_rejecting: bool,
+    /// The member cannot follow a leader, so its usage may not be the cluster's.
+    pub is_outdated: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -87,7 +89,7 @@ impl Policy {
     pub fn is_full(&self, seen: &Observation) -> bool {
         let stays_at_quota = self.at_quota_since.is_some_and(|since| seen.store.now - since >= FULL_DELAY);
         let rejects_near_quota = seen.is_rejecting && seen.store.usage >= self.quota / 100 * MIN_FULL_PERCENT;
-        seen.is_protected && (stays_at_quota || rejects_near_quota)
+        seen.is_protected && !seen.is_outdated && (stays_at_quota || rejects_near_quota)
     }
 
     /// Records `seen`. Every member does, because any of them may become the leader.
@@ -129,8 +131,17 @@ mod tests {
     impl Model {
         fn new(auto_compaction: AutoCompaction) -> Self {
             let store = protection::Observation { now: Instant::now(), usage: 0, compacted: -1, swept: -1, required_usage: None };
-            let [is_protected, is_following, has_alarm, is_rejecting] = [false; 4];
-            let seen = Observation { store, revision: 1, is_leader: true, is_protected, is_following, has_alarm, is_rejecting };
+            let [is_protected, is_following, has_alarm, is_rejecting, is_outdated] = [false; 5];
+            let seen = Observation {
+                store,
+                revision: 1,
+                is_leader: true,
+                is_protected,
+                is_following,
+                has_alarm,
+                is_rejecting,
+                is_outdated,
+            };
             Self { policy: Policy::new(1000, auto_compaction, store.now), seen }
         }
 
@@ -193,6 +204,7 @@ mod tests {
             model.seen.is_rejecting = is_rejecting;
             model.after(seconds, 1, usage);
             assert_eq!(model.policy.is_full(&model.seen), is_full, "{usage}");
+            assert!(!model.policy.is_full(&Observation { is_outdated: true, ..model.seen }));
         }
     }
 }

@@ -31,6 +31,7 @@ fn observe(node: &NodeHandle, space: &Space, required_usage: Option<u64>) -> Obs
         is_protected: space.is_protected.load(Relaxed),
         // The hold of an abandoned migration lapses without being released.
         is_following: shared.lease_hold_ms() > shared.time_ms(),
+        is_outdated: !node.has_leader() || node.lacks_space_for_snapshot(),
         has_alarm: shared.has_automatic_nospace_alarm(),
         is_rejecting: space.rejected_above.load(Relaxed) != u64::MAX,
     }

@@ -270,6 +270,29 @@ fn concurrent_creates_leave_the_reserve_to_leases() {
 }
 
 #[test]
+fn abandoned_creates_leave_the_reserve_to_leases() {
+    let group = protected(3);
+    let leader = group.leader();
+    let client = Client::new(&group.places[leader].client);
+    (0..38).for_each(|n| put(&client, &format!("/registry/pods/a/{n}"), 100_000).unwrap());
+    let pause = std::time::Duration::from_millis(700);
+    std::thread::scope(|scope| {
+        let group = &group;
+        for follower in [1, 2] {
+            scope.spawn(move || group.pause((leader + follower) % 3, pause));
+        }
+        for n in 0..25 {
+            let request = put_request(&format!("/registry/pods/b/{n}"), 100_000);
+            let _ = client.runtime.block_on(async { tokio::time::timeout(pause / 25, client.kv().put(request)).await });
+        }
+    });
+    until("room for a Lease", || put(&client, "/registry/leases/kube-node-lease/n1", 500).ok());
+    assert!(client.status().unwrap().db_size < 4_200_000, "{:?}", client.status());
+    client.delete_prefix("/registry/pods/").unwrap();
+    (0..36).for_each(|n| until("the end of the reservations", || put(&client, &format!("/registry/pods/c/{n}"), 100_000).ok()));
+}
+
+#[test]
 fn concurrent_creates_leave_the_reserve_of_a_prefix_to_small_updates() {
     let (group, _) = with_rules(3, "/a/ 2000000\n");
     let client = Client::new(&group.places[0].client);
