@@ -81,7 +81,7 @@ pub struct ClusterProbe {
     pub is_full: bool,
     /// The members that report a failure to free disk space. As `counted`.
     pub failed_reclaims: Vec<Ordinal>,
-    /// A member is still defragmenting. As `counted`.
+    /// A member is still defragmenting, or its metrics are unreadable. As `counted`.
     pub is_defragmenting: bool,
     /// Why members did not answer, or not for a quorum, by slot.
     pub failures: BTreeMap<Ordinal, String>,
@@ -188,7 +188,10 @@ impl Members {
             // Releases up to 0.2.0 lack the metric.
             let is_at_quota =
                 |slot| survey.answers.get(slot).is_some_and(|status| (1..=status.db_size).contains(&status.db_size_quota));
-            survey.is_full = told.iter().any(|(slot, space)| space.is_full.unwrap_or_else(|| is_at_quota(slot)));
+            let is_current =
+                |slot| survey.answers.get(slot).is_some_and(|status| crate::cluster::observe::is_up_to_date(status, &survey));
+            survey.is_full =
+                told.iter().any(|(slot, space)| is_current(slot) && space.is_full.unwrap_or_else(|| is_at_quota(slot)));
             survey.failed_reclaims = told.iter().filter(|(_, space)| space.is_reclaim_failing).map(|(slot, _)| *slot).collect();
             survey.is_defragmenting = told.iter().any(|(_, space)| space.is_defragmenting);
             survey.compacted = told.iter().filter_map(|(_, space)| space.compacted).max();
@@ -374,7 +377,8 @@ struct Space {
 
 impl Space {
     async fn of(ip: IpAddr) -> Self {
-        page(ip, "/metrics", FIGURES_BYTES).await.map_or_else(Self::default, |page| Self::read(&page))
+        let unknown = Self { is_defragmenting: true, ..Self::default() };
+        page(ip, "/metrics", FIGURES_BYTES).await.map_or(unknown, |page| Self::read(&page))
     }
 
     fn read(page: &str) -> Self {

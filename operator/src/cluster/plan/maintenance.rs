@@ -115,7 +115,9 @@ pub(super) fn asked(view: &PlanInput<'_>) -> Option<Decision> {
                 let slot = observed.operation.as_ref().and_then(|known| known.slot);
                 let wait = Decision::wait(kind, slot, StepId::Defragment, "wait for the members to finish defragmenting");
                 match wait.lasts(observed) {
-                    Some(DEFRAGMENTED_WITHIN..) => ended(kind, false, "a member is still defragmenting after an hour".into()),
+                    Some(DEFRAGMENTED_WITHIN..) => {
+                        ended(kind, false, "a member has not reported the end of its defragmentation after an hour".into())
+                    }
                     _ => Some(wait),
                 }
             }

@@ -5,8 +5,8 @@ use super::super::view::{ClusterView, Kind, Member, Ordinal, Pod, Seconds};
 use super::{Decision, PlanInput, Step};
 use crate::names::Reason;
 
-/// How long a member whose node is off must have been silent before it is taken out, seconds.
-const SILENT_FOR: Seconds = 30;
+/// How long a voter must be silent on a stopped node, or lack the space for a snapshot, before it is removed.
+const GRACE_PERIOD: Seconds = 30;
 
 /// A learner comes first: nothing else is begun until it votes or is gone.
 pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
@@ -98,8 +98,9 @@ pub(super) fn lost_member(view: &PlanInput<'_>) -> Option<Decision> {
         return Some(Decision::blocked(Kind::Replace, Some(slot), Reason::RepairNeedsQuorum, message));
     }
     let seen = Decision::wait(Kind::Replace, Some(slot), id, format!("remove member {slot}: {what}"));
-    // It may run and only have missed a question or two.
-    if is_off(observed, member) && seen.lasts(observed).is_none_or(|seconds| seconds < SILENT_FOR) {
+    // It may only have missed a few probes, or its volume may be growing.
+    if (is_off(observed, member) || member.needs_empty_volume) && seen.lasts(observed).is_none_or(|seconds| seconds < GRACE_PERIOD)
+    {
         return Some(seen);
     }
     Some(Decision { step: Step::Remove { member: member.id }, ..seen })

@@ -168,6 +168,7 @@ fn member_without_space_for_a_snapshot_gets_an_empty_volume_unless_repair_is_man
     model.wish.automatic_repair = false;
     assert_eq!(take_steps(&mut model, 20), []);
     model.wish.automatic_repair = true;
+    assert_eq!(take_steps(&mut model, 14), [], "the member has 30 seconds to recover");
     assert_eq!(take_steps(&mut model, 100).first(), Some(&Step::Remove { member: id }));
     assert!(model.settled() && model.volumes[&slot].uid != volume);
 }

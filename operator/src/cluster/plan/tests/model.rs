@@ -591,7 +591,7 @@ impl Model {
     pub(super) fn judge_removal(&mut self, id: u64, kind: Option<Kind>) {
         let Some(at) = self.members.iter().position(|member| member.id == id) else { return };
         let member = self.members[at].clone();
-        let lost = !self.holds_data(&member);
+        let lost = !self.holds_data(&member) || (member.behind > NEVER_CATCHES_UP / 2 && !member.learner);
         let makes_way = member.learner && !self.healthy(&member) && self.voters().any(|voter| !self.holds_data(voter));
         let moves = self.volumes.get(&member.slot).is_some_and(|volume| volume.class != self.class)
             && (self.voters().count() > self.wish.replicas as usize || !self.wish.spare_member)
