@@ -79,16 +79,25 @@ pub(super) fn open_state(
     settings: &NodeSettings,
     replay: &Replay,
 ) -> Result<(Arc<Store>, StateMachine), StartError> {
-    let mark = replay.snapshot.as_ref().map_or(0, |s| s.index);
-    let current = data_dirs::current(&paths.dir)?;
-    let mut store = match open_rows(&current, settings) {
+    match open_and_clean(paths, settings, replay) {
         // A replaced database or a partial snapshot may take the space that opening needs.
-        Err(StartError::Base(crate::engine::EngineError::NoSpace(_))) if find_rows(paths, settings, replay)?.0 == current => {
+        Err(StartError::Base(crate::engine::EngineError::NoSpace(_))) => {
+            let needed = find_rows(paths, settings, replay)?.0;
+            if needed != data_dirs::current(&paths.dir)?
+                && let Some(name) = needed.file_name()
+            {
+                data_dirs::switch(&paths.dir, &name.to_string_lossy())?;
+            }
             data_dirs::clean(&paths.dir)?;
-            open_rows(&current, settings)?
+            open_and_clean(paths, settings, replay)
         }
-        opened => opened?,
-    };
+        opened => opened,
+    }
+}
+
+fn open_and_clean(paths: &Paths, settings: &NodeSettings, replay: &Replay) -> Result<(Arc<Store>, StateMachine), StartError> {
+    let mark = replay.snapshot.as_ref().map_or(0, |s| s.index);
+    let mut store = open_rows(&data_dirs::current(&paths.dir)?, settings)?;
     let mut machine = StateMachine::open(store.clone())?;
     if machine.position().index < mark
         && let Some(name) = data_dirs::staged(&paths.dir, mark)?

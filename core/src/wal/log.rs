@@ -402,8 +402,9 @@ impl Wal {
             failpoint::visit(Failpoint::WalBeforePurge);
         }
         for segment in self.sealed.drain(..count) {
+            let is_oversized = segment.header.size >= 2 * self.options.segment_most;
             // A place that does not read may not take a write either.
-            let given = match spoilt.contains(&segment.header.sequence) || segment.in_bulk {
+            let given = match spoilt.contains(&segment.header.sequence) || segment.in_bulk || is_oversized {
                 true => self.files.remove(&segment.path),
                 false => self.pool.give_back(&segment.path, segment.file, segment.header.size, self.target),
             };

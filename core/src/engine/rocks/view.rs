@@ -59,8 +59,8 @@ impl View {
         let RocksEngine { db, options, cache, .. } = engine;
         let snapshot = Some(Arc::new(OwnedSnapshot::new(db.clone(), |db| db.snapshot())));
         let reader = RocksEngine { db: db.clone(), options: *options, cache: cache.clone(), staging: None, snapshot };
-        let view = Arc::new(ArcSwapOption::from_pointee(reader));
         let mut views = db.views.views.lock();
+        let view = Arc::new(ArcSwapOption::from_pointee((!db.folder.retired.load(Ordering::Acquire)).then_some(reader)));
         views.retain(|(_, view)| view.strong_count() > 0);
         views.push((db.views.next_id.fetch_add(1, Ordering::Relaxed), Arc::downgrade(&view)));
         Self(view)
@@ -159,6 +159,7 @@ mod tests {
         let view = engine.view().view();
         let mut cursor = view.cursor(ColumnFamilyId::Log, b"", None).unwrap();
         engine.retire();
+        assert!(engine.view().is_expired());
         drop(engine);
         assert!(matches!(cursor.seek(b"a"), Err(EngineError::ViewExpired)));
         drop(cursor);

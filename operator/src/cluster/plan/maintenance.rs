@@ -116,7 +116,7 @@ pub(super) fn asked(view: &PlanInput<'_>) -> Option<Decision> {
                 let wait = Decision::wait(kind, slot, StepId::Defragment, "wait for the members to finish defragmenting");
                 match wait.lasts(observed) {
                     Some(DEFRAGMENTED_WITHIN..) => {
-                        ended(kind, false, "a member has not reported the end of its defragmentation after an hour".into())
+                        ended(kind, false, "a member is still defragmenting after an hour, or its metrics are unreadable".into())
                     }
                     _ => Some(wait),
                 }
