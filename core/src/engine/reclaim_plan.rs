@@ -3,7 +3,7 @@
 //! A sweep only writes tombstones. RocksDB schedules compactions by the number of tombstones, so it
 //! does not notice a few large dead values among many small live ones. The [`Ledger`] therefore
 //! tracks the dead bytes of each file. A file is rewritten when 80% of it is dead, or when it is
-//! the worst file and more than 10% of the store is garbage. The newest files rank lower, because
+//! the worst file and more than 9% of the store is garbage. The newest files rank lower, because
 //! the next sweep usually deletes most of their remaining rows.
 //!
 //! The ledger is only in memory. The total garbage is always known exactly, so the planner measures
@@ -14,16 +14,16 @@ use std::ops::{Range, RangeInclusive};
 
 const MIB: u64 = 1 << 20;
 /// The garbage above which the worst file is rewritten: a share of the store, and a minimum.
-const MAX_GARBAGE_PERCENT: u64 = 10;
+const MAX_GARBAGE_PERCENT: u64 = 9;
 const MIN_EXCESS_BYTES: u64 = 8 * MIB;
 /// No file with less garbage is rewritten, which bounds the bytes written per byte freed.
-const MIN_DEAD_PERCENT: u64 = 8;
+const MIN_DEAD_PERCENT: u64 = 7;
 /// A file with this share and this amount of garbage is always rewritten.
 const MOSTLY_DEAD_PERCENT: u64 = 80;
 const MIN_DEAD_BYTES: u64 = MIB;
 /// Among this many newest files, the garbage of a file is weighted by its age.
 const YOUNG_FILES: usize = 12;
-/// This many adjacent small files are merged.
+/// At least this many adjacent small files are merged.
 const MERGED_FILES: usize = 4;
 /// The free space that a rewrite leaves for the WAL and for RocksDB's metadata.
 pub(super) const MARGIN_BYTES: u64 = 4 * MIB;
@@ -159,7 +159,11 @@ impl Ledger {
         }
         let max_merged = (target_file_bytes(seen.disk_bytes()) / 2).min(seen.free_bytes.saturating_sub(MARGIN_BYTES));
         let is_small = |run: &[Table]| run.iter().map(|table| table.bytes).sum::<u64>() <= max_merged;
-        tables.windows(MERGED_FILES).position(is_small).map_or(Plan::Nothing, |at| Plan::Rewrite(at..at + MERGED_FILES))
+        // A merge often rewrites a large neighbour too, so young files wait until more of them can join.
+        let start = tables.windows(MERGED_FILES).position(is_small).filter(|at| tables.len() - at >= YOUNG_FILES);
+        let run = start
+            .and_then(|start| (start..=tables.len()).map(|end| start..end).take_while(|run| is_small(&tables[run.clone()])).last());
+        run.map_or(Plan::Nothing, Plan::Rewrite)
     }
 }
 
@@ -183,7 +187,7 @@ mod tests {
 
     #[test]
     fn only_mostly_dead_files_are_rewritten_while_the_garbage_is_small() {
-        let seen = store(&[32; 20], 60);
+        let seen = store(&[32; 20], 55);
         assert_eq!(ledger(&seen, &[1, 25, 8]).plan(&seen), Plan::Nothing);
         assert_eq!(ledger(&seen, &[1, 26, 28]).plan(&seen), Plan::Rewrite(2..3));
     }
@@ -246,8 +250,11 @@ mod tests {
     }
 
     #[test]
-    fn adjacent_small_files_are_merged() {
-        assert_eq!(Ledger::default().plan(&store(&[16, 1, 1, 1, 16, 1], 0)), Plan::Nothing);
-        assert_eq!(Ledger::default().plan(&store(&[16, 5, 1, 1, 1, 16], 0)), Plan::Rewrite(1..5));
+    fn adjacent_small_files_are_merged_once_the_first_is_old() {
+        let plan = |file_mib: &[u64], newer: usize| Ledger::default().plan(&store(&[file_mib, &vec![16; newer]].concat(), 0));
+        assert_eq!(plan(&[16, 1, 1, 1, 16, 1], 12), Plan::Nothing);
+        assert_eq!(plan(&[16, 5, 1, 1, 1], 7), Plan::Nothing);
+        assert_eq!(plan(&[16, 5, 1, 1, 1], 8), Plan::Rewrite(1..5));
+        assert_eq!(plan(&[1; 12], 0), Plan::Rewrite(0..8));
     }
 }

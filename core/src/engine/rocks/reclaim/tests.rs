@@ -72,10 +72,10 @@ impl Fixture {
     }
 }
 
-/// Overwrites two keys with a file of values, and one old key, in each of eight compaction cycles.
+/// Overwrites two keys with a file of values, and one old key, in each of 14 compaction cycles.
 fn churn(fixture: &Fixture) {
-    for cycle in 0..8 {
-        fixture.put((0..FILE_VALUES).map(|n| 1000 + n % 2).chain([cycle * 37]), VALUE_BYTES);
+    for cycle in 0..14 {
+        fixture.put((0..FILE_VALUES).map(|n| 1000 + n % 2).chain([cycle * 20]), VALUE_BYTES);
         fixture.sweep();
         assert_eq!(fixture.reclaim(), ReclaimStep::Idle);
         fixture.assert_little_garbage();
