@@ -95,6 +95,7 @@ func scale(ctx context.Context, l *lab, _ *rand.Rand) (err error) {
 // loseVolume deletes the volume and the pod of a random member, which may be the leader.
 func loseVolume(ctx context.Context, l *lab, random *rand.Rand) error {
 	name, claims := fmt.Sprint("kv-", random.IntN(3)), l.host.CoreV1().PersistentVolumeClaims(namespace)
+	l.lostVolume.Store(name)
 	old, err := claims.Get(ctx, "data-"+name, meta.GetOptions{})
 	if err == nil {
 		err = errors.Join(claims.Delete(ctx, old.Name, meta.DeleteOptions{}), l.host.CoreV1().Pods(namespace).Delete(ctx, name, meta.DeleteOptions{}))

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync/atomic"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -35,6 +36,9 @@ const (
 
 // lab reaches the Kubernetes that runs the operator (host), and the API server under test (guest).
 type lab struct {
+	// The name of the pod whose volume was deleted last.
+	lostVolume atomic.Value
+
 	host, guest      *kubernetes.Clientset
 	quota            int64
 	evaluator, rules string

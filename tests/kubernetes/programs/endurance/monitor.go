@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -106,7 +107,7 @@ func (m *monitor) samplePods(ctx context.Context) error {
 			role := roleOf(pod)
 			if last := container.LastTerminationState.Terminated; last != nil && container.RestartCount > m.restarts[string(pod.UID)] {
 				m.restarts[string(pod.UID)] = container.RestartCount
-				if !isExpectedExit(role, last.ExitCode) {
+				if !m.isExpectedExit(pod, last) {
 					m.found.add("restart", fmt.Errorf("%s exited with %d (%s): %s", pod.Name, last.ExitCode, last.Reason, last.Message))
 				}
 			}
@@ -118,9 +119,10 @@ func (m *monitor) samplePods(ctx context.Context) error {
 	return nil
 }
 
-// isExpectedExit is true for a member that was removed.
-func isExpectedExit(role string, code int32) bool {
-	return role == "member" && code == 6
+// isExpectedExit is true for a member that was removed, or that misses a volume that the test deleted.
+func (m *monitor) isExpectedExit(pod core.Pod, exit *core.ContainerStateTerminated) bool {
+	missesVolume := m.lostVolume.Load() == pod.Name && exit.ExitCode == 4 && strings.Contains(exit.Message, "its data is missing")
+	return roleOf(pod) == "member" && (exit.ExitCode == 6 || missesVolume)
 }
 
 func roleOf(pod core.Pod) string {
