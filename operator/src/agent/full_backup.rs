@@ -7,6 +7,7 @@
 //! A backup that has its manifest is done: whoever is asked to take it once more, since nobody heard the first, says what it says.
 
 use std::path::Path;
+use std::pin::pin;
 use std::time::Duration;
 
 use prost::Message;
@@ -47,14 +48,14 @@ pub struct BackupResult {
     pub left: Option<String>,
 }
 
-/// Takes one.
+/// Takes a backup from the first of `endpoints`. If a member fails, the backup starts again from the next one.
 ///
 /// # Errors
-/// When the member or the store refuses; no object is left then.
+/// If all members or the store fail; no object is left then.
 pub async fn backup(
     store: &Store,
     object: &str,
-    endpoint: &str,
+    endpoints: &[String],
     tls: Option<&Path>,
     schedule: Option<String>,
 ) -> Result<Manifest, Error> {
@@ -69,12 +70,34 @@ pub async fn backup(
         Err(Error::Store(object_store::Error::PermissionDenied { source, .. })) if source.to_string().contains("AccessDenied") => {}
         Err(error) => return Err(error),
     }
-    let client = client(&[endpoint.to_string()], tls)?;
+    // A rollout can interrupt every member in turn, so the first one gets a second attempt.
+    let members = endpoints.chunks(1).chain(endpoints.chunks(1).take(usize::from(endpoints.len() > 1)));
+    let (mut stop, mut failure) = (pin!(told_to_stop()), Error::Refused("no endpoint was given".into()));
+    for member in members {
+        match copy_and_hash(&client(member, tls)?, store, object, &mut stop).await {
+            Ok(manifest) => {
+                let manifest = Manifest { schedule, key: store.key_id(), ..manifest };
+                store.put_manifest(object, &manifest).await?;
+                return Ok(manifest);
+            }
+            Err(error @ Error::Member(_)) => {
+                tracing::warn!(endpoint = member[0], %error, "cannot take the backup from this member");
+                failure = error;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Err(failure)
+}
+
+async fn copy_and_hash(
+    client: &Client,
+    store: &Store,
+    object: &str,
+    mut stop: impl Future<Output = Result<(), Error>> + Unpin,
+) -> Result<Manifest, Error> {
     for _ in 0..TRIES {
-        if let Some(mut manifest) = copy(&client, store, object).await? {
-            manifest.schedule = schedule;
-            manifest.key = store.key_id();
-            store.put_manifest(object, &manifest).await?;
+        if let Some(manifest) = copy(client, store, object, &mut stop).await? {
             return Ok(manifest);
         }
     }
@@ -82,7 +105,12 @@ pub async fn backup(
 }
 
 /// One try; none when the revision was compacted before it was hashed.
-async fn copy(client: &Client, store: &Store, object: &str) -> Result<Option<Manifest>, Error> {
+async fn copy(
+    client: &Client,
+    store: &Store,
+    object: &str,
+    stop: impl Future<Output = Result<(), Error>>,
+) -> Result<Option<Manifest>, Error> {
     // A quorum's word first: what was acknowledged before this moment has been applied by the member that is asked next.
     client.range(pb::RangeRequest { key: vec![0].into(), limit: 1, ..Default::default() }).await?;
     let status = client.status(pb::StatusRequest {}).await?;
@@ -94,7 +122,7 @@ async fn copy(client: &Client, store: &Store, object: &str) -> Result<Option<Man
         let (mut digest, mut size, mut head) = (DigestTrailer::default(), 0i64, Vec::new());
         let mut compressor = Compressor::new().map_err(io("zstd"))?;
         let mut seen: Option<Option<StoreObservation>> = None;
-        while let Some(piece) = pieces.message().await.map_err(|status| Error::Refused(status.to_string()))? {
+        while let Some(piece) = pieces.message().await.map_err(quorate_client::Error::from)? {
             if seen.is_none() {
                 head.extend_from_slice(&piece.blob);
                 if let Some(header) = header(&head)? {
@@ -115,7 +143,7 @@ async fn copy(client: &Client, store: &Store, object: &str) -> Result<Option<Man
     let copied = async {
         tokio::select! {
             copied = copied => copied,
-            told = told_to_stop() => told.and(Err(Error::Refused("told to stop".into()))),
+            told = stop => told.and(Err(Error::Refused("told to stop".into()))),
         }
     };
     let (sha256, size, seen) = match copied.await {

@@ -59,9 +59,9 @@ pub enum AgentCommand {
         /// Name of the backup object
         #[arg(long, value_name = "NAME")]
         object: String,
-        /// The member's client URL
-        #[arg(long, value_name = "URL")]
-        endpoint: String,
+        /// A member's client URL; repeat the flag to name members to fall back to
+        #[arg(long, value_name = "URL", required = true)]
+        endpoint: Vec<String>,
         /// Directory with tls.crt, tls.key and ca.crt
         #[arg(long, value_name = "DIR")]
         tls: Option<PathBuf>,

@@ -202,28 +202,30 @@ async fn begin(
     });
     // A follower, so that the leader's disk is left to writes; a learner knows less.
     let able = |role: MemberRole| {
-        seen.members.iter().find(move |member| {
+        seen.members.iter().filter(move |member| {
             member.role == role.as_str() && member.phase == MemberPhase::Ready.as_str() && member.slot.is_some()
         })
     };
-    let Some(member) = able(MemberRole::Voter).or_else(|| able(MemberRole::Leader)).filter(|_| available) else {
+    let members: Vec<_> = able(MemberRole::Voter).chain(able(MemberRole::Leader)).collect();
+    let Some(member) = members.first().filter(|_| available) else {
         return Ok(Outcome::Waits(format!("QuorateCluster {} has no healthy member to back up", cluster.name)));
     };
     if let (Some(snapshots), Some(slot)) = (&store.spec.volume_snapshot, member.slot.and_then(|slot| slot.try_into().ok())) {
         let subject = volume_snapshot::Subject { object: &object, cluster: &cluster, slot };
         return volume_snapshot::take(context, backup, snapshots, &subject).await;
     }
-    make_job(context, backup, status, job_name, (&cluster, &store.spec), &member.name).await
+    let names: Vec<_> = members.iter().map(|member| member.name.as_str()).collect();
+    make_job(context, backup, status, job_name, (&cluster, &store.spec), &names).await
 }
 
-/// Makes the Job that copies this member's data to the store.
+/// Makes the Job that copies the data to the store, from the first of `members` that works.
 async fn make_job(
     context: &ReconcileContext,
     backup: &QuorateBackup,
     status: &mut BackupStatus,
     job_name: &str,
     (cluster, store): (&ValidatedCluster, &QuorateBackupStoreSpec),
-    member: &str,
+    members: &[&str],
 ) -> Result<Outcome, Error> {
     let client = &context.client;
     let (name, namespace) = (backup.name_any(), backup.namespace().unwrap_or_default());
@@ -238,7 +240,8 @@ async fn make_job(
     let uid = backup.uid().unwrap_or_default();
     let attempt = status.attempt.map_or(String::new(), |attempt| format!("-{attempt}"));
     let location = format!("{}{made}-{name}-{}{attempt}.snapshot", folder(store, cluster), &uid[..uid.len().min(8)]);
-    let mut arguments = vec!["backup".to_string(), format!("--endpoint={}://{}:2379", cluster.scheme(), cluster.host(member))];
+    let mut arguments = vec!["backup".to_string()];
+    arguments.extend(members.iter().map(|member| format!("--endpoint={}://{}:2379", cluster.scheme(), cluster.host(member))));
     arguments.extend(backup.labels().get(SCHEDULE_LABEL).map(|schedule| format!("--schedule={schedule}")));
     let schedule = schedule(context, backup, &namespace).await?;
     // What a restore is about to read stays; the next backup deletes it.

@@ -75,6 +75,29 @@ fn proof(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn backup_starts_again_from_the_next_member_if_its_stream_breaks() {
+    use tokio::io::{AsyncReadExt, copy};
+    let dir = tempfile::tempdir().unwrap();
+    let (place, source) = (Place::folder(&dir.path().join("backups")), Server::start(&dir.path().join("source")).await);
+    for n in 0..10 {
+        source.put(&format!("key-{n}"), &"x".repeat(300_000)).await;
+    }
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (proxy, target) = (listener.local_addr().unwrap(), source.endpoint.replace("http://", ""));
+    let forwarded = tokio::spawn(async move {
+        let (mut requests, mut agent) = listener.accept().await.unwrap().0.into_split();
+        let (responses, mut member) = tokio::net::TcpStream::connect(target).await.unwrap().into_split();
+        tokio::spawn(async move { copy(&mut requests, &mut member).await });
+        copy(&mut responses.take(2_000_000), &mut agent).await.unwrap()
+    });
+    let arguments =
+        [format!("--object={}", named("one")), format!("--endpoint=http://{proxy}"), format!("--endpoint={}", source.endpoint)];
+    let result = place.run("backup", &arguments).unwrap();
+    assert_eq!((forwarded.await.unwrap(), &result["keys"]), (2_000_000, &10.into()));
+    verify(&place, &result, "one", &dir.path().join("scratch"), &[]).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn backup_finishes_and_verifies_although_every_revision_is_compacted_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let (place, source) = (Place::folder(&dir.path().join("backups")), Server::start(&dir.path().join("source")).await);
