@@ -109,14 +109,17 @@ async fn copy(
     client: &Client,
     store: &Store,
     object: &str,
-    stop: impl Future<Output = Result<(), Error>>,
+    mut stop: impl Future<Output = Result<(), Error>> + Unpin,
 ) -> Result<Option<Manifest>, Error> {
-    // A quorum's word first: what was acknowledged before this moment has been applied by the member that is asked next.
-    client.range(pb::RangeRequest { key: vec![0].into(), limit: 1, ..Default::default() }).await?;
-    let status = client.status(pb::StatusRequest {}).await?;
-    // A member that went meanwhile would be dialled for ever.
-    let open = tokio::time::timeout(READ_ALL, client.snapshot_with_summary(pb::SnapshotRequest {}));
-    let mut pieces = open.await.map_err(|_| Error::Member(quorate_client::Error::Timeout))??;
+    let opened = async {
+        // A quorum's word first: what was acknowledged before this moment has been applied by the member that is asked next.
+        client.range(pb::RangeRequest { key: vec![0].into(), limit: 1, ..Default::default() }).await?;
+        let status = client.status(pb::StatusRequest {}).await?;
+        // A member that went meanwhile would be dialled for ever.
+        let open = tokio::time::timeout(READ_ALL, client.snapshot_with_summary(pb::SnapshotRequest {}));
+        Ok((status, open.await.map_err(|_| Error::Member(quorate_client::Error::Timeout))??))
+    };
+    let (status, mut pieces) = unless_stopped(opened, &mut stop).await?;
     let mut upload = store.create(object, u64::try_from(status.db_size).unwrap_or(0))?;
     let copied = async {
         let (mut digest, mut size, mut head) = (DigestTrailer::default(), 0i64, Vec::new());
@@ -140,13 +143,7 @@ async fn copy(
         let seen = seen.flatten().ok_or_else(|| Error::Damaged("it ended early".into()))?;
         Ok::<_, Error>(Some((digest.verify()?, size, seen)))
     };
-    let copied = async {
-        tokio::select! {
-            copied = copied => copied,
-            told = stop => told.and(Err(Error::Refused("told to stop".into()))),
-        }
-    };
-    let (sha256, size, seen) = match copied.await {
+    let (sha256, size, seen) = match unless_stopped(copied, stop).await {
         Ok(Some(copied)) => copied,
         other => {
             // Nothing of it becomes an object.
@@ -168,6 +165,16 @@ async fn copy(
         schedule: None,
         key: None,
     }))
+}
+
+async fn unless_stopped<T>(
+    work: impl Future<Output = Result<T, Error>>,
+    stop: impl Future<Output = Result<(), Error>>,
+) -> Result<T, Error> {
+    tokio::select! {
+        result = work => result,
+        signal = stop => signal.and(Err(Error::Refused("told to stop".into()))),
+    }
 }
 
 struct StoreObservation {

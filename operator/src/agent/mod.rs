@@ -59,9 +59,12 @@ pub enum AgentCommand {
         /// Name of the backup object
         #[arg(long, value_name = "NAME")]
         object: String,
-        /// A member's client URL; repeat the flag to name members to fall back to
-        #[arg(long, value_name = "URL", required = true)]
-        endpoint: Vec<String>,
+        /// The member's client URL
+        #[arg(long, value_name = "URL")]
+        endpoint: String,
+        /// Client URLs of the members to try if that one fails
+        #[arg(long, env = FALLBACK_ENDPOINTS, value_delimiter = ',', value_name = "URL")]
+        fallback_endpoints: Vec<String>,
         /// Directory with tls.crt, tls.key and ca.crt
         #[arg(long, value_name = "DIR")]
         tls: Option<PathBuf>,
@@ -316,9 +319,20 @@ pub async fn work(work: &AgentCommand) -> Result<String, Error> {
 
 async fn carry_out(work: &AgentCommand) -> Result<String, Error> {
     match work {
-        AgentCommand::Backup { store, object, endpoint, tls, schedule, prune_deltas, keep_incremental_seconds, delete } => {
+        AgentCommand::Backup {
+            store,
+            object,
+            endpoint,
+            fallback_endpoints,
+            tls,
+            schedule,
+            prune_deltas,
+            keep_incremental_seconds,
+            delete,
+        } => {
             let store = store::Store::open(store)?;
-            let manifest = full_backup::backup(&store, object, endpoint, tls.as_deref(), schedule.clone()).await?;
+            let endpoints = [std::slice::from_ref(endpoint), fallback_endpoints].concat();
+            let manifest = full_backup::backup(&store, object, &endpoints, tls.as_deref(), schedule.clone()).await?;
             let since_ms = keep_incremental_seconds.map(|seconds| crate::now().0.as_millisecond() - i64::from(seconds) * 1000);
             let tidy = full_backup::tidy(&store, object, delete, schedule.as_deref().filter(|_| *prune_deltas), since_ms);
             // The backup is safe; what is left is for the next one to delete.
@@ -352,6 +366,9 @@ pub async fn told_to_stop() -> Result<(), Error> {
     tokio::select! { _ = terminate.recv() => (), _ = interrupt.recv() => () }
     Ok(())
 }
+
+/// The operator sets `--fallback-endpoints` through this variable, because an older agent would reject the flag.
+pub const FALLBACK_ENDPOINTS: &str = "QUORATE_FALLBACK_ENDPOINTS";
 
 /// A client of these members, with the certificate in the folder.
 fn client(endpoints: &[String], tls: Option<&Path>) -> Result<Client, Error> {

@@ -240,8 +240,8 @@ async fn make_job(
     let uid = backup.uid().unwrap_or_default();
     let attempt = status.attempt.map_or(String::new(), |attempt| format!("-{attempt}"));
     let location = format!("{}{made}-{name}-{}{attempt}.snapshot", folder(store, cluster), &uid[..uid.len().min(8)]);
-    let mut arguments = vec!["backup".to_string()];
-    arguments.extend(members.iter().map(|member| format!("--endpoint={}://{}:2379", cluster.scheme(), cluster.host(member))));
+    let endpoints: Vec<_> = members.iter().map(|member| format!("{}://{}:2379", cluster.scheme(), cluster.host(member))).collect();
+    let mut arguments = vec!["backup".to_string(), format!("--endpoint={}", endpoints[0])];
     arguments.extend(backup.labels().get(SCHEDULE_LABEL).map(|schedule| format!("--schedule={schedule}")));
     let schedule = schedule(context, backup, &namespace).await?;
     // What a restore is about to read stays; the next backup deletes it.
@@ -265,12 +265,17 @@ async fn make_job(
         members: true,
         ..AgentJob::new(job_name, owner, cluster, (store, &inputs), arguments)
     };
+    let mut job = job(&worker);
+    if let Some(variables) = job["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().filter(|_| endpoints.len() > 1)
+    {
+        variables.push(json!({"name": crate::agent::FALLBACK_ENDPOINTS, "value": endpoints[1..].join(",")}));
+    }
     status.location = Some(location.clone());
     // The name of the object is on record before anything is written under it.
     let api: Api<QuorateBackup> = Api::namespaced(client.clone(), &namespace);
     let early = json!({"status": {"location": location}});
     api.patch_status(&name, &PatchParams::default(), &Patch::Merge(early)).await?;
-    Ok(agent_job::create(client, &namespace, &job(&worker)).await?.map_or(Outcome::Runs(None), Outcome::Waits))
+    Ok(agent_job::create(client, &namespace, &job).await?.map_or(Outcome::Runs(None), Outcome::Waits))
 }
 
 /// The schedule that wants it, if there is one.

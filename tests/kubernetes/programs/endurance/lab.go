@@ -36,7 +36,7 @@ const (
 
 // lab reaches the Kubernetes that runs the operator (host), and the API server under test (guest).
 type lab struct {
-	// The name of the pod whose volume was deleted last.
+	// The name of the pod whose volume was deleted in this round.
 	lostVolume atomic.Value
 
 	host, guest      *kubernetes.Clientset

@@ -108,6 +108,7 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 		found.add("alerts", within(ctx, time.Minute, func(ctx context.Context) error { return checkAlerts(ctx, l, level) }))
 		w.whilePaused(func(objects map[string]object) { checkObjects(ctx, l, w.informer, objects, found) })
 		sleep(ctx, minRoundTime-time.Since(began))
+		l.lostVolume.Store("")
 	}
 	m.finish(ctx, rounds/len(levels))
 	return nil
