@@ -188,10 +188,7 @@ impl Members {
             // Releases up to 0.2.0 lack the metric.
             let is_at_quota =
                 |slot| survey.answers.get(slot).is_some_and(|status| (1..=status.db_size).contains(&status.db_size_quota));
-            let is_current =
-                |slot| survey.answers.get(slot).is_some_and(|status| crate::cluster::observe::is_up_to_date(status, &survey));
-            survey.is_full =
-                told.iter().any(|(slot, space)| is_current(slot) && space.is_full.unwrap_or_else(|| is_at_quota(slot)));
+            survey.is_full = told.iter().any(|(slot, space)| space.is_full.unwrap_or_else(|| is_at_quota(slot)));
             survey.failed_reclaims = told.iter().filter(|(_, space)| space.is_reclaim_failing).map(|(slot, _)| *slot).collect();
             survey.is_defragmenting = told.iter().any(|(_, space)| space.is_defragmenting);
             survey.compacted = told.iter().filter_map(|(_, space)| space.compacted).max();
