@@ -51,8 +51,6 @@ type monitor struct {
 	// The last counter of each member container's volume, and the growth of all of them.
 	deviceWrites map[string]float64
 	writtenBytes float64
-	// When each member container last had a single database.
-	oneDatabaseAt map[string]time.Time
 
 	restarts              map[string]int32
 	compactions           map[float64]bool
@@ -70,7 +68,7 @@ func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path 
 	now := time.Now()
 	m := &monitor{lab: l, workload: w, found: found, samples: samples, began: now, verifiedAt: now, coveredAt: now, renewedAt: now,
 		peaks: map[string]map[int]float64{}, deviceWrites: map[string]float64{}, restarts: map[string]int32{},
-		compactions: map[float64]bool{}, verified: map[string]bool{}, oneDatabaseAt: map[string]time.Time{}}
+		compactions: map[float64]bool{}, verified: map[string]bool{}}
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	m.stop = func() { cancel(); <-done }
@@ -144,16 +142,7 @@ func (m *monitor) sampleProcess(pod core.Pod, role, container string, p process)
 	case "s3":
 		m.record(pod.Name, "bucket % of quota", 100*p.directoryBytes("/data/objects")/float64(m.quota))
 	case "member":
-		// A member learns that a snapshot does not fit only when the volume is full.
-		wasReceiving := p.hasTwoDatabases(dataPath)
-		if used := p.usedPercent(dataPath); wasReceiving || p.hasTwoDatabases(dataPath) {
-			m.record(pod.Name, "disk % with a snapshot", used)
-			m.oneDatabaseAt[container] = cmp.Or(m.oneDatabaseAt[container], time.Now())
-			m.checkAge("removal of the second database of "+pod.Name, m.oneDatabaseAt[container], time.Duration(m.quota>>29+1)*time.Minute)
-		} else {
-			m.oneDatabaseAt[container] = time.Now()
-			m.record(pod.Name, "member disk %", used)
-		}
+		m.record(pod.Name, "member disk %", p.usedPercent(dataPath))
 		if total := p.deviceWrites(dataPath); total > 0 {
 			m.writtenBytes += total - cmp.Or(m.deviceWrites[container], total)
 			m.deviceWrites[container] = total

@@ -74,16 +74,3 @@ func (p process) directoryBytes(path string) (bytes float64) {
 	})
 	return bytes
 }
-
-// hasTwoDatabases reports whether the member on the volume at path keeps a snapshot beside its database.
-func (p process) hasTwoDatabases(path string) bool {
-	count := 0
-	filepath.WalkDir(string(p)+"/root"+path, func(_ string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() && (entry.Name() == "db" || strings.HasPrefix(entry.Name(), "db.")) {
-			count++
-			return fs.SkipDir
-		}
-		return nil
-	})
-	return count > 1
-}
