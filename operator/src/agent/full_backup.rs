@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::catalog::{self, Manifest};
 use super::compression::Compressor;
 use super::store::Store;
-use super::{DigestTrailer, Error, client, io, told_to_stop};
+use super::{DigestTrailer, Error, client, io, told_to_stop, unless_stopped};
 
 /// How often a backup is begun when compactions come in between.
 const TRIES: usize = 5;
@@ -115,7 +115,7 @@ async fn copy(
         // A quorum's word first: what was acknowledged before this moment has been applied by the member that is asked next.
         client.range(pb::RangeRequest { key: vec![0].into(), limit: 1, ..Default::default() }).await?;
         let status = client.status(pb::StatusRequest {}).await?;
-        // A member that went meanwhile would be dialled for ever.
+        // A member that went meanwhile would be dialled forever.
         let open = tokio::time::timeout(READ_ALL, client.snapshot_with_summary(pb::SnapshotRequest {}));
         Ok((status, open.await.map_err(|_| Error::Member(quorate_client::Error::Timeout))??))
     };
@@ -165,16 +165,6 @@ async fn copy(
         schedule: None,
         key: None,
     }))
-}
-
-async fn unless_stopped<T>(
-    work: impl Future<Output = Result<T, Error>>,
-    stop: impl Future<Output = Result<(), Error>>,
-) -> Result<T, Error> {
-    tokio::select! {
-        result = work => result,
-        signal = stop => signal.and(Err(Error::Refused("told to stop".into()))),
-    }
 }
 
 struct StoreObservation {

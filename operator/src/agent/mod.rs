@@ -311,9 +311,18 @@ pub async fn work(work: &AgentCommand) -> Result<String, Error> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     // One that keeps deltas writes what it has read before it ends, and one that takes a backup leaves no parts of it behind.
     let stops_itself = matches!(work, AgentCommand::Incremental(_) | AgentCommand::Import(_) | AgentCommand::Backup { .. });
+    let work = std::pin::pin!(carry_out(work));
+    if stops_itself { work.await } else { unless_stopped(work, told_to_stop()).await }
+}
+
+/// Runs `work`, and fails if `stop` completes first.
+async fn unless_stopped<T>(
+    work: impl Future<Output = Result<T, Error>>,
+    stop: impl Future<Output = Result<(), Error>>,
+) -> Result<T, Error> {
     tokio::select! {
-        done = carry_out(work) => done,
-        told = told_to_stop(), if !stops_itself => told.and(Err(Error::Refused("told to stop".into()))),
+        result = work => result,
+        signal = stop => signal.and(Err(Error::Refused("told to stop".into()))),
     }
 }
 

@@ -263,19 +263,15 @@ async fn make_job(
         image: context.default_image.as_deref(),
         object: Some(&location),
         members: true,
+        fallback_endpoints: endpoints[1..].to_vec(),
         ..AgentJob::new(job_name, owner, cluster, (store, &inputs), arguments)
     };
-    let mut job = job(&worker);
-    if let Some(variables) = job["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut().filter(|_| endpoints.len() > 1)
-    {
-        variables.push(json!({"name": crate::agent::FALLBACK_ENDPOINTS, "value": endpoints[1..].join(",")}));
-    }
     status.location = Some(location.clone());
     // The name of the object is on record before anything is written under it.
     let api: Api<QuorateBackup> = Api::namespaced(client.clone(), &namespace);
     let early = json!({"status": {"location": location}});
     api.patch_status(&name, &PatchParams::default(), &Patch::Merge(early)).await?;
-    Ok(agent_job::create(client, &namespace, &job).await?.map_or(Outcome::Runs(None), Outcome::Waits))
+    Ok(agent_job::create(client, &namespace, &job(&worker)).await?.map_or(Outcome::Runs(None), Outcome::Waits))
 }
 
 /// The schedule that wants it, if there is one.

@@ -36,6 +36,8 @@ pub struct AgentJob<'a> {
     pub arguments: Vec<String>,
     /// Whether it talks to members, and is given what is shown to them.
     pub members: bool,
+    /// The client URLs that a full backup tries if its member fails.
+    pub fallback_endpoints: Vec<String>,
     /// The volume claim of the member whose data is restored, mounted where members have it.
     pub data: Option<&'a str>,
     /// The VolumeSnapshot that a volume of its own begins with, mounted in the same place, which goes with the pod.
@@ -55,7 +57,22 @@ impl<'a> AgentJob<'a> {
     ) -> Self {
         let (labels, sharing) = (super::labels(), inputs.sharing);
         let (image, object, members, data, copy_of, scratch) = (None, None, false, None, None, None);
-        Self { name, labels, owner, cluster, image, store, sharing, object, arguments, members, data, copy_of, scratch }
+        Self {
+            name,
+            labels,
+            owner,
+            cluster,
+            image,
+            store,
+            sharing,
+            object,
+            arguments,
+            members,
+            fallback_endpoints: Vec::new(),
+            data,
+            copy_of,
+            scratch,
+        }
     }
 }
 
@@ -216,6 +233,9 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
         arguments.extend(azure.endpoint.iter().map(|endpoint| format!("--azure-endpoint={endpoint}")));
         variables = environment(azure.credentials_secret_ref.as_ref(), &[], &AZURE_KEYS);
     }
+    if !worker.fallback_endpoints.is_empty() {
+        variables.push(json!({"name": crate::agent::FALLBACK_ENDPOINTS, "value": worker.fallback_endpoints.join(",")}));
+    }
     if let Some(encryption) = &store.encryption {
         volumes.push(json!({"name": "keys", "secret": {"secretName": encryption.secret_ref.name, "defaultMode": 0o440}}));
         mounts.push(json!({"name": "keys", "mountPath": "/etc/quorate/keys", "readOnly": true}));
@@ -308,6 +328,17 @@ mod tests {
             json!({"apiVersion": "quorate.io/v1alpha1", "kind": "QuorateBackup", "name": "first", "uid": "u", "controller": true});
         let new = AgentJob::new("first-backup", owner, cluster, (store, &ReferencedObjects::default()), vec!["backup".into()]);
         job(&change(AgentJob { object: Some("lab/ns/kv/u/x.snapshot"), members: true, scratch: Some(3 << 30), ..new }))
+    }
+
+    #[test]
+    fn fallback_endpoints_are_passed_in_a_variable() {
+        let (store, cluster) = (QuorateBackupStoreSpec::default(), cluster(json!({"storage": {"size": "1Gi"}})));
+        let variables = |fallback_endpoints: Vec<String>| {
+            let job = made(&store, &cluster, |worker| AgentJob { fallback_endpoints: fallback_endpoints.clone(), ..worker });
+            job["spec"]["template"]["spec"]["containers"][0]["env"].clone()
+        };
+        assert_eq!(variables(vec![]), json!([]));
+        assert_eq!(variables(vec!["a".into(), "b".into()]), json!([{"name": "QUORATE_FALLBACK_ENDPOINTS", "value": "a,b"}]));
     }
 
     /// Who goes by the identity of its workload has the label that Azure asks for; who brings credentials has not.
