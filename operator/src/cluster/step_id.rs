@@ -36,7 +36,7 @@ names! {
         RemoveStrandedMember,
         /// It refuses its data.
         RemoveDamagedMember,
-        /// A snapshot does not fit beside its outdated data.
+        /// A snapshot does not fit alongside its outdated data.
         RemoveOutdatedMember,
         /// Its volume is to be of another storage class.
         RemoveToMoveVolume,

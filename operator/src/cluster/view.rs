@@ -207,7 +207,7 @@ pub struct Member {
     pub silent: bool,
     /// It answers, knows a leader, and has applied nearly all that is committed.
     pub healthy: bool,
-    /// It needs a snapshot that does not fit beside its outdated data.
+    /// It needs a snapshot that does not fit alongside its outdated data.
     pub needs_empty_volume: bool,
     /// It has no data, and its snapshot still does not fit.
     pub needs_larger_volume: bool,

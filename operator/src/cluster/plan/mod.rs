@@ -16,7 +16,7 @@
 //! - a pod is forgotten only when its slot has no member;
 //! - a volume is deleted only when no member of the list wrote on it; old volumes of a task go only when the new store serves, or
 //!   are kept;
-//! - members leave for good only when fewer are wished for, when they have lost their data or have no space to catch up, or, while all
+//! - members leave permanently only when the spec has fewer, when they have lost their data or have no space to catch up, or, while all
 //!   are well and a spare member has a volume of the new storage class, to join again with one.
 
 mod import;

@@ -5,7 +5,7 @@ use super::super::view::{ClusterView, Kind, Member, Ordinal, Pod, Seconds};
 use super::{Decision, PlanInput, Step};
 use crate::names::Reason;
 
-/// How long a voter must be silent on a stopped node, or lack the space for a snapshot, before it is removed.
+/// How long a voter must be unresponsive on a stopped node, or lack the space for a snapshot, before it is removed.
 const GRACE_PERIOD: Seconds = 30;
 
 /// A learner comes first: nothing else is begun until it votes or is gone.
