@@ -31,6 +31,10 @@ pub trait DataDirs: Send + Sync {
     fn take_up(&self, index: u64) -> Result<Arc<dyn Engine>, SnapshotError>;
     /// Free bytes on the disk; none while it takes not a single write.
     fn free(&self) -> u64;
+    /// Returns the bytes that a snapshot may still write: the free space less a reserve.
+    fn snapshot_allowance(&self) -> u64 {
+        u64::MAX
+    }
 }
 
 /// The folders in a member's folder.
@@ -81,10 +85,19 @@ impl DataDirs for RocksDataDirs {
         let _ = std::fs::remove_file(&probe);
         wrote.and_then(|()| RealFiles.free(&self.member)).unwrap_or(0)
     }
+
+    fn snapshot_allowance(&self) -> u64 {
+        // If the file system reports no size, only a failed write ends the transfer.
+        let Some(disk) = rustix::fs::statvfs(&self.member).ok().filter(|disk| disk.f_blocks > 0) else { return u64::MAX };
+        let reserve = (disk.f_blocks.saturating_mul(disk.f_frsize) / 20).clamp(INSTALL_BYTES, MAX_RESERVE_BYTES);
+        disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(reserve)
+    }
 }
 
 /// The free space for opening a received database. The old one is deleted only afterwards.
 const INSTALL_BYTES: u64 = 8 << 20;
+/// A transfer leaves 5% of the volume, up to this size, for the WAL and the database in use.
+const MAX_RESERVE_BYTES: u64 = 256 << 20;
 
 const FIRST: &str = "db";
 const POINTER: &str = "CURRENT";

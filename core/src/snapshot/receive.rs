@@ -9,7 +9,7 @@ use super::SnapshotError;
 use super::data_dirs::DataDirs;
 use super::rows::{self, ReadCursor};
 use crate::engine::schema::sys;
-use crate::engine::{Batch, ColumnFamilyId, Engine};
+use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
 use crate::env::mutation::{self, Mutation};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -28,7 +28,7 @@ pub struct Receiver {
     shortage: Mutex<Option<Shortage>>,
 }
 
-/// A transfer that filled the disk.
+/// A transfer that did not fit on the disk.
 #[derive(Clone, Copy)]
 struct Shortage {
     index: u64,
@@ -64,6 +64,8 @@ struct State {
     attempt: u64,
     rows: u64,
     checksum: u32,
+    /// An upper bound on the bytes that are written but do not take disk space yet.
+    unflushed_bytes: u64,
 }
 
 impl Receiver {
@@ -72,7 +74,7 @@ impl Receiver {
         Self { folders, staging: Mutex::default(), shortage: Mutex::default() }
     }
 
-    /// Removes the rows of a transfer that filled the disk, and postpones the next one. Blocks on the disk.
+    /// Removes the rows of a transfer that does not fit, and postpones the next one. Blocks on the disk.
     pub fn give_up_for_space(&self, staging: &Staging, attempt: u64, now: Instant) {
         if staging.abandon(attempt) || staging.is_over() {
             self.record_shortage(staging.index, now);
@@ -85,7 +87,7 @@ impl Receiver {
         *self.shortage.lock() = Some(shortage);
     }
 
-    /// Returns true while another transfer would only fill the disk again. Blocks on the disk.
+    /// Returns true while another transfer would not fit either. Blocks on the disk.
     pub fn should_wait_for_space(&self, now: Instant) -> bool {
         let Some(shortage) = *self.shortage.lock() else { return false };
         now < shortage.at + RETRY_INTERVAL && self.folders.free().saturating_sub(shortage.free_bytes) < RETRY_FREE_BYTES
@@ -132,7 +134,7 @@ impl Receiver {
             *slot = None;
         }
         let (name, base) = self.folders.make(index)?;
-        let state = State { base: Some(base), place: ReadCursor::default(), attempt: 1, rows: 0, checksum: 0 };
+        let state = State { base: Some(base), place: ReadCursor::default(), attempt: 1, rows: 0, checksum: 0, unflushed_bytes: 0 };
         let staging = Arc::new(Staging {
             folders: self.folders.clone(),
             name,
@@ -165,10 +167,24 @@ impl Staging {
         Ok(state)
     }
 
+    /// Accounts for `bytes` more, or returns a no-space error if they exceed the allowance.
+    fn reserve(&self, state: &mut State, bytes: u64) -> Result<(), SnapshotError> {
+        if state.unflushed_bytes + bytes > self.folders.snapshot_allowance() {
+            // Only a flush shows how much space the buffered rows take after compression.
+            state.base.as_ref().expect("checked by writable").flush()?;
+            state.unflushed_bytes = 0;
+            if bytes > self.folders.snapshot_allowance() {
+                return Err(EngineError::NoSpace("the snapshot would fill the volume".into()).into());
+            }
+        }
+        state.unflushed_bytes += bytes;
+        Ok(())
+    }
+
     /// Writes a chunk and says where the rows now end. Blocks on the disk.
     ///
     /// # Errors
-    /// `Damaged` when the chunk is not what was sent or not what follows; the rows before it stay.
+    /// `Damaged` when the chunk is not what was sent or not what follows; the rows before it stay. A no-space error when it does not fit.
     pub fn write(&self, attempt: u64, number: u32, chunk: &Bytes, checksum: u32) -> Result<ReadCursor, SnapshotError> {
         let mut state = self.writable(attempt)?;
         if crc32c::crc32c(chunk) != checksum {
@@ -194,6 +210,7 @@ impl Staging {
         if mutation::is(Mutation::SnapshotShort) && family == ColumnFamilyId::Latest {
             batch.rows.pop();
         }
+        self.reserve(&mut state, chunk.len() as u64)?;
         state.base.as_ref().expect("checked by writable").write(batch)?;
         self.chunks.fetch_add(1, Ordering::Relaxed);
         state.rows += count;
@@ -266,7 +283,6 @@ impl Staging {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::EngineError;
     use crate::snapshot::data_dirs_mem::MemFolders;
 
     /// Folders on a disk that may refuse to write a mark.

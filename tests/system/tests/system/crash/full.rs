@@ -345,6 +345,31 @@ fn snapshot_is_rejected_if_it_leaves_no_space_to_open_it() {
 
 #[test]
 #[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
+fn snapshot_transfer_leaves_a_reserve_and_counts_compressed_bytes() {
+    use quorate_core::snapshot::{Receiver, data_dirs::RocksDataDirs, rows};
+    use rand::RngCore;
+    const CHUNKS: u32 = 160;
+    for is_compressible in [true, false] {
+        let small = Small::new("32m");
+        let dirs = RocksDataDirs { member: small.outside(""), rocks: RocksOptions::default() };
+        let (staging, attempt, _) = Receiver::new(std::sync::Arc::new(dirs)).begin(1, 5).expect("a transfer");
+        let mut chance = system_tests::crash::chance(1, "values");
+        let result = (0..CHUNKS).try_for_each(|key| {
+            let (mut value, mut chunk) = (vec![0; 512 << 10], Vec::new());
+            if !is_compressible {
+                chance.fill_bytes(&mut value);
+            }
+            rows::put(&mut chunk, &key.to_be_bytes(), &value);
+            let checksum = crc32c::crc32c(&chunk);
+            staging.write(attempt, 0, &chunk.into(), checksum).map(drop)
+        });
+        assert_eq!(result.map_err(|error| error.is_no_space()), if is_compressible { Ok(()) } else { Err(true) });
+        std::fs::write(small.outside("probe"), vec![1; 7 << 20]).expect("the reserve is free");
+    }
+}
+
+#[test]
+#[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
 fn member_starts_on_a_disk_that_a_partial_snapshot_filled() {
     let (small, runtime) = (Small::new("48m"), runtime());
     let mut server = small.start().serve();
