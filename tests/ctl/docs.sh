@@ -102,6 +102,11 @@ users() {
     run docs/security.md "user grant-role app app" && run docs/security.md "auth enable" &&
     quoratectl --user app:secret put /app/x 1 && ! quoratectl --user app:secret put x 1
 }
+salvage() {
+  cp -a quorate damaged && rm -r damaged/member/wal &&
+    shows "may be lost" run docs/operations.md "snapshot salvage" "s#$work/quorate #damaged #" &&
+    run docs/operations.md "restore salvaged.db" "s/quorate-new/salvaged/"
+}
 configuration() {
   printf '\xef\xbb\xbfname: m1\r\ndata-dir: fresh\r\n' >quorate.yaml
   shows "is valid" run docs/operations.md "--check-config"
@@ -290,6 +295,7 @@ check "one member, a put and a get" one_member
 check "users and roles" users
 check "a configuration is checked" configuration
 check "one member stops" stop one
+check "a member without its WAL is salvaged" salvage
 check "three members with TLS" three_members
 check "a fourth member" a_fourth
 check "the gateway" gateway

@@ -521,7 +521,7 @@ impl Store {
     }
 
     /// True while checkpoints wait for space on the disk.
-    pub(crate) fn is_disk_full(&self) -> bool {
+    pub fn is_disk_full(&self) -> bool {
         self.rows.load().is_disk_full()
     }
 

@@ -160,7 +160,7 @@ impl Checkpointer {
     }
 
     fn fail(e: &EngineError) -> ! {
-        tracing::error!(error = %e, "cannot write a checkpoint to the database; stopping this member. Nothing acknowledged is lost: it is in the write-ahead log");
+        tracing::error!(error = %e, "cannot write a checkpoint to the database; stopping this member. Keep its files: the next start needs the write-ahead log");
         give_up(e)
     }
 
@@ -324,7 +324,7 @@ impl Checkpointer {
                 let view = match self.rows_run_ahead(base.as_ref()) {
                     Ok(false) => view,
                     Ok(true) => view.and(Err(SnapshotError::Refused(REPLAYS.into()))),
-                    Err(e) => Self::fail(&e),
+                    Err(e) => Err(e.into()),
                 };
                 drop(answer.send(view));
             }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 /// The advice for a member whose data is unusable. That member cannot know whether another copy exists.
 pub const REPLACEMENT_ADVICE: &str = "keep this member's files, which may be the only copy. If the other members have a quorum, remove \
-    this member from the cluster and add it again with a new data directory; otherwise restore a backup into a new directory";
+    this member from the cluster and add it again with a new data directory; otherwise export the readable data with \
+    `quorate snapshot salvage DATA_DIR --out FILE`, and restore that file or a backup into a new directory";
 
 /// Why a member does not start. Nothing on disk was changed.
 #[derive(Debug, thiserror::Error)]

@@ -37,7 +37,7 @@ const BUFFER_KEPT: usize = 16 << 20;
 const FILLED_FAST: Duration = Duration::from_secs(10);
 /// A segment that lasts this long asks for a smaller one.
 const FILLED_SLOWLY: Duration = Duration::from_secs(60);
-const LOCK_NAME: &str = "lock";
+pub(super) const LOCK_NAME: &str = "lock";
 
 // A record must fit behind a header and a carried state in one append.
 const _: () = assert!((BODY_LIMIT as u64) < APPEND_LIMIT);

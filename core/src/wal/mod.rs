@@ -19,6 +19,7 @@ pub mod reader;
 pub mod record;
 mod recover;
 pub mod replace;
+pub mod salvage;
 mod scan;
 pub mod segment;
 mod segment_pool;

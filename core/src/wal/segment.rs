@@ -71,6 +71,11 @@ impl Header {
         block
     }
 
+    /// Returns the salt of a damaged header. If the salt is wrong, every record fails its checksum.
+    pub(super) fn unchecked_salt(block: &[u8]) -> Option<u64> {
+        (block.len() >= HEADER_SIZE).then(|| u64_at(block, 48))
+    }
+
     /// Reads a block of `HEADER_SIZE` bytes.
     ///
     /// # Errors

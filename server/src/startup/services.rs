@@ -63,7 +63,7 @@ impl Services {
             leases: Arc::new(LeaseRpcAdapter { forwarder: member.peers.leases(config.request_timeout()), led: led.clone() }),
             led: led.clone(),
             membership: Arc::new(member.membership.clone()),
-            snapshots: Arc::new(snapshots::Snapshots(node.clone())),
+            snapshots: Arc::new(snapshots::Snapshots::new(node.clone(), config)),
             imports: Arc::new(Importer::new(
                 node.clone(),
                 member.dial.clone(),

@@ -9,7 +9,7 @@ use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_cli::help;
 
 use super::arguments::{USAGE_ERROR, usage};
-use super::{convert, export, recover, restore, status};
+use super::{convert, export, recover, restore, salvage, status};
 use crate::config;
 use crate::startup::ExitError;
 
@@ -39,6 +39,13 @@ const SNAPSHOT: &[Command<Run>] = &[
         restore::run,
     ),
     command("export", "<file|-|data directory> --out FILE", "Writes a snapshot in etcd's format", export::FLAGS, export::run),
+    command(
+        "salvage",
+        "<data directory> --out FILE",
+        "Writes the readable data of a damaged member to a snapshot",
+        salvage::FLAGS,
+        salvage::run,
+    ),
 ];
 
 const COMMANDS: &[Command<Run>] = &[
@@ -105,7 +112,7 @@ fn dispatch(args: Vec<OsString>) -> Result<String, ExitError> {
     match found.command().run {
         _ if parsed.help => Ok(help::page(PROGRAM, &found)),
         Some(run) => run(&parsed).map_err(with_hint),
-        None => Err(with_hint(usage("expected status, restore or export"))),
+        None => Err(with_hint(usage("expected status, restore, export or salvage"))),
     }
 }
 
@@ -135,6 +142,7 @@ mod tests {
             ("snapshot status", "--write-out"),
             ("snapshot restore", "--bump-revision"),
             ("snapshot export", "--out"),
+            ("snapshot salvage", "--wal-dir"),
             ("recover", "--dry-run"),
             ("convert-to-etcd", "--data-dir"),
         ] {
@@ -161,6 +169,8 @@ mod tests {
             "snapshot restore f --skip-hash-check=maybe",
             "snapshot restore f --bump-revision=x --mark-compacted",
             "snapshot restore f --mark-compacted",
+            "snapshot salvage d",
+            "snapshot salvage d --out g -w xml",
             "snapshot export f",
             "snapshot export f --out",
             "snapshot export f --out g --format bolt",

@@ -15,6 +15,7 @@ mod progress;
 mod recover;
 mod recovery_report;
 mod restore;
+mod salvage;
 mod source;
 mod status;
 mod take_up;

@@ -12,7 +12,7 @@ use crate::config::{self, Config, Url};
 use crate::env::files::RealFiles;
 use crate::membership::bootstrap_config::MAX_RECOVERY_ID;
 use crate::membership::removal;
-use crate::node::{NodeSettings, RecoveryOptions, recover, recovered_cluster, survey};
+use crate::node::{NodeSettings, RecoveryOptions, holds_etcd_data, recover, recovered_cluster, survey};
 use crate::startup::{self, ExitError};
 use crate::telemetry::Metrics;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
@@ -115,8 +115,13 @@ fn read(dir: &(PathBuf, Option<PathBuf>)) -> Result<MemberDir, ExitError> {
         return Err(ExitError { text, code: removal::EXIT_CODE });
     }
     let settings = settings_of(dir)?;
-    let survey = survey(&settings, &RealFiles::shared())
-        .map_err(|e| ExitError { text: format!("{place}: {e}{hint}"), code: e.exit_code() })?;
+    let survey = survey(&settings, &RealFiles::shared()).map_err(|e| {
+        let mut text = format!("{place}: {e}{hint}");
+        if e.exit_code() != IN_USE && !holds_etcd_data(&dir.0) {
+            text += ". If it is the only copy, export its readable data with `quorate snapshot salvage DATA_DIR --out FILE`";
+        }
+        ExitError { text, code: e.exit_code() }
+    })?;
     Ok(MemberDir { dir: dir.0.clone(), settings, survey })
 }
 

@@ -2,9 +2,11 @@
 
 use super::SnapshotError;
 use super::member_state::MemberState;
-use super::save::{SaveOptions, write};
+use super::save::{SaveOptions, SavedState, StillStore, write};
 use crate::bolt::Layout;
 use crate::engine::{Engine, EngineError};
+use crate::env::scheduling;
+use crate::mvcc::Store;
 use crate::snapshot::PinnedSnapshot;
 use crate::snapshot::export::{BLOB, Export, WAITING};
 use bytes::Bytes;
@@ -33,21 +35,45 @@ pub async fn export_for_etcd(view: Arc<PinnedSnapshot>, cluster_id: u64, storage
     let (blobs, receiver) = mpsc::channel(WAITING);
     let (measured, layout) = oneshot::channel();
     let runtime = Handle::current();
-    view.read(move |rows| run(rows, revision, &options, measured, &blobs, &runtime))?;
+    view.read(move |rows| {
+        let state = MemberState::new(rows, revision).map_err(SnapshotError::from);
+        run(rows, state, &options, measured, &blobs, &runtime);
+    })?;
+    let layout = layout.await.map_err(|_| SnapshotError::Refused("the view's thread ended".into()))??;
+    Ok(Export { total_bytes: layout.size(), blobs: receiver })
+}
+
+/// Works like [`export_for_etcd`], but also reads the memtables of `store`, so it needs no checkpoint.
+/// Incremental backups cannot be applied to the result.
+///
+/// # Errors
+/// Fails if the store cannot be read.
+pub async fn export_without_checkpoint(store: Arc<Store>, storage_version: String) -> Result<Export, SnapshotError> {
+    let options = SaveOptions { storage_version, ..SaveOptions::default() };
+    let (blobs, receiver) = mpsc::channel(WAITING);
+    let (measured, layout) = oneshot::channel();
+    let runtime = Handle::current();
+    let body = move || {
+        scheduling::run_as_batch();
+        let view = store.view();
+        drop(store);
+        run(view.base().as_ref(), StillStore::new(&view), &options, measured, &blobs, &runtime);
+    };
+    std::thread::Builder::new().name("snapshot-view".into()).spawn(body).map_err(|e| EngineError::Io(e.to_string()))?;
     let layout = layout.await.map_err(|_| SnapshotError::Refused("the view's thread ended".into()))??;
     Ok(Export { total_bytes: layout.size(), blobs: receiver })
 }
 
 fn run(
     rows: &dyn Engine,
-    revision: i64,
+    state: Result<impl SavedState, SnapshotError>,
     options: &SaveOptions,
     measured: oneshot::Sender<Result<Layout, SnapshotError>>,
     blobs: &Blobs,
     runtime: &Handle,
 ) {
     let gone = |error: io::Error| SnapshotError::Refused(error.to_string());
-    let first = MemberState::new(rows, revision).map_err(SnapshotError::from).and_then(|state| {
+    let first = state.and_then(|state| {
         let layout = write(&state, options, WhileRead(blobs), Layout::default(), &gone)?.1;
         Ok((state, layout))
     });

@@ -21,7 +21,7 @@ mod users;
 mod v2_keys;
 
 pub use data_dir::{EtcdCluster, EtcdMember, read_etcd_cluster, write_etcd_member};
-pub use export::export_for_etcd;
+pub use export::{export_for_etcd, export_without_checkpoint};
 pub use founding::{Founding, founding};
 pub(super) use import::load;
 pub use save::save;

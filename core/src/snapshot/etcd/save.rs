@@ -63,7 +63,7 @@ pub(super) fn save_database(store: &Store, path: &Path, id: u64, json: Bytes) ->
 
 fn save_file(store: &Store, path: &Path, options: SaveOptions) -> Result<i64, SnapshotError> {
     let fail = |error| SnapshotError::Io { path: path.to_path_buf(), error };
-    let state = StillStore { store, side: store.side_rows().map_err(unread)? };
+    let state = StillStore::new(store)?;
     let options = SaveOptions { storage_version: OFFLINE_VERSION.into(), ..options };
     let layout = write(&state, &options, io::sink(), Layout::default(), &fail)?.1;
     let file = File::options().write(true).create_new(true).open(path).map_err(fail)?;
@@ -164,9 +164,15 @@ fn meta(compacted: i64, options: &SaveOptions) -> BTreeMap<&'static str, Vec<u8>
 }
 
 /// A store that nobody changes.
-struct StillStore<'a> {
+pub(super) struct StillStore<'a> {
     store: &'a Store,
     side: BTreeMap<Bytes, Bytes>,
+}
+
+impl<'a> StillStore<'a> {
+    pub(super) fn new(store: &'a Store) -> Result<Self, SnapshotError> {
+        Ok(Self { store, side: store.side_rows().map_err(unread)? })
+    }
 }
 
 impl SavedState for StillStore<'_> {

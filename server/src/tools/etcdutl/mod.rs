@@ -120,7 +120,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> Option<Result<String, Ex
     let args: Vec<OsString> = args.collect();
     // Commands that etcdutl does not have keep their own words.
     let word = |at: usize| args.get(at).and_then(|word| word.to_str());
-    if matches!((word(0), word(1)), (Some("recover" | "convert-to-etcd"), _) | (Some("snapshot"), Some("export"))) {
+    if matches!((word(0), word(1)), (Some("recover" | "convert-to-etcd"), _) | (Some("snapshot"), Some("export" | "salvage"))) {
         return super::run(args);
     }
     Some(obey(args))

@@ -29,6 +29,7 @@ mod crash {
     mod recover;
     mod removed;
     mod runbooks;
+    mod salvage;
     mod sectors;
     mod stop;
     mod trusted_certificates;

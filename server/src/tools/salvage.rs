@@ -1,0 +1,67 @@
+//! `quorate snapshot salvage`: exports the readable data of a damaged member as a snapshot.
+
+use super::arguments::{only_path, usage};
+use super::{progress, recover};
+use crate::node::{SalvagedMember, StartError, salvage_member};
+use crate::snapshot::save_for_etcd;
+use crate::startup::ExitError;
+use quorate_cli::flags::{Flag, Kind, Parsed, flag};
+use std::fs::File;
+use std::path::Path;
+
+pub(super) const FLAGS: &[Flag] =
+    &[flag("out", Kind::Text, "snapshot file to create"), flag("wal-dir", Kind::Text, "WAL directory of the member, if separate")];
+
+pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
+    let (dir, out) = (only_path(parsed)?, Path::new(parsed.text("out")));
+    if ["", "-"].contains(&parsed.text("out")) {
+        return Err(usage("snapshot salvage needs --out with the name of a file"));
+    }
+    let is_json = match parsed.text("write-out") {
+        "json" => true,
+        "" | "simple" | "table" => false,
+        other => return Err(usage(&format!("unknown output format {other:?}"))),
+    };
+    if out.exists() {
+        return Err(ExitError { text: format!("{} already exists", out.display()), code: 5 });
+    }
+    let cannot_write = |e: std::io::Error| ExitError { text: format!("cannot write {}: {e}", out.display()), code: 5 };
+    let cannot_salvage = |e: StartError| ExitError { text: format!("cannot salvage {}: {e}", dir.display()), code: e.exit_code() };
+    let wal_dir = parsed.given("wal-dir").then(|| parsed.text("wal-dir").into());
+    let settings = recover::settings_of(&(dir.clone(), wal_dir))?;
+    let parent = out.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let scratch = tempfile::tempdir_in(parent).map_err(cannot_write)?;
+    let open = || salvage_member(&settings, scratch.path());
+    let member = progress::waiting(format!("reading {}", dir.display()), is_json, open).map_err(cannot_salvage)?;
+    let partial = scratch.path().join("snapshot");
+    let saved = progress::writing(&partial, is_json, || save_for_etcd(&member.store, &partial, false));
+    saved.map_err(|e| cannot_salvage(e.into()))?;
+    std::fs::rename(&partial, out).and_then(|()| File::open(parent)?.sync_all()).map_err(cannot_write)?;
+    Ok(report(&member, out, is_json))
+}
+
+fn report(member: &SalvagedMember, out: &Path, is_json: bool) -> String {
+    let (revision, keys) = (member.store.revision(), member.store.live_keys());
+    let time = jiff::Timestamp::from_millisecond(member.time_ms).ok().filter(|_| member.time_ms > 0).map(|time| time.to_string());
+    if is_json {
+        let report = serde_json::json!({
+            "revision": revision,
+            "database_revision": member.database_revision,
+            "keys": keys,
+            "time": time,
+            "min_lost_entries": member.lost_entries,
+            "problems": member.problems,
+        });
+        return report.to_string();
+    }
+    let mut lines: Vec<String> = member.problems.iter().map(|problem| format!("problem: {problem}")).collect();
+    lines.push(format!("wrote revision {revision} with {keys} keys to {}", out.display()));
+    lines.push(format!("the database held revision {}; later revisions are from the WAL", member.database_revision));
+    if member.lost_entries > 0 {
+        lines.push(format!("lost: at least {} WAL entries, each of which can hold several writes", member.lost_entries));
+    }
+    let when = time.map(|time| format!(" ({time})")).unwrap_or_default();
+    lines.push(format!("may be lost: any change after revision {revision}{when}, even if it was acknowledged"));
+    lines.push("keep the data directory, and restore into a new one with --bump-revision 1000000000 --mark-compacted".into());
+    lines.join("\n")
+}
