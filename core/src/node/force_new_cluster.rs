@@ -58,12 +58,13 @@ pub fn stand_alone(settings: &NodeSettings, files: &Arc<dyn Files>) -> Result<Ap
 }
 
 /// Applies what a log holds beyond the rows, durably as far as memory has to be given back.
+/// Never checkpoints the last entry, so that it becomes durable together with the caller's changes.
 pub(super) fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), StartError> {
     for entry in replay.entries_after(machine.position().index) {
-        apply(machine, entry?)?;
         if machine.settle(false) {
             machine.store().checkpoint(true)?;
         }
+        apply(machine, entry?)?;
     }
     Ok(())
 }

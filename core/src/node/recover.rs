@@ -164,6 +164,40 @@ pub struct RecoveryOptions {
     pub name: Option<String>,
     /// Its peer URLs from now on; as they were when empty.
     pub peer_urls: Vec<String>,
+    /// Raises the revision by 1,000,000,000 and marks it compacted.
+    pub bumps_revision: bool,
+}
+
+/// Exceeds the number of revisions that the surviving member can plausibly have missed.
+const REVISION_BUMP: i64 = 1_000_000_000;
+
+/// Returns true if an interrupted run of the recovery `id` has already raised the revision.
+///
+/// Only a recovery's final checkpoint stores both its record and the entry at `last_index`. That run
+/// may have kept the revision, as `quorate recover` does, so this also checks the revision.
+fn is_bumped(machine: &StateMachine, id: &str, last_index: u64) -> bool {
+    let store = machine.store();
+    machine.shared().recoveries().iter().any(|recovery| recovery.id == id && recovery.index == last_index)
+        && machine.position().index == last_index
+        && store.revision() > REVISION_BUMP
+        && store.compact_revision() == store.revision()
+}
+
+/// Raises the revision and marks it compacted, so that no revision of a lost write is used again.
+///
+/// Does nothing while the cluster replicates another one. It must keep the source's revisions, and
+/// receives the lost writes again.
+fn bump_revision(machine: &StateMachine) -> Result<(), StartError> {
+    let (store, shared) = (machine.store(), machine.shared());
+    if shared.is_importing() || shared.lease_hold_ms() > shared.time_ms() {
+        return Ok(());
+    }
+    if store.revision() >= i64::MAX - REVISION_BUMP {
+        return Err(StartError::Raft(format!("revision {} is too large to be raised: use `quorate recover`", store.revision())));
+    }
+    let revision = store.revision() + REVISION_BUMP;
+    store.replayed(revision);
+    store.compact(revision).map_err(|e| StartError::Raft(format!("cannot compact at revision {revision}: {e}")))
 }
 
 /// The id of the cluster that follows on another one by a recovery.
@@ -205,6 +239,7 @@ pub fn recover(
         if index == 0 {
             return Err(StartError::Raft("the member never received any of its cluster's data: nothing to recover".into()));
         }
+        let should_bump = asked.bumps_revision && !is_bumped(&machine, &asked.id, index);
         // Before anything else: rows that went further than what was known to be committed must never serve the old cluster.
         machine.begin_recovery(Recovery {
             former: former.cluster,
@@ -219,6 +254,9 @@ pub fn recover(
             return Err(StartError::Raft(format!(
                 "member {own:016x} is not in its own member list: it was removed, or never joined"
             )));
+        }
+        if should_bump {
+            bump_revision(&machine)?;
         }
         let position = machine.position();
         machine.put_configuration(&configuration(&alone(own)));

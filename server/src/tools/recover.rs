@@ -201,7 +201,8 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
     // The locks that the surveys hold are let go: the action takes its own.
     let MemberDir { dir, settings, .. } = found.swap_remove(chosen);
     drop(found);
-    let recovering = RecoveryOptions { id: id.clone(), name: asked.name.clone(), peer_urls: asked.peer_urls.clone() };
+    let recovering =
+        RecoveryOptions { id: id.clone(), name: asked.name.clone(), peer_urls: asked.peer_urls.clone(), bumps_revision: false };
     recover(&settings, &recovering, &RealFiles::shared())?;
     if !asked.json {
         let place = dir.display();

@@ -4,6 +4,7 @@
 //! recovery that is cut short happens exactly once; directories that are only looked at are not changed.
 
 use quorate_proto::etcdserverpb::{PutRequest, kv_client::KvClient};
+use system_tests::crash::client::{Client, revision_of};
 use system_tests::crash::group::{
     Acknowledged, Group, Writer, add, channel, cluster_id, key, members, offline, until, value, written,
 };
@@ -94,6 +95,8 @@ fn the_third_member_goes_on() {
     group.spawn(2, &[], None);
     group.ready(2);
     let found = runtime().block_on(written(&group.places[2].client, true));
+    let status = Client::new(&group.places[2].client).status().expect("a status");
+    assert_eq!(revision_of(status.header), revision, "`quorate recover` keeps the revision");
     let shared = last_shared_revision(&told, &found, revision);
     assert_eq!(check(&applied, &found, shared), applied.len(), "the survivor had applied a write after revision {shared}");
     check(&told, &found, shared);
@@ -305,6 +308,8 @@ fn the_ticket_names_the_member_that_goes_on() {
     let former = runtime().block_on(cluster_id(&group.places[2].client));
     (0..3).for_each(|at| group.kill(at));
     let lost = tree::read(group.dir(2)).expect("readable");
+    let report = offline(&["recover", "--data-dir", text(group.dir(2)), "--dry-run", "-w", "json"]);
+    let bumped = number(&said(&report), "revision") + 1_000_000_000;
 
     std::fs::write(&path, ticket(&group, false, Some(("m2", "r-1")))).expect("written");
     let mut ids = Vec::new();
@@ -323,6 +328,10 @@ fn the_ticket_names_the_member_that_goes_on() {
             group.spawn(2, &flags, None);
             group.ready(2);
             ids.push(runtime().block_on(cluster_id(&group.places[2].client)));
+            let client = Client::new(&group.places[2].client);
+            assert_eq!(revision_of(client.count("w-", 0).expect("a count").header), bumped, "{place}");
+            let error = client.count("w-", bumped - 1).expect_err("older revisions are compacted");
+            assert!(error.message().contains("compacted"), "{place}: {error}");
             if ids.len().is_multiple_of(2) {
                 let found = runtime().block_on(written(&group.places[2].client, true));
                 check(&told, &found, i64::MAX);
