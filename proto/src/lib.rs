@@ -18,6 +18,9 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 /// Starts the entry in `StatusResponse.errors` of a member that needs a snapshot and has no space for it.
 pub const SNAPSHOT_DOES_NOT_FIT: &str = "SnapshotDoesNotFit";
 
+/// Starts the entry in `StatusResponse.errors` of a member that cannot write because its disk is full.
+pub const DISK_FULL: &str = "DiskFull";
+
 /// etcd's client services: KV, Watch, Lease, Cluster, Maintenance, Auth.
 #[allow(clippy::all, missing_docs, rustdoc::all)]
 pub mod etcdserverpb {

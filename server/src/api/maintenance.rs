@@ -148,6 +148,9 @@ pub fn status(ctx: &ApiContext) -> pb::StatusResponse {
         errors.push(format!("memberID:{} alarm:{}", alarm.member, alarm_name(alarm.kind)));
     }
     errors.extend(ctx.context.store.reclaim_error().map(|error| format!("{RECLAIM_FAILED}: {error}")));
+    if ctx.context.node.waits_for_space() {
+        errors.push(format!("{}: this member cannot write; free disk space or enlarge its volume", quorate_proto::DISK_FULL));
+    }
     if ctx.context.node.lacks_space_for_snapshot() {
         errors.push(format!(
             "{}: this member cannot catch up; enlarge its volume, or replace the member",

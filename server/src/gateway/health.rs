@@ -12,7 +12,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use http::{Method, StatusCode, Uri};
+use http::{HeaderMap, Method, StatusCode, Uri, header};
 
 use super::pages::{PLAIN, method_not_allowed, query};
 use crate::telemetry::Metrics;
@@ -118,7 +118,7 @@ async fn ill(source: &dyn HealthSource, excluded: &BTreeSet<String>, serializabl
     source.read(!serializable).await.err().map(|e| format!("RANGE ERROR:{e}"))
 }
 
-async fn answer(State(probe): State<Probe>, method: Method, uri: Uri) -> Response {
+async fn answer(State(probe): State<Probe>, method: Method, uri: Uri, headers: HeaderMap) -> Response {
     if method != Method::GET {
         return method_not_allowed();
     }
@@ -137,7 +137,10 @@ async fn answer(State(probe): State<Probe>, method: Method, uri: Uri) -> Respons
         }
     }
     // etcd has no such check, so it shows only when it fails. Another start would not help: it is no matter of life.
-    if probe.kind == "readyz" && probe.checks.len() > 1 && !excluded.contains("disk_space") && probe.source.waits_for_space() {
+    let checks_disk = probe.kind == "readyz" && probe.checks.len() > 1 && !excluded.contains("disk_space");
+    // Disks tend to fill together, and a Service without ready pods serves no reads either. A member
+    // that falls behind because of its full disk still fails `linearizable_read`.
+    if checks_disk && !is_kubelet(&headers) && probe.source.waits_for_space() {
         well = false;
         report += &format!("[-]disk_space failed: {DISK_FULL}\n");
     }
@@ -147,6 +150,12 @@ async fn answer(State(probe): State<Probe>, method: Method, uri: Uri) -> Respons
     }
     let verbose = asked.iter().any(|(k, _)| k == "verbose");
     (PLAIN, if verbose { report + "ok\n" } else { "ok\n".into() }).into_response()
+}
+
+/// Returns true for kubelet's probes. Marking them by a query parameter would change the pod
+/// template, which restarts every member.
+fn is_kubelet(headers: &HeaderMap) -> bool {
+    headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"kube-probe/"))
 }
 
 fn excluded(asked: &[(String, String)]) -> BTreeSet<String> {

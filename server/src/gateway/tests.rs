@@ -141,6 +141,10 @@ async fn a_full_disk_shows() {
     let (status, report) = get(&router, "/readyz").await;
     assert!(status == 503 && report.contains("[-]disk_space failed: the disk is full\n"), "{report}");
     assert_eq!(get(&router, "/readyz?exclude=disk_space").await.0, 200);
+    let kubelet = || Request::get("/readyz").header("user-agent", "kube-probe/1.35").body(Body::empty()).expect("request");
+    assert_eq!(ask(&router, kubelet()).await.0, 200);
+    member.no_quorum.store(true, Ordering::Relaxed);
+    assert_eq!(ask(&router, kubelet()).await.0, 503);
     assert_eq!(get(&router, "/livez").await.0, 200);
 }
 

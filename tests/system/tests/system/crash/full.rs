@@ -214,6 +214,51 @@ fn full_disks_of_a_whole_cluster() {
     check();
 }
 
+/// Returns true if `/readyz` of the member at `url` succeeds for `user_agent`.
+fn is_ready(url: &str, user_agent: &str) -> bool {
+    let address = url.trim_start_matches("http://");
+    let mut stream = std::net::TcpStream::connect(address).expect("a connection");
+    let request = format!("GET /readyz HTTP/1.1\r\nHost: {address}\r\nUser-Agent: {user_agent}\r\n\r\n");
+    stream.write_all(request.as_bytes()).expect("a request");
+    let mut status_line = String::new();
+    BufReader::new(stream).read_line(&mut status_line).expect("a response");
+    status_line.starts_with("HTTP/1.1 200")
+}
+
+#[test]
+#[ignore = "needs root with CAP_SYS_ADMIN, to mount a tmpfs"]
+fn full_members_report_it_and_pass_kubelet_probes_while_they_serve_reads() {
+    use system_tests::crash::client::Client;
+    for are_all_full in [true, false] {
+        let disks: Vec<_> = (0..3).map(|_| Small::new("64m")).collect();
+        let mut group = Group::new(3);
+        disks.iter().enumerate().for_each(|(at, disk)| group.places[at].dir = disk.outside("data"));
+        let list = group.list(&[0, 1, 2]);
+        (0..3).for_each(|at| group.spawn(at, &["--initial-cluster", &list], None));
+        (0..3).for_each(|at| group.ready(at));
+        let leader = group.leader();
+        let full = if are_all_full { vec![0, 1, 2] } else { vec![(leader + 1) % 3] };
+        let clients: Vec<_> = group.places.iter().map(|place| Client::new(&place.client)).collect();
+        let is_reported = |at: usize| {
+            clients[at].status().expect("a status").errors.iter().any(|error| error.starts_with(quorate_proto::DISK_FULL))
+        };
+        full.iter().for_each(|at| disks[*at].fill());
+        // The value is larger than any preallocated WAL segment.
+        let put =
+            quorate_proto::etcdserverpb::PutRequest { key: "k".into(), value: vec![1u8; 1 << 20].into(), ..Default::default() };
+        assert_eq!(clients[leader].call(clients[leader].kv().put(put)).is_err(), are_all_full);
+        for &at in &full {
+            wait_for("the status error", || is_reported(at));
+            assert_eq!(is_ready(&group.places[at].client, "kube-probe/1.35"), are_all_full);
+        }
+        if are_all_full {
+            assert!(!is_ready(&group.places[leader].client, "curl/8"));
+        }
+        full.iter().for_each(|at| disks[*at].free());
+        wait_for("a status without the error", || !(0..3).any(is_reported));
+    }
+}
+
 /// A member that is asked to stop while its disk is full stops, whether one delta waits for its checkpoint or so many that apply stands
 /// still, and whether its log has space or not. Started with space again it has everything that was acknowledged.
 #[test]
