@@ -31,8 +31,9 @@ pub trait DataDirs: Send + Sync {
     fn take_up(&self, index: u64) -> Result<Arc<dyn Engine>, SnapshotError>;
     /// Free bytes on the disk; none while it takes not a single write.
     fn free(&self) -> u64;
-    /// Returns the bytes that a snapshot may still write: the free space less a reserve.
-    fn snapshot_allowance(&self) -> u64 {
+    /// Returns the bytes that a snapshot may still write: the free space less a reserve. The reserve is
+    /// at most the size received so far, so that a small snapshot fits on a nearly full shared disk.
+    fn snapshot_allowance(&self, _received_bytes: u64) -> u64 {
         u64::MAX
     }
 }
@@ -86,10 +87,11 @@ impl DataDirs for RocksDataDirs {
         wrote.and_then(|()| RealFiles.free(&self.member)).unwrap_or(0)
     }
 
-    fn snapshot_allowance(&self) -> u64 {
+    fn snapshot_allowance(&self, received_bytes: u64) -> u64 {
         // If the file system reports no size, only a failed write ends the transfer.
         let Some(disk) = rustix::fs::statvfs(&self.member).ok().filter(|disk| disk.f_blocks > 0) else { return u64::MAX };
-        let reserve = (disk.f_blocks.saturating_mul(disk.f_frsize) / 20).clamp(INSTALL_BYTES, MAX_RESERVE_BYTES);
+        let reserve =
+            (disk.f_blocks.saturating_mul(disk.f_frsize) / 20).min(received_bytes).clamp(INSTALL_BYTES, MAX_RESERVE_BYTES);
         disk.f_bavail.saturating_mul(disk.f_frsize).saturating_sub(reserve)
     }
 }

@@ -66,6 +66,7 @@ struct State {
     checksum: u32,
     /// An upper bound on the bytes that are written but do not take disk space yet.
     unflushed_bytes: u64,
+    received_bytes: u64,
 }
 
 impl Receiver {
@@ -134,7 +135,15 @@ impl Receiver {
             *slot = None;
         }
         let (name, base) = self.folders.make(index)?;
-        let state = State { base: Some(base), place: ReadCursor::default(), attempt: 1, rows: 0, checksum: 0, unflushed_bytes: 0 };
+        let state = State {
+            base: Some(base),
+            place: ReadCursor::default(),
+            attempt: 1,
+            rows: 0,
+            checksum: 0,
+            unflushed_bytes: 0,
+            received_bytes: 0,
+        };
         let staging = Arc::new(Staging {
             folders: self.folders.clone(),
             name,
@@ -169,15 +178,16 @@ impl Staging {
 
     /// Accounts for `bytes` more, or returns a no-space error if they exceed the allowance.
     fn reserve(&self, state: &mut State, bytes: u64) -> Result<(), SnapshotError> {
-        if state.unflushed_bytes + bytes > self.folders.snapshot_allowance() {
+        if state.unflushed_bytes + bytes > self.folders.snapshot_allowance(state.received_bytes) {
             // Only a flush shows how much space the buffered rows take after compression.
             state.base.as_ref().expect("checked by writable").flush()?;
             state.unflushed_bytes = 0;
-            if bytes > self.folders.snapshot_allowance() {
+            if bytes > self.folders.snapshot_allowance(state.received_bytes) {
                 return Err(EngineError::NoSpace("the snapshot would fill the volume".into()).into());
             }
         }
         state.unflushed_bytes += bytes;
+        state.received_bytes += bytes;
         Ok(())
     }
 
