@@ -59,7 +59,14 @@ impl Snapshots {
 fn check_directories(member_dir: &Path, wal_dir: &Path) -> Result<(), String> {
     let database = data_dirs::current(member_dir).map_err(|e| e.to_string())?;
     for (dir, file) in [(database.as_path(), "CURRENT"), (wal_dir, "lock")] {
-        dir.join(file).metadata().and_then(|_| tempfile::tempfile_in(dir)).map_err(|e| format!("{}: {e}", dir.display()))?;
+        let probe = || {
+            dir.join(file).metadata()?;
+            let mut probe = tempfile::tempfile_in(dir)?;
+            // The WAL has preallocated space, so only the database must accept data.
+            std::io::Write::write_all(&mut probe, &vec![1; if dir == database { 64 << 10 } else { 0 }])?;
+            probe.sync_all()
+        };
+        probe().map_err(|e| format!("{}: {e}", dir.display()))?;
     }
     Ok(())
 }

@@ -22,6 +22,9 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
         "" | "simple" | "table" => false,
         other => return Err(usage(&format!("unknown output format {other:?}"))),
     };
+    if parsed.given("wal-dir") && !Path::new(parsed.text("wal-dir")).is_dir() {
+        return Err(usage("--wal-dir is not a directory: correct it, or omit it if the WAL is lost"));
+    }
     if out.exists() {
         return Err(ExitError { text: format!("{} already exists", out.display()), code: 5 });
     }
