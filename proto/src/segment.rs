@@ -12,7 +12,10 @@
 use prost::Message;
 use sha2::{Digest, Sha256};
 
-use crate::backup::Segment;
+use crate::backup::{Delta, Segment};
+
+/// The precision of the times in incremental files.
+pub const TIME_RESOLUTION_MS: i64 = 250;
 
 /// The largest file that the backup agent compresses. A reader rejects compressed content above this size.
 pub const MAX_COMPRESSED_CONTENT_BYTES: usize = 64 << 20;
@@ -79,6 +82,16 @@ pub fn decode(file: &[u8]) -> Result<(Segment, [u8; HASH]), Error> {
     Ok((segment, hash))
 }
 
+/// Returns true if `delta` ends after `wanted_ms`, but may hold writes from well before that time.
+/// `previous_ms` is the time of the state before `delta`.
+pub fn hides_time(delta: &Delta, previous_ms: i64, wanted_ms: i64) -> bool {
+    let Some(last) = delta.rows.last().filter(|_| delta.time_ms > wanted_ms) else { return false };
+    // In older files, a backlog is recognizable only as the first delta of a stream, or by its pages.
+    let is_backlog = delta.side_whole || last.main > delta.revision;
+    let earliest_ms = delta.earliest_ms.unwrap_or(if is_backlog { 0 } else { delta.time_ms });
+    wanted_ms.saturating_sub(earliest_ms.max(previous_ms)) >= TIME_RESOLUTION_MS
+}
+
 /// Whether what a segment says of itself holds.
 fn check(segment: &Segment) -> Result<(), String> {
     let mut revision = segment.after;
@@ -110,7 +123,7 @@ fn check(segment: &Segment) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::{Delta, Row};
+    use crate::backup::Row;
 
     fn segment() -> Segment {
         let row = |main, sub| Row { main, sub, deletion: false, kv: vec![7; 20].into() };

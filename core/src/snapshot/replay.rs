@@ -181,6 +181,13 @@ impl<'a> ReplayWriter<'a> {
         while let Some(delta) = deltas.next() {
             let beyond = match self.until {
                 ReplayTarget::Newest => false,
+                ReplayTarget::Time(wanted) if segment::hides_time(&delta, self.reached.time_ms, wanted) => {
+                    return Err(SnapshotError::Refused(format!(
+                        "{} does not record when the revisions after {} were written: use --to-revision",
+                        path.display(),
+                        self.reached.revision
+                    )));
+                }
                 ReplayTarget::Time(wanted) => delta.time_ms > wanted,
                 ReplayTarget::Revision(wanted) => delta.revision > wanted,
             };

@@ -248,6 +248,7 @@ fn is_kept(key: &[u8]) -> bool {
         sys::CLUSTER_VERSION,
         sys::RECOVERY,
         sys::DOWNGRADE,
+        sys::TIME_MARK,
         // Its entries are of another log.
         sys::FENCE,
     ];

@@ -19,6 +19,7 @@ mod shared;
 mod state_machine;
 #[cfg(test)]
 mod stress_tests;
+pub mod time_marks;
 mod txn;
 
 pub use brief::brief;

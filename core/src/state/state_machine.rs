@@ -12,7 +12,7 @@ use super::members::Members;
 use super::outcome::{AlarmEntry, ApplyError, ApplyFailure, ApplyResponse, ApplyResult, op_name};
 use super::response_budget::ResponseBudget;
 use super::shared::Shared;
-use super::{feature_level, txn};
+use super::{feature_level, time_marks, txn};
 use crate::auth::{AuthTable, Identity};
 use crate::engine::EngineError;
 use crate::engine::schema::sys;
@@ -223,6 +223,7 @@ impl StateMachine {
         assert!(index > self.position.index, "entry {index} applied after {}", self.position.index);
         let mut applied = Applied::default();
         feature_level::take(&self.store, &self.shared, index, batch.version)?;
+        time_marks::record(&self.store, self.position.time_ms, batch.time_ms)?;
         self.position.time_ms = self.position.time_ms.max(batch.time_ms);
         // Before the first change shows, so that nothing shows which is newer than the clock.
         self.shared.time_ms.store(self.position.time_ms, Ordering::Release);

@@ -15,12 +15,14 @@ use tonic::{Request, Response, Status};
 
 use super::{
     ApiContext, Method,
+    backup_times::{GrantedLeases, split},
     context::{CountingSender, LearnerPolicy},
     stream::GeneratorStream,
 };
+use crate::state::time_marks;
 use crate::types::Revision;
 
-/// How often a member looks for something new, and so how finely a restore to a time can choose.
+/// How often a member looks for something new.
 const PACE: Duration = Duration::from_millis(250);
 /// The longest silence.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -97,23 +99,41 @@ async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingS
         let (applied, upto) = (ctx.context.shared.applied_index(), ctx.context.store.revision());
         // Read after the revision, so that it is not older than that.
         let time_ms = ctx.context.shared.time_ms();
-        let mut message = pb::Delta { revision: upto, time_ms, cluster, ..pb::Delta::default() };
+        let copied = copier.clone();
+        let ((whole, side), mark, later) = ctx
+            .read(false, move |store| {
+                Ok((store.side_news(&copied)?, store.compact_revision(), time_marks::read(store, upto + 1, upto + 1)?))
+            })
+            .await?;
+        // The clock may have advanced past the next revisions meanwhile.
+        let time_ms = later.first().map_or(time_ms, |later| later.until_ms.min(time_ms));
+        let side: Vec<_> = side.into_iter().map(side_row).collect();
+        let mut leases = GrantedLeases::of(&side);
+        let mut message = pb::Delta { revision: upto, time_ms, compacted, cluster, ..pb::Delta::default() };
         while next.main <= upto {
             let page = ctx.read(false, move |store| store.history(next, upto, PAGE)).await?.ok_or_else(|| gap(next.main))?;
             let Some(last) = page.rows.last().map(|row| row.revision) else { break };
+            let marks = ctx.read(false, move |store| Ok(time_marks::read(store, next.main - 1, last.main)?)).await?;
             next = Revision::new(last.main, last.sub + 1);
-            message.rows = page.rows.into_iter().map(row).collect();
+            // A revision that ends with the page must not wait for a later delta, which has a later time.
+            let following = match page.more {
+                true => ctx.read(false, move |store| store.history(next, upto, 1)).await?.ok_or_else(|| gap(next.main))?.rows,
+                false => Vec::new(),
+            };
+            let end = pb::Delta { revision: following.first().map_or(upto, |row| row.revision.main - 1), ..message.clone() };
+            let mut deltas = split(page.rows.into_iter().map(row), &marks, &end);
+            if let Some(newest) = deltas.pop_if(|delta| (delta.revision, delta.time_ms) == (upto, time_ms)) {
+                message = newest;
+            }
+            for delta in deltas {
+                out.send(pb::Delta { side: leases.take_until(delta.time_ms), ..delta }).await;
+            }
             if !page.more {
                 break;
             }
-            let rows = std::mem::take(&mut message.rows);
-            out.send(pb::Delta { revision: last.main - 1, time_ms, compacted, rows, cluster, ..pb::Delta::default() }).await;
         }
         next = next.max(Revision::new(upto + 1, 0));
-        let copied = copier.clone();
-        let ((whole, side), mark) = ctx.read(false, move |store| Ok((store.side_news(&copied)?, store.compact_revision()))).await?;
-        message.side = side.into_iter().map(side_row).collect();
-        message.side_whole = whole;
+        (message.side, message.side_whole) = (side, whole);
         // A mark may be newer than the revision that was read first; the next message tells of it.
         let new_mark = mark <= upto && mark != compacted;
         if new_mark {

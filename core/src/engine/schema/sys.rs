@@ -11,6 +11,8 @@ pub const SWEPT: u8 = 0x04;
 pub const LIVE: u8 = 0x05;
 /// How many keys are alive in each interval.
 pub const INTERVAL_COUNTS: u8 = 0x06;
+/// When revisions were written; see `state::time_marks`.
+pub const TIME_MARK: u8 = 0x07;
 pub const LEASE: u8 = 0x10;
 pub const LEASE_KEY: u8 = 0x11;
 /// Until when no lease ends by itself, by the entry clock.
@@ -61,6 +63,10 @@ pub fn single(tag: u8) -> Bytes {
 /// The key interval of a tag: `[tag, tag + 1)`.
 pub fn tag_range(tag: u8) -> (Bytes, Bytes) {
     (single(tag), single(tag + 1))
+}
+
+pub fn time_mark(revision: i64) -> Bytes {
+    tagged(TIME_MARK, &[&revision.to_be_bytes()])
 }
 
 pub fn lease(id: LeaseId) -> Bytes {
