@@ -228,6 +228,37 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              windows:
+                description: 'For a scheduled backup: the newest eight restorable periods in its directory when it finished.'
+                items:
+                  description: A period in which every time can be restored.
+                  properties:
+                    clusterID:
+                      description: The cluster's ID during the period.
+                      type: string
+                    firstRevision:
+                      description: Revision at `from`.
+                      format: int64
+                      type: integer
+                    from:
+                      description: First restorable time (RFC 3339).
+                      type: string
+                    lastRevision:
+                      description: Revision at `until`.
+                      format: int64
+                      type: integer
+                    until:
+                      description: Last restorable time (RFC 3339).
+                      type: string
+                  required:
+                  - clusterID
+                  - firstRevision
+                  - from
+                  - lastRevision
+                  - until
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

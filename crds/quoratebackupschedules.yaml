@@ -40,6 +40,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.lastSuccessAt
+      name: Succeeded
+      type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -75,7 +78,7 @@ spec:
                   keepFor:
                     description: |-
                       How long point-in-time restores remain possible, such as 7d. Older states can be restored
-                      only from full backups. Default: back to the oldest full backup.
+                      only from full backups. Default: back to the oldest scheduled full backup.
                     maxLength: 16
                     nullable: true
                     type: string
@@ -100,7 +103,7 @@ spec:
                   keepFor:
                     description: |-
                       How long point-in-time restores remain possible, such as 7d. Older states can be restored
-                      only from full backups. Default: back to the oldest full backup.
+                      only from full backups. Default: back to the oldest scheduled full backup.
                     maxLength: 16
                     nullable: true
                     type: string
@@ -193,7 +196,7 @@ spec:
                 nullable: true
                 properties:
                   every:
-                    description: 'Verify every n-th backup as soon as it is complete. Default: 1, unless there is a schedule.'
+                    description: 'Verify every n-th backup as soon as it is complete. While a verification is running, the next one is postponed to a later backup. Default: 1, unless there is a schedule.'
                     format: int32
                     maximum: 10000.0
                     minimum: 1.0
@@ -221,7 +224,7 @@ spec:
             properties:
               conditions:
                 description: |-
-                  Conditions Ready, Stalled and Valid. Depending on the spec, also ContinuousBackup
+                  Conditions Ready, Stalled, Valid and LastBackupSucceeded. Depending on the spec, also ContinuousBackup
                   (deprecated name: Flowing), Verified and Pruned.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
@@ -261,6 +264,10 @@ spec:
                 description: 'Deprecated: use incremental.'
                 nullable: true
                 properties:
+                  clusterID:
+                    description: ID of the cluster that the revisions belong to.
+                    nullable: true
+                    type: string
                   coveredUntil:
                     description: All writes acknowledged before this time are in the backup store.
                     format: date-time
@@ -281,6 +288,10 @@ spec:
                 description: Progress of the incremental backups.
                 nullable: true
                 properties:
+                  clusterID:
+                    description: ID of the cluster that the revisions belong to.
+                    nullable: true
+                    type: string
                   coveredUntil:
                     description: All writes acknowledged before this time are in the backup store.
                     format: date-time
@@ -336,6 +347,37 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              windows:
+                description: The newest eight restorable periods, as of the last full backup. Incremental backups extend the last one.
+                items:
+                  description: A period in which every time can be restored.
+                  properties:
+                    clusterID:
+                      description: The cluster's ID during the period.
+                      type: string
+                    firstRevision:
+                      description: Revision at `from`.
+                      format: int64
+                      type: integer
+                    from:
+                      description: First restorable time (RFC 3339).
+                      type: string
+                    lastRevision:
+                      description: Revision at `until`.
+                      format: int64
+                      type: integer
+                    until:
+                      description: Last restorable time (RFC 3339).
+                      type: string
+                  required:
+                  - clusterID
+                  - firstRevision
+                  - from
+                  - lastRevision
+                  - until
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

@@ -38,15 +38,15 @@ pub struct Restore {
     /// Name of the QuorateCluster
     name: String,
     /// The QuorateBackup to restore
-    #[arg(long, value_name = "NAME", required_unless_present = "store", conflicts_with_all = ["store", "location"])]
+    #[arg(long, value_name = "NAME", required_unless_present_any = ["store", "time"], conflicts_with_all = ["store", "location"])]
     backup: Option<String>,
-    /// The QuorateBackupStore that contains --location
-    #[arg(long, value_name = "NAME", requires = "location")]
+    /// The QuorateBackupStore to read; default with --time: that of the cluster's schedule. Alone, it selects the newest state
+    #[arg(long, value_name = "NAME")]
     store: Option<String>,
     /// A backup object in the store, or a directory that ends in a slash to restore its newest state
     #[arg(long, value_name = "NAME", requires = "store")]
     location: Option<String>,
-    /// Restore the newest state at or before this time, such as 2026-12-01T12:00:00Z
+    /// Restore the state at this time, such as 2026-12-01T12:00:00Z
     #[arg(long, value_name = "RFC3339", conflicts_with = "revision")]
     time: Option<String>,
     /// Restore the state at this revision
@@ -58,7 +58,7 @@ pub struct Restore {
 }
 
 impl Place {
-    fn api<K>(&self) -> Api<K>
+    pub fn api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = k8s_openapi::NamespaceResourceScope>,
         K::DynamicType: Default,
@@ -73,7 +73,9 @@ impl Place {
         K::DynamicType: Default,
     {
         let api: Api<K> = self.api();
-        let made = api.create(&PostParams::default(), &serde_json::from_value(made)?).await?;
+        // The typed object would drop the fraction of a second in a restore's time.
+        let request = kube::core::Request::new(api.resource_url()).create(&PostParams::default(), serde_json::to_vec(&made)?)?;
+        let made: K = self.client.request(request).await?;
         let (kind, name) = (K::kind(&K::DynamicType::default()).to_string(), made.name_any());
         say(format_args!("{kind} {name}"))?;
         let mut told = String::new();
@@ -160,10 +162,14 @@ impl Backup {
 
 impl Restore {
     fn source(&self) -> Value {
-        let mut source = match (&self.backup, &self.store) {
+        let mut source = match (&self.backup, &self.location) {
             (Some(backup), _) => json!({"backupRef": {"name": backup}}),
-            (None, store) => json!({"storeRef": {"name": store}, "location": self.location}),
+            (None, Some(location)) => json!({"location": location}),
+            (None, None) => json!({"clusterName": self.name}),
         };
+        if let Some(store) = &self.store {
+            source["storeRef"] = json!({"name": store});
+        }
         if let Some(time) = &self.time {
             source["time"] = json!(time);
         }

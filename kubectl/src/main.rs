@@ -2,6 +2,7 @@
 //! the operator does the work.
 
 mod act;
+mod catalog;
 mod connection;
 mod logs;
 mod report;
@@ -46,6 +47,8 @@ enum Command {
     },
     /// Take a backup now, and wait for it
     Backup(act::Backup),
+    /// List the backups and restorable periods in a backup store
+    Backups(catalog::Backups),
     /// Replace a cluster's data with a backup, and wait until it is ready
     Restore(act::Restore),
     /// Transfer leadership to another member
@@ -134,6 +137,7 @@ async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.command {
         Command::Status { name, all_namespaces, output } => status::show(&place, name.as_deref(), all_namespaces, output).await,
         Command::Backup(backup) => backup.run(&place).await,
+        Command::Backups(backups) => backups.run(&place).await,
         Command::Restore(restore) => restore.run(&place).await,
         Command::Promote { name, member } => act::promote(&place, &name, &member).await,
         Command::Cutover { name } => act::cutover(&place, &name).await,

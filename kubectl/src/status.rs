@@ -116,6 +116,9 @@ fn describe(cluster: &QuorateCluster, schedules: &[QuorateBackupSchedule]) -> St
             .and_then(|kept| kept.covered_until.clone())
             .map(|until| format!(", every change until {}", until.0));
         writeln!(out, "  backups by {}: last {last}{}", schedule.name_any(), covered.unwrap_or_default()).expect("text takes text");
+        if let Some(window) = known.windows.last() {
+            writeln!(out, "  restorable from {} to {}", window.from, window.until).expect("text takes text");
+        }
         // These repeat ContinuousBackup and Ready.
         let told = known
             .conditions

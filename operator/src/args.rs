@@ -20,6 +20,12 @@ pub enum Command {
     Run(Run),
     /// Print the custom resource definitions as YAML
     Crd,
+    /// List, verify or restore the backups in a store, without Kubernetes
+    Backups {
+        /// The subcommand
+        #[command(subcommand)]
+        command: Box<crate::agent::host::BackupsCommand>,
+    },
     /// Take, restore or verify backups (the operator runs this in backup pods)
     Agent {
         /// Which

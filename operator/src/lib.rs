@@ -33,6 +33,7 @@ pub mod leader_election;
 pub mod member_client;
 pub mod metrics;
 pub mod names;
+mod once;
 #[cfg(test)]
 mod reference_tests;
 pub mod restore;

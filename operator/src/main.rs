@@ -23,6 +23,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Command::Agent { work } => agent(&work),
+        Command::Backups { command } => backups(&command),
         Command::Run(settings) => {
             let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into());
             tracing_subscriber::fmt().json().with_env_filter(filter).init();
@@ -36,6 +37,22 @@ fn main() -> ExitCode {
             }
         }
     }
+}
+
+fn backups(command: &quorate_operator::agent::host::BackupsCommand) -> ExitCode {
+    use std::io::Write;
+    tracing_subscriber::fmt().with_env_filter("warn").with_ansi(false).with_writer(std::io::stderr).init();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let (error, code) = match runtime.map(|runtime| runtime.block_on(quorate_operator::agent::host::run(command))) {
+        Ok(Ok(output)) => match writeln!(std::io::stdout(), "{output}") {
+            Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => (error.to_string(), 1),
+            _ => return ExitCode::SUCCESS,
+        },
+        Ok(Err(error)) => (error.to_string(), if error.refutes() { quorate_operator::agent::REFUTED } else { 1 }),
+        Err(error) => (error.to_string(), 1),
+    };
+    eprintln!("error: {error}");
+    ExitCode::from(code)
 }
 
 /// Where Kubernetes keeps a container's last words.

@@ -88,6 +88,13 @@ pub struct ClusterProbe {
 }
 
 impl ClusterProbe {
+    /// Returns true if the member in `slot` reports that it cannot write.
+    pub fn is_disk_full(&self, slot: Ordinal) -> bool {
+        self.answers
+            .get(&slot)
+            .is_some_and(|status| status.errors.iter().any(|error| error.starts_with(quorate_client::proto::DISK_FULL)))
+    }
+
     /// Settles which store is spoken of.
     fn choose(&mut self, known: Option<u64>) {
         let id = |answer: &pb::StatusResponse| answer.header.as_ref().map(|header| header.cluster_id).filter(|id| *id != 0);
@@ -278,10 +285,16 @@ impl Members {
 
     /// Asks one member to give free space back.
     pub async fn defragment(&self, slot: Ordinal) -> Result<(), Error> {
-        let Some((_, client)) = self.clients.iter().find(|(target, _)| target.slot == slot) else {
+        let Some((target, client)) = self.clients.iter().find(|(target, _)| target.slot == slot) else {
             return Err(Error::Connect(format!("member {slot} has no running pod")));
         };
-        client.timeout(Some(DEFRAGMENT_PATIENCE)).defragment(pb::DefragmentRequest {}).await.map(drop)
+        let result = client.timeout(Some(DEFRAGMENT_PATIENCE)).defragment(pb::DefragmentRequest {}).await;
+        // A large store takes longer than the request. The planner then waits for it.
+        let is_running = |page: String| Space::read(&page).is_defragmenting;
+        match result {
+            Err(_) if page(target.ip, "/metrics", FIGURES_BYTES).await.is_some_and(is_running) => Ok(()),
+            result => result.map(drop),
+        }
     }
 
     /// Lets writes in again: clears every alarm of that kind.

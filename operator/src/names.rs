@@ -127,6 +127,12 @@ names! {
         /// One Secret's `ca.crt` lacks the CA that signed another Secret's certificate.
         /// Remedy: Add the CA to `ca.crt` in the Secret that the message specifies.
         AuthorityUnknown,
+        /// The schedule's last full backup failed.
+        /// Remedy: Fix the cause in the message. The schedule tries again at its next time.
+        BackupFailed,
+        /// The schedule's last full backup succeeded.
+        /// Remedy: None.
+        BackupSucceeded,
         /// Incremental backups lag by more than three intervals and more than 60 s.
         /// Remedy: Check the agent's log, the cluster's health and the backup store.
         Behind,
@@ -140,6 +146,9 @@ names! {
         /// cert-manager has not issued a certificate yet.
         /// Remedy: If this persists, check the Certificate, and that the issuer provides `ca.crt`.
         CertificatesPending,
+        /// The backups hold the requested state.
+        /// Remedy: None.
+        Covered,
         /// While the cluster forms, a member rejects the data on its volume.
         /// Remedy: Keep the volume. Read the pod's log, and see [Exit
         /// codes](../troubleshooting.md#exit-codes).
@@ -159,7 +168,10 @@ names! {
         /// The cluster does not use TLS.
         /// Remedy: None.
         Disabled,
-        /// A certificate from you or cert-manager, or its CA, has expired.
+        /// A member cannot write because its disk is full.
+        /// Remedy: Raise `spec.storage.size`.
+        DiskFull,
+        /// A certificate or its CA has expired.
         /// Remedy: Renew the certificate or CA that the message specifies.
         Expired,
         /// A certificate from you or cert-manager, or its CA, expires soon.
@@ -236,6 +248,9 @@ names! {
         /// The QuorateCluster of a user or role does not exist.
         /// Remedy: Create the cluster, or recreate the object with the correct `clusterRef`.
         NoCluster,
+        /// The incremental backups have no full backup to start from, so they cannot be restored yet.
+        /// Remedy: Wait for the full backup that the operator takes. If this persists, read `LastBackupSucceeded`.
+        NoFullBackup,
         /// The Secret in `spec.passwordSecretRef` is missing or has no password.
         /// Remedy: Add the key `password`, or remove the reference.
         NoPassword,
@@ -247,7 +262,7 @@ names! {
         /// Remedy: Create the QuorateRole, or remove the role from the list.
         NoRole,
         /// A quorum recovery cannot reach any member that has data.
-        /// Remedy: Bring a member back, or delete the task and create one with
+        /// Remedy: Bring a member back, or create a task with
         /// `spec.recoverQuorum.slot`.
         NoSurvivor,
         /// The backup's verification could not run. The backup itself may be valid.
@@ -290,6 +305,12 @@ names! {
         /// A quorum serves reads and writes.
         /// Remedy: None.
         QuorumServes,
+        /// The quota is larger than a volume, so it cannot prevent a full disk.
+        /// Remedy: Raise `spec.storage.size`, or lower `spec.config.quotaBackendBytes`.
+        QuotaExceedsVolume,
+        /// The quota is no larger than any volume.
+        /// Remedy: None.
+        QuotaWithinVolume,
         /// On a schedule: the cron expressions are valid. On a restore: the backup passed the
         /// preflight check.
         /// Remedy: None.
@@ -346,6 +367,9 @@ names! {
         /// No operation is running, or the cluster is paused.
         /// Remedy: None.
         Settled,
+        /// The restored state may be older than the requested one.
+        /// Remedy: Read the message, and check the data before you delete the old volumes.
+        Shortfall,
         /// The cluster has a quorum, but tolerates fewer failures because some voters are
         /// unhealthy.
         /// Remedy: Check the pods and nodes of the listed members.
@@ -419,8 +443,8 @@ names! {
         /// The members are starting after hibernation.
         /// Remedy: Wait.
         Waking,
-        /// A quorum recovery would lose writes that an unreachable member has applied.
-        /// Remedy: Bring that member back. To accept the loss, delete the task and create one with
+        /// A quorum recovery would lose writes that an unreachable member or the backups hold.
+        /// Remedy: Bring that member back, or restore the backups. To accept the loss, create a task with
         /// `spec.recoverQuorum.slot`.
         WritesWouldBeLost,
     }

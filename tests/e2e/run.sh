@@ -35,6 +35,7 @@ mkdir -p "$work/keys"
 . "$here/steps.sh"
 . "$here/disaster_recovery.sh"
 . "$here/plugin.sh"
+. "$here/recovery.sh"
 . "$here/certificates.sh"
 . "$here/import.sh"
 . "$here/users.sh"
@@ -177,6 +178,8 @@ else
   step "a schedule of volume snapshots, and back to one in place" 5 back_to_a_volume_snapshot
   step "recover a lost quorum from one member" 5 quorum_recovered
   step "restore in place, and give a restore up" 5 restored_in_place
+  step "one manifest installs, adopts and restores" 5 one_manifest_recovers
+  step "a recovery defers to newer backups" 5 recovery_defers_to_newer_backups
   step "kill the operator while it recovers a quorum" 5 killed_while_recovering
   step "kill the operator while it restores in place" 5 killed_while_restoring
   step "a full store, maintenance windows, a larger volume" 5 full_store_healed
@@ -209,6 +212,7 @@ else
   if [ -z "${E2E_ONLY:-}" ]; then
     check "recover a lost quorum from one member" quorum_recovered
     check "restore in place, and give a restore up" restored_in_place
+    check "one manifest installs, adopts and restores" one_manifest_recovers
   fi
   operator_log > "$work/operator-last.log" 2>/dev/null
   check "helm uninstalls the cluster" helm uninstall "$CLUSTER" -n demo --wait --timeout 90s

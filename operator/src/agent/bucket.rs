@@ -20,7 +20,7 @@ use crate::crd::backup::{Addressing, Checksum};
 /// Where backups are, as the pod's flags say. Credentials come from the environment.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct StoreFlags {
-    /// Directory at which the store's volume is mounted
+    /// Local directory that holds the store
     #[arg(long, value_name = "DIR")]
     pub folder: Option<PathBuf>,
     /// Name of the S3 bucket
@@ -56,8 +56,8 @@ pub struct StoreFlags {
     /// URL of a service compatible with Azure Blob Storage
     #[arg(long, value_name = "URL")]
     pub azure_endpoint: Option<String>,
-    /// Directory with encryption keys: the file `key` encrypts, all of them decrypt
-    #[arg(long, value_name = "DIR")]
+    /// An encryption key file, or a directory of them: its file `key` encrypts, all of them decrypt
+    #[arg(long, value_name = "PATH")]
     pub keys: Option<PathBuf>,
 }
 
@@ -195,6 +195,7 @@ fn service(flags: &StoreFlags, asked: Asked) -> Result<Arc<dyn Service>, Error> 
 /// When they name none, or what they say is no store.
 pub fn open(flags: &StoreFlags) -> Result<Place, Error> {
     match &flags.folder {
+        Some(folder) if !folder.is_dir() => Err(Error::Refused(format!("--folder {} is not a directory", folder.display()))),
         // Members forget what is told to be stored: it must survive the end of this machine.
         Some(folder) => Ok(Place::Folder(Arc::new(LocalFileSystem::new_with_prefix(folder)?.with_fsync(true)))),
         None => Ok(Place::Service { small: service(flags, Asked::Small)?, large: service(flags, Asked::Large)? }),

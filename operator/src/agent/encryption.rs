@@ -33,7 +33,7 @@ pub const CURRENT: &str = "key";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The object is sealed and there is no key.
-    #[error("the object is encrypted with key {0}, but the backup store has no key (spec.encryption)")]
+    #[error("the object is encrypted with key {0}, but the backup store has no key (spec.encryption, or --keys)")]
     NoKey(String),
     /// The object is sealed with another key.
     #[error("the object is encrypted with key {wanted}; the backup store has only {known}")]
@@ -71,7 +71,7 @@ fn parse(text: &[u8]) -> Option<[u8; 32]> {
     if let Ok(bytes) = text.try_into() {
         return Some(bytes);
     }
-    let text = std::str::from_utf8(text).ok()?.trim();
+    let text = std::str::from_utf8(text).ok()?.trim_start_matches('\u{feff}').trim();
     if text.len() != 64 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
     }
@@ -95,6 +95,14 @@ impl Keys {
     pub fn read(folder: &Path) -> Result<Self, Error> {
         let bad = |name: &str, why: &dyn std::fmt::Display| Error::BadKey(name.to_string(), why.to_string());
         let shown = folder.display().to_string();
+        let key = |path: &Path, name: &str| {
+            let text = std::fs::read(path).map_err(|e| bad(name, &e))?;
+            let bytes = parse(&text).ok_or_else(|| bad(name, &"use 32 bytes, or 64 hexadecimal digits"))?;
+            Ok::<_, Error>(Self::key(bytes))
+        };
+        if !folder.is_dir() {
+            return Ok(Self(vec![key(folder, &shown)?]));
+        }
         let mut names = Vec::new();
         for entry in std::fs::read_dir(folder).map_err(|e| bad(&shown, &e))? {
             let name = entry.map_err(|e| bad(&shown, &e))?.file_name().to_string_lossy().into_owned();
@@ -107,12 +115,7 @@ impl Keys {
         if names.first().map(String::as_str) != Some(CURRENT) {
             return Err(bad(CURRENT, &"the Secret has no such entry"));
         }
-        let key = |name: &String| {
-            let text = std::fs::read(folder.join(name)).map_err(|e| bad(name, &e))?;
-            let bytes = parse(&text).ok_or_else(|| bad(name, &"use 32 bytes, or 64 hexadecimal digits"))?;
-            Ok(Self::key(bytes))
-        };
-        Ok(Self(names.iter().map(key).collect::<Result<_, Error>>()?))
+        Ok(Self(names.iter().map(|name| key(&folder.join(name), name)).collect::<Result<_, Error>>()?))
     }
 
     fn key(bytes: [u8; 32]) -> Key {

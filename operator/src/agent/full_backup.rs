@@ -16,10 +16,11 @@ use quorate_client::proto::state::SnapshotHeader;
 use quorate_client::{Client, EtcdError};
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{self, Manifest};
+use super::catalog::{self, Catalog, History, Manifest, SegmentGraph};
 use super::compression::Compressor;
 use super::store::Store;
-use super::{DigestTrailer, Error, client, io, told_to_stop, unless_stopped};
+use super::{DigestTrailer, Error, client, io, now_ms, told_to_stop, unless_stopped};
+use crate::crd::restore_plan::RestoreWindow;
 
 /// How often a backup is begun when compactions come in between.
 const TRIES: usize = 5;
@@ -31,6 +32,8 @@ const LONGEST_HEADER: usize = 4096;
 
 /// How many older backups are deleted at once.
 const TOLD: usize = 16;
+/// Limits the windows in a backup's result, which must fit into a termination message.
+const MAX_WINDOWS: usize = 8;
 /// The longest that a member may take to hash its history, or to begin a snapshot: it reads everything once.
 pub(super) const READ_ALL: Duration = Duration::from_secs(1800);
 
@@ -46,6 +49,9 @@ pub struct BackupResult {
     /// Why something that was superseded could not be deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left: Option<String>,
+    /// The newest restorable periods in the directory, after pruning.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub windows: Vec<RestoreWindow>,
 }
 
 /// Takes a backup from the first of `endpoints`. If a member fails, the backup starts again from the next one.
@@ -58,6 +64,7 @@ pub async fn backup(
     endpoints: &[String],
     tls: Option<&Path>,
     schedule: Option<String>,
+    safety: bool,
 ) -> Result<Manifest, Error> {
     match store.manifest(object).await {
         Ok(Some(manifest)) => {
@@ -76,7 +83,7 @@ pub async fn backup(
     for member in members {
         match copy_and_hash(&client(member, tls)?, store, object, &mut stop).await {
             Ok(manifest) => {
-                let manifest = Manifest { schedule, key: store.key_id(), ..manifest };
+                let manifest = Manifest { schedule, safety, key: store.key_id(), ..manifest };
                 store.put_manifest(object, &manifest).await?;
                 return Ok(manifest);
             }
@@ -111,6 +118,7 @@ async fn copy(
     object: &str,
     mut stop: impl Future<Output = Result<(), Error>> + Unpin,
 ) -> Result<Option<Manifest>, Error> {
+    let covered_ms = now_ms();
     let opened = async {
         // A quorum's word first: what was acknowledged before this moment has been applied by the member that is asked next.
         client.range(pb::RangeRequest { key: vec![0].into(), limit: 1, ..Default::default() }).await?;
@@ -155,6 +163,7 @@ async fn copy(
     Ok(Some(Manifest {
         revision: seen.revision,
         time_ms: seen.time_ms,
+        covered_ms,
         cluster_id: format!("{:016x}", seen.cluster),
         version: status.version,
         size,
@@ -163,6 +172,7 @@ async fn copy(
         compacted: seen.compacted,
         keys: seen.keys,
         schedule: None,
+        safety: false,
         key: None,
     }))
 }
@@ -234,6 +244,8 @@ pub struct Tidied {
     pub deleted: Vec<String>,
     /// Why something is not.
     pub left: Option<String>,
+    /// The newest restorable periods that remain.
+    pub windows: Vec<RestoreWindow>,
 }
 
 impl Tidied {
@@ -243,9 +255,16 @@ impl Tidied {
     }
 }
 
-/// Deletes the full backups that were superseded and, for a schedule that keeps deltas, those that lead from none any more. The new
-/// backup is safe, so what cannot be deleted, because it is locked, is told and left for the next one. `since_ms` is the earliest time that must stay restorable.
-pub async fn tidy(store: &Store, object: &str, delete: &[String], schedule: Option<&str>, since_ms: Option<i64>) -> Tidied {
+/// Deletes the superseded full backups, and the expired incremental files if `prunes` is set. Objects that cannot be
+/// deleted are reported and left for the next backup. `since_ms` is the earliest time that must stay restorable.
+pub async fn tidy(
+    store: &Store,
+    object: &str,
+    delete: &[String],
+    schedule: Option<&str>,
+    prunes: bool,
+    since_ms: Option<i64>,
+) -> Tidied {
     let mut tidied = Tidied::default();
     for old in delete.iter().take(TOLD) {
         // The manifest first: an object without one is not looked at, one with a manifest is relied upon.
@@ -259,15 +278,35 @@ pub async fn tidy(store: &Store, object: &str, delete: &[String], schedule: Opti
         }
     }
     let Some(schedule) = schedule else { return tidied };
-    let superfluous = match store.list(catalog::folder(object)).await {
-        Ok((fulls, segments)) => catalog::superfluous(&catalog::bases_since(&fulls, since_ms), &segments, schedule),
+    let mut catalog = match store.catalog(catalog::folder(object)).await {
+        Ok(catalog) => catalog,
         Err(error) => {
-            tidied.leave("deltas", &error);
+            if prunes {
+                tidied.leave("deltas", &error);
+            }
             return tidied;
         }
     };
-    for (name, error) in store.delete_all(&superfluous).await {
-        tidied.leave(&name, &error);
+    catalog.histories.retain(|history| history.directory == catalog::folder(object));
+    if prunes {
+        delete_expired(store, &mut catalog, schedule, since_ms, &mut tidied).await;
     }
+    tidied.windows = catalog.histories.iter().flat_map(History::windows).collect();
+    tidied.windows.drain(..tidied.windows.len().saturating_sub(MAX_WINDOWS));
     tidied
+}
+
+/// Deletes the expired incremental files from the store and from `catalog`.
+async fn delete_expired(store: &Store, catalog: &mut Catalog, schedule: &str, since_ms: Option<i64>, tidied: &mut Tidied) {
+    for (count, history) in catalog.expired_files(schedule, since_ms).into_iter().zip(&mut catalog.histories) {
+        let mut files = std::mem::take(&mut history.graph).into_files();
+        let directory = catalog::segment_directory(&history.directory, &history.cluster_id);
+        let coverage = (count > 0 && count == files.len()).then(|| catalog::coverage_name(&history.directory, &history.cluster_id));
+        if let Some((name, error)) =
+            store.delete_all(files.drain(..count).map(|file| format!("{directory}{file}")).chain(coverage)).await
+        {
+            tidied.leave(&name, &error);
+        }
+        history.graph = SegmentGraph::new(files);
+    }
 }

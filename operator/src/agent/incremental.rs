@@ -8,10 +8,12 @@
 //! member is gone, and while it is being written nothing more is read, so memory is bounded by one file; a file ends between two
 //! revisions; none follows a file that cannot be read, or that tells of another history than the member does.
 
+mod inventory;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use prost::Message;
@@ -21,11 +23,13 @@ use quorate_client::proto::mvccpb::KeyValue;
 use quorate_client::proto::segment;
 use quorate_client::{Client, Code, EtcdError, Streaming};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
+use self::inventory::{Inventory, Tip};
 use super::bucket::StoreFlags;
+use super::catalog::{Coverage, RESTART, Segment};
 use super::store::Store;
-use super::{Error, Report, catalog, client, io, page};
+use super::{Error, Report, catalog, client, io, now_ms, page};
 
 /// Bytes of keys and values after which a file is written before its time.
 const LARGE: usize = 8 << 20;
@@ -35,8 +39,11 @@ const SILENCE: Duration = Duration::from_secs(15);
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(15));
 /// How often a member hears that the agent is there, though nothing new was stored.
 const GREETING: Duration = Duration::from_secs(60);
-/// How often the files in the store are looked at: somebody may have deleted some.
-const INVENTORY: Duration = Duration::from_secs(3600);
+/// The interval between two coverage records, and how long writing one may delay the uploads.
+const COVERAGE_INTERVAL: Duration = Duration::from_secs(30);
+const COVERAGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The memory of a pending delta, besides its keys and values.
+const DELTA_BYTES: usize = 512;
 /// The longest that opening a stream may take.
 const OPENING: Duration = Duration::from_secs(15);
 /// What the first file of a run names as the hash of the one before, when it must not be read as going on from any that there is.
@@ -100,7 +107,8 @@ pub async fn keep(store: &Store, settings: &Settings, page: &ChangePage, stop: w
         .iter()
         .map(|endpoint| client(std::slice::from_ref(endpoint), settings.tls.as_deref()))
         .collect::<Result<Vec<_>, _>>()?;
-    let mut keeper = IncrementalWriter {
+    let ((tips, tip_receiver), (inventory_sender, inventories)) = (watch::channel(None), mpsc::channel(1));
+    let keeper = IncrementalWriter {
         store,
         folder: &settings.object_folder,
         holder: settings.holder.clone(),
@@ -109,11 +117,22 @@ pub async fn keep(store: &Store, settings: &Settings, page: &ChangePage, stop: w
         stop,
         last: None,
         distrusts: false,
+        tips,
+        inventories,
+        recorded: None,
     };
+    tokio::select! {
+        result = follow_in_turn(keeper, &members) => result,
+        never = inventory::run(store, &settings.object_folder, tip_receiver, inventory_sender) => match never {},
+    }
+}
+
+async fn follow_in_turn(mut keeper: IncrementalWriter<'_>, members: &[Client]) -> Result<(), Error> {
     let mut pause = BACKOFF.0;
     for member in members.iter().cycle() {
         let began = Instant::now();
         let outcome = keeper.follow(member).await;
+        keeper.record_coverage().await;
         if keeper.stopping() {
             return Ok(());
         }
@@ -169,6 +188,10 @@ struct IncrementalWriter<'a> {
     last: Option<LastSegment>,
     /// The files in the store are not gone on from: a new run begins, and follows none of them.
     distrusts: bool,
+    tips: watch::Sender<Option<Tip>>,
+    inventories: mpsc::Receiver<Inventory>,
+    /// The last coverage record that was written.
+    recorded: Option<Coverage>,
 }
 
 /// Deltas that are not in the store yet.
@@ -200,7 +223,7 @@ impl Pending {
             return;
         }
         self.row = delta.rows.last().map_or(self.row, |row| row.main);
-        self.bytes += delta.rows.iter().map(|row| row.kv.len() + 16).sum::<usize>();
+        self.bytes += DELTA_BYTES + delta.rows.iter().map(|row| row.kv.len() + 16).sum::<usize>();
         self.bytes += delta.side.iter().map(|row| row.key.len() + row.value.len()).sum::<usize>();
         self.since.get_or_insert_with(Instant::now);
         self.deltas.push(delta);
@@ -239,7 +262,7 @@ impl IncrementalWriter<'_> {
         });
         self.last = Some(last);
         let mut pending = Pending::default();
-        let (mut greeted, mut looked) = (Instant::now(), Instant::now());
+        let (mut greeted, mut recorded) = (Instant::now(), Instant::now());
         let mut stop = self.stop.clone();
         loop {
             let stored = self.last.as_ref().map_or(0, |last| last.revision);
@@ -281,7 +304,9 @@ impl IncrementalWriter<'_> {
                     return Err(why);
                 }
             }
-            if pending.due(self.interval, stored).is_some_and(|due| due <= Instant::now()) {
+            // The first file of a chain dates its start, which separates it from an earlier history.
+            let is_first = self.last.as_ref().is_some_and(|last| matches!(Segment::short_hash(&last.hash), 0 | RESTART));
+            if pending.due(self.interval, stored).is_some_and(|due| is_first || due <= Instant::now()) {
                 self.write(Some(member), &mut pending).await?;
                 greeted = Instant::now();
             }
@@ -291,9 +316,12 @@ impl IncrementalWriter<'_> {
                     greeted = Instant::now();
                     self.stored(member).await?;
                 }
-                if looked.elapsed() >= INVENTORY {
-                    looked = Instant::now();
-                    self.look().await?;
+                if recorded.elapsed() >= COVERAGE_INTERVAL {
+                    recorded = Instant::now();
+                    self.record_coverage().await;
+                }
+                if let Ok(inventory) = self.inventories.try_recv() {
+                    self.apply_inventory(&inventory)?;
                 }
             }
         }
@@ -391,14 +419,24 @@ impl IncrementalWriter<'_> {
 
     /// Where the files of a cluster end in the store.
     async fn find(&mut self, cluster: u64) -> Result<Option<LastSegment>, Error> {
-        let name = format!("{cluster:016x}");
-        let Some((since, newest)) = catalog::run(&self.store.segments(self.folder, &name).await?, &name) else { return Ok(None) };
-        let read = self
-            .store
-            .get(&newest.name)
-            .await
-            .and_then(|content| segment::decode(&content).map_err(|error| Error::Refuted(format!("{} {error}", newest.name))));
-        match read {
+        let id = format!("{cluster:016x}");
+        let directory = catalog::segment_directory(self.folder, &id);
+        // The coverage record saves listing the files before it.
+        let record = self.store.small(&catalog::coverage_name(self.folder, &id)).await.ok().flatten();
+        let record = record.and_then(|json| serde_json::from_slice::<Coverage>(&json).ok());
+        let mut found = None;
+        if let Some((since, known)) = record.and_then(|record| Some((record.since, Segment::parse(&record.file)?))) {
+            let graph = self.store.segments(&directory, known.after).await?;
+            found = graph
+                .newest()
+                .filter(|chain| graph.ancestors(chain.last).any(|file| file == known))
+                .map(|chain| (since, chain.last));
+        }
+        if found.is_none() {
+            found = self.store.segments(&directory, 0).await?.newest().map(|chain| (chain.first.after, chain.last));
+        }
+        let Some((since, newest)) = found else { return Ok(None) };
+        match self.store.segment(&format!("{directory}{newest}")).await {
             Ok((file, hash)) => {
                 let row = file.deltas.iter().rev().find_map(|delta| delta.rows.last()).cloned();
                 Ok(Some(LastSegment { cluster, since, revision: newest.revision, hash: hash.to_vec(), newest: row }))
@@ -413,42 +451,46 @@ impl IncrementalWriter<'_> {
         }
     }
 
-    /// Looks whether the files are still there. A hole among them is shown, so that a full backup is made; when the newest is gone, the
-    /// caller goes on from what there is, or begins anew.
-    async fn look(&mut self) -> Result<(), Error> {
-        let Some(last) = self.last.as_mut().filter(|last| !last.hash.is_empty() && last.hash != FOLLOWS_NONE) else {
+    /// Reports a gap or a missing full backup, so that the operator takes one. Fails if the newest file is missing.
+    fn apply_inventory(&mut self, &Inventory { tip, since, no_full_backup_ms }: &Inventory) -> Result<(), Error> {
+        let Some(last) = self.last.as_mut().filter(|last| (last.cluster, last.since) == (tip.cluster, tip.since)) else {
             return Ok(());
         };
-        let name = format!("{:016x}", last.cluster);
-        let files = match self.store.segments(self.folder, &name).await {
-            Ok(files) => files,
-            Err(error) => {
-                tracing::warn!(%error, "cannot list the files in the backup store");
-                return Ok(());
-            }
-        };
-        match catalog::since(&files, &name, &last.hash) {
-            // A run that began where another had ended may be read as going on from it.
-            Some(since) if since <= last.since => {}
-            Some(since) => {
-                tracing::warn!(since, before = last.since, "incremental files are missing from the backup store");
-                last.since = since;
-                self.page.lock().expect("no one panics in there").since = since;
-            }
-            None => {
-                self.last = None;
-                return Err(Error::Refused("the newest incremental file is missing from the backup store".into()));
-            }
+        if since.is_none() && Segment::short_hash(&last.hash) == tip.file.own {
+            self.last = None;
+            return Err(Error::Refused("the newest incremental file is missing from the backup store".into()));
         }
+        let since = last.since.max(since.unwrap_or(tip.file.revision));
+        if since > last.since && no_full_backup_ms.is_some() {
+            tracing::warn!(since, before = last.since, "incremental files are missing from the backup store");
+        }
+        last.since = since;
+        self.tips.send_modify(|tip| *tip = tip.map(|tip| Tip { since, ..tip }));
+        self.tell(|report| (report.since, report.no_full_backup_ms) = (since, no_full_backup_ms));
         Ok(())
+    }
+
+    /// Writes the coverage record if it changed. A failure only leaves an idle period unproven.
+    async fn record_coverage(&mut self) {
+        let is_current = |tip: &Tip| self.last.as_ref().is_some_and(|last| Segment::short_hash(&last.hash) == tip.file.own);
+        let Some(tip) = self.tips.borrow().filter(is_current) else { return };
+        let covered_ms = self.page.lock().expect("no one panics in there").covered_ms;
+        let record = Some(Coverage { file: tip.file.to_string(), since: tip.since, covered_ms });
+        if record == self.recorded {
+            return;
+        }
+        let name = catalog::coverage_name(self.folder, &format!("{:016x}", tip.cluster));
+        match tokio::time::timeout(COVERAGE_TIMEOUT, self.store.put_json(&name, &record)).await {
+            Ok(Ok(())) => self.recorded = record,
+            failure => tracing::warn!(object = name, ?failure, "cannot write the coverage record"),
+        }
     }
 
     /// Writes what waits, however long the store takes to accept it.
     async fn write(&mut self, member: Option<&Client>, pending: &mut Pending) -> Result<(), Error> {
         let Pending { deltas, bytes: _, heard_ms, .. } = std::mem::take(pending);
-        let Some((name, content, last)) = self.last.as_ref().and_then(|last| file(self.folder, last, deltas)) else {
-            return Ok(());
-        };
+        let Some((segment, content, last)) = self.last.as_ref().and_then(|last| file(last, deltas)) else { return Ok(()) };
+        let name = format!("{}{segment}", catalog::segment_directory(self.folder, &format!("{:016x}", last.cluster)));
         let content = super::compression::compress_file(content).map_err(io("zstd"))?;
         let (size, revision) = (content.len() as u64, last.revision);
         let mut pause = BACKOFF.0;
@@ -461,6 +503,7 @@ impl IncrementalWriter<'_> {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(BACKOFF.1);
         }
+        self.tips.send_replace(Some(Tip { cluster: last.cluster, since: last.since, file: segment }));
         self.last = Some(last);
         self.tell(|report| {
             report.revision = revision;
@@ -488,14 +531,19 @@ impl IncrementalWriter<'_> {
 
 /// The file of these deltas: its name, its content, and where the files then end. A file of that name, should there be one, has this
 /// very content. None without deltas.
-fn file(folder: &str, last: &LastSegment, deltas: Vec<bp::Delta>) -> Option<(String, Vec<u8>, LastSegment)> {
+fn file(last: &LastSegment, deltas: Vec<bp::Delta>) -> Option<(Segment, Vec<u8>, LastSegment)> {
     let (revision, time_ms) = deltas.last().map(|newest| (newest.revision, newest.time_ms))?;
     let newest = deltas.iter().rev().find_map(|delta| delta.rows.last()).cloned().or_else(|| last.newest.clone());
     let previous = last.hash.clone().into();
     let file = bp::Segment { cluster: last.cluster, after: last.revision, revision, time_ms, previous, deltas };
     let (content, hash) = segment::encode(&file);
-    let cluster = format!("{:016x}", last.cluster);
-    let name = catalog::segment_name(folder, &cluster, (last.revision, revision, time_ms), &last.hash, &hash);
+    let name = Segment {
+        after: last.revision,
+        revision,
+        time_ms,
+        previous: Segment::short_hash(&last.hash),
+        own: Segment::short_hash(&hash),
+    };
     Some((name, content, LastSegment { revision, hash: hash.to_vec(), newest, ..last.clone() }))
 }
 
@@ -513,10 +561,6 @@ async fn sleep_until(due: Option<Instant>) {
         Some(due) => tokio::time::sleep_until(due.into()).await,
         None => std::future::pending().await,
     }
-}
-
-fn now_ms() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
 #[cfg(test)]

@@ -9,17 +9,20 @@
 //! work.
 //!
 //! Invariants: an object is in the store whole or not at all; its digest was checked while it was written; a volume that holds a
-//! member is not touched; only objects whose names were handed in, or that [`catalog`] knows as superfluous, are deleted.
+//! member is not touched; only objects whose names were handed in, or that [`catalog`] reports as expired, are deleted.
 
 pub mod bucket;
 pub mod catalog;
 mod compression;
 pub mod encryption;
 pub mod full_backup;
+pub mod host;
 pub mod import;
 pub mod incremental;
+mod listing;
 pub mod page;
 pub mod patience;
+mod plan;
 pub mod restore;
 #[cfg(test)]
 mod standin;
@@ -38,8 +41,10 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::crd::restore_plan::RestorePlan;
 pub use bucket::StoreFlags;
 pub use catalog::Manifest;
+use catalog::RestoreTarget;
 pub use full_backup::BackupResult;
 use full_backup::Tidied;
 pub use restore::{REVISION_BUMP, Restored};
@@ -71,7 +76,10 @@ pub enum AgentCommand {
         /// Name of the schedule that the backup belongs to
         #[arg(long, value_name = "NAME")]
         schedule: Option<String>,
-        /// Also delete incremental backups without a full backup to start from
+        /// Mark the backup as taken before a restore
+        #[arg(long, env = SAFETY_BACKUP)]
+        safety: bool,
+        /// Also delete the expired incremental backups
         #[arg(long = "prune-incremental", alias = "prune-deltas", requires = "schedule")]
         prune_deltas: bool,
         /// Keep only the incremental backups that are needed to restore any time of this period
@@ -89,6 +97,9 @@ pub enum AgentCommand {
         /// What is restored
         #[command(flatten)]
         source: Source,
+        /// The plan that `preflight` printed for the same source; default: resolve the source now
+        #[arg(long, env = RESTORE_PLAN, value_name = "JSON", value_parser = parse_plan)]
+        plan: Option<Box<RestorePlan>>,
         /// The member that is made
         #[command(flatten)]
         member: NewMember,
@@ -102,6 +113,18 @@ pub enum AgentCommand {
         /// What would be restored
         #[command(flatten)]
         source: Source,
+        /// Succeed without a plan if the directory holds no object
+        #[arg(long)]
+        allow_empty: bool,
+    },
+    /// Print the catalog of a directory as JSON
+    Catalog {
+        /// The store
+        #[command(flatten)]
+        store: StoreFlags,
+        /// The directory, ending in a slash
+        #[arg(long, value_name = "NAME")]
+        object: String,
     },
     /// Verify a backup by restoring it to a temporary server
     Verify {
@@ -182,7 +205,7 @@ impl NewMember {
 }
 
 /// What is restored.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct Source {
     /// Name of the full backup, or a directory that ends in a slash to select its newest backup
     #[arg(long, value_name = "NAME")]
@@ -190,9 +213,34 @@ pub struct Source {
     /// Restore the state at this revision
     #[arg(long, conflicts_with = "time", value_name = "N")]
     pub revision: Option<i64>,
-    /// Restore the newest state at or before this time
+    /// Restore the state at this time
     #[arg(long, value_name = "RFC3339")]
     pub time: Option<jiff::Timestamp>,
+    /// Limits the choice to one history
+    #[arg(skip)]
+    pub cluster_id: Option<String>,
+}
+
+impl Source {
+    /// Returns the requested state, or `None` if it is the named backup itself.
+    fn target(&self) -> Option<RestoreTarget> {
+        let newest = (catalog::folder(&self.object) == self.object).then_some(RestoreTarget::Newest);
+        self.revision.map(RestoreTarget::Revision).or(self.time.map(|time| RestoreTarget::Time(time.as_millisecond()))).or(newest)
+    }
+}
+
+/// The operator sets `--plan` through this variable, because an older agent would reject the flag.
+pub const RESTORE_PLAN: &str = "QUORATE_RESTORE_PLAN";
+
+/// Sets `--safety`, for the same reason.
+pub const SAFETY_BACKUP: &str = "QUORATE_SAFETY_BACKUP";
+
+fn parse_plan(json: &str) -> serde_json::Result<Box<RestorePlan>> {
+    serde_json::from_str(json)
+}
+
+fn now_ms() -> i64 {
+    jiff::Timestamp::now().as_millisecond()
 }
 
 /// Why the work failed.
@@ -335,24 +383,31 @@ async fn carry_out(work: &AgentCommand) -> Result<String, Error> {
             fallback_endpoints,
             tls,
             schedule,
+            safety,
             prune_deltas,
             keep_incremental_seconds,
             delete,
         } => {
             let store = store::Store::open(store)?;
             let endpoints = [std::slice::from_ref(endpoint), fallback_endpoints].concat();
-            let manifest = full_backup::backup(&store, object, &endpoints, tls.as_deref(), schedule.clone()).await?;
+            let manifest = full_backup::backup(&store, object, &endpoints, tls.as_deref(), schedule.clone(), *safety).await?;
             let since_ms = keep_incremental_seconds.map(|seconds| crate::now().0.as_millisecond() - i64::from(seconds) * 1000);
-            let tidy = full_backup::tidy(&store, object, delete, schedule.as_deref().filter(|_| *prune_deltas), since_ms);
+            let tidy = full_backup::tidy(&store, object, delete, schedule.as_deref(), *prune_deltas, since_ms);
             // The backup is safe; what is left is for the next one to delete.
-            let Tidied { deleted, left } = tokio::select! { tidied = tidy => tidied, _ = told_to_stop() => Tidied::default() };
-            Ok(words_of_taken(BackupResult { manifest, deleted, left }))
+            let Tidied { deleted, left, windows } =
+                tokio::select! { tidied = tidy => tidied, _ = told_to_stop() => Tidied::default() };
+            Ok(words_of_taken(BackupResult { manifest, deleted, left, windows }))
         }
-        AgentCommand::Restore { store, source, member } => {
+        AgentCommand::Restore { store, source, plan, member } => {
             let store = store::Store::open(store)?;
-            Ok(words(&restore::restore(&store, source, &member.member(), member.bump_revision).await?))
+            Ok(words(&restore::restore(&store, source, plan.as_deref(), &member.member(), member.bump_revision).await?))
         }
-        AgentCommand::Preflight { store, source } => Ok(words(&restore::look(&store::Store::open(store)?, source).await?)),
+        AgentCommand::Preflight { store, source, allow_empty } => {
+            Ok(words(&restore::look(&store::Store::open(store)?, source, *allow_empty).await?))
+        }
+        AgentCommand::Catalog { store, object } => {
+            Ok(words(&catalog::Summary::from(store::Store::open(store)?.catalog(object).await?)))
+        }
         AgentCommand::Verify { store, object, expected, chain, scratch, server } => {
             Ok(words(&verify::verify(&store::Store::open(store)?, object, expected, *chain, scratch, server).await?))
         }
@@ -432,6 +487,9 @@ pub struct Report {
     pub revision: i64,
     /// Whatever was acknowledged before this moment is in the store, milliseconds since 1970 by the agent's clock; 0: nothing is yet.
     pub covered_ms: i64,
+    /// When the last inventory started, if it found no full backup for these files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_full_backup_ms: Option<i64>,
     /// Files written since the agent started.
     pub segments: u64,
     /// Their bytes.
@@ -467,7 +525,8 @@ mod tests {
     fn words_that_are_kept() {
         let name = format!("{}.snapshot", "n".repeat(300));
         let manifest = Manifest { sha256: "0".repeat(64), schedule: Some("s".repeat(40)), ..Manifest::default() };
-        let said = words_of_taken(BackupResult { manifest: manifest.clone(), deleted: vec![name.clone(); 16], left: None });
+        let said =
+            words_of_taken(BackupResult { manifest: manifest.clone(), deleted: vec![name.clone(); 16], ..BackupResult::default() });
         assert!(said.len() <= KEPT_WORDS);
         let heard: BackupResult = serde_json::from_str(&said).unwrap();
         assert!(heard.manifest == manifest && (8..16).contains(&heard.deleted.len()));

@@ -13,6 +13,21 @@ const SLOWEST: usize = 32 << 10;
 /// The longest that any answer may take besides its data.
 const ANSWER: Duration = Duration::from_secs(30);
 
+/// S3 and AWS KMS error codes that are transient despite a 4xx status. Google Cloud Storage and Azure
+/// report transient errors only as 408, 429 or 5xx.
+const TRANSIENT_CODES: [&str; 10] = [
+    "RequestTimeout",
+    "RequestTimeoutException",
+    "OperationAborted",
+    "PriorRequestNotComplete",
+    "SlowDown",
+    "Throttling",
+    "ThrottlingException",
+    "KMS.ThrottlingException",
+    "RequestLimitExceeded",
+    "RequestThrottled",
+];
+
 /// How long something is asked again and again.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
@@ -56,6 +71,10 @@ pub fn time_for(bytes: usize) -> Duration {
 /// Whether the same question may be answered otherwise a little later: a service that is busy or out of reach may, one that refuses
 /// will not.
 fn passes(error: &Error) -> bool {
+    let text = error.to_string();
+    if TRANSIENT_CODES.iter().any(|code| text.contains(&format!("<Code>{code}</Code>"))) {
+        return true;
+    }
     let Error::Generic { source, .. } = error else { return false };
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(source.as_ref());
     while let Some(error) = cause {
@@ -104,6 +123,7 @@ mod tests {
         assert!(Patience::TRANSFER.gives_up > Duration::from_secs(600));
         assert_eq!(ask(quick, ANSWER, tries, Some(busy)).await, (Ok(()), tries + 1));
         assert_eq!(ask(quick, Duration::from_millis(1), 3, None).await, (Ok(()), 4));
+        assert_eq!(ask(quick, ANSWER, 2, Some("status code: 400 Bad Request: <Code>RequestTimeout</Code>")).await, (Ok(()), 3));
         let short = Patience { gives_up: Duration::ZERO, ..quick };
         let (silent, _) = ask(short, Duration::from_millis(1), u32::MAX, None).await;
         assert!(silent.unwrap_err().contains("no answer within"));

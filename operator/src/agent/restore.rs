@@ -10,9 +10,11 @@ use futures::{StreamExt, TryStreamExt};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt;
 
-use super::catalog::{self, RestorePlan, RestoreTarget};
+use super::catalog::Manifest;
+use super::plan::{Planned, Planner};
 use super::store::Store;
 use super::{DIGEST, DigestTrailer, Error, Source, io};
+use crate::crd::restore_plan::RestorePlan;
 
 /// Far more writes than a cluster does between a backup and its loss; revisions beyond it were never given out.
 pub const REVISION_BUMP: i64 = 1_000_000_000;
@@ -44,18 +46,25 @@ pub struct Restored {
     /// Newer full backups that could not be used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub passed_over: Vec<String>,
+    /// The plan. Agents up to 0.2.0 report none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<RestorePlan>,
+    /// The preflight found no object in the directory, and `--allow-empty` was given.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_empty: bool,
 }
 
-/// What is fetched, and how far it goes.
-struct RestoreRequest {
-    full: String,
-    segments: Vec<String>,
-    target: Option<RestoreTarget>,
-    revision: i64,
-    /// What the full backup's manifest says of its content, where it was looked at.
-    sha256: Option<String>,
-    /// The uncompressed size of the full backup, or 0 if its manifest was not read.
-    size: u64,
+impl Restored {
+    fn of(Planned { plan, segments, .. }: Planned, passed_over: Vec<String>) -> Self {
+        let (revision, full) = (plan.revision.unwrap_or(0), plan.backup.clone());
+        Self { revision, full, deltas: segments.len(), passed_over, plan: Some(plan), is_empty: false }
+    }
+}
+
+/// Returns the amount that raises the plan's revision far above `reached` and above all backed-up revisions.
+pub fn revision_bump(plan: &RestorePlan, reached: i64) -> i64 {
+    let highest = plan.highest_revision.unwrap_or(0).max(reached);
+    highest.saturating_sub(plan.revision.unwrap_or(0)).max(0).saturating_add(REVISION_BUMP)
 }
 
 /// Files of deltas that are fetched at the same time.
@@ -93,88 +102,64 @@ impl DownloadDir {
     }
 }
 
-/// Restores a cluster's data, its revision raised by `bump`, far above any that was given out.
+/// Restores a cluster's data, its revision raised by `bump`. Executes `plan` unchanged if there is one.
 ///
 /// # Errors
 /// When something is missing, damaged or refused; no member is made then.
-pub async fn restore(store: &Store, source: &Source, member: &Member<'_>, bump: i64) -> Result<Restored, Error> {
+pub async fn restore(
+    store: &Store,
+    source: &Source,
+    plan: Option<&RestorePlan>,
+    member: &Member<'_>,
+    bump: i64,
+) -> Result<Restored, Error> {
     // An earlier try of this Job may have come to its end without being heard; a member's folder is whole once it is there.
     if member.data_dir.join("member").exists() {
         DownloadDir::beside(member.data_dir).clear().await;
         return Ok(Restored::default());
     }
-    let bump = ["--bump-revision", &bump.to_string(), "--mark-compacted"];
-    fetch_and_make(store, source, &[], member, &bump).await
+    let run = async |planned: &Planned| execute(store, planned, source, (member, member.data_dir), Some(bump)).await;
+    let Some(plan) = plan else { return with_fallback(Planner::new(store, source, |_| false).await?, run).await };
+    let planned = Planned::load(store, plan).await?;
+    run(&planned).await.map_err(|(Failed::Full(error) | Failed::Else(error))| error)?;
+    Ok(Restored::of(planned, Vec::new()))
 }
 
-/// Fetches what the source names and makes a member of it, with further flags for the server's program. Full backups in `without` are
-/// not begun with.
-///
-/// A full backup that a plan chose and that turns out to be unusable is passed over for the one before it, where there is one and the
-/// deltas lead on from there: they are kept as long as any full backup is.
+/// Restores outside a pod, where files next to the data directory belong to the user. Downloads to `scratch`.
+pub(super) async fn on_host(store: &Store, source: &Source, member: &Member<'_>, scratch: &Path) -> Result<Restored, Error> {
+    with_fallback(Planner::new(store, source, |_| false).await?, async |planned: &Planned| {
+        eprintln!("restoring {}", planned.plan);
+        execute(store, planned, source, (member, &scratch.join("download")), Some(revision_bump(&planned.plan, 0))).await
+    })
+    .await
+}
+
+/// Restores `source` with its original revisions. Never starts from a full backup that `is_excluded`.
 pub(super) async fn fetch_and_make(
     store: &Store,
     source: &Source,
-    without: &[String],
+    is_excluded: impl Fn(&Manifest) -> bool,
     member: &Member<'_>,
-    flags: &[&str],
 ) -> Result<Restored, Error> {
-    let mut bad = RejectedBackups::new(without);
-    loop {
-        let wanted = bad.find(store, source).await?;
-        DownloadDir::beside(member.data_dir).clear().await;
-        let shelf = DownloadDir::choose(member.data_dir, store.size(&wanted.full).await?.max(wanted.size));
-        shelf.clear().await;
-        let made = async {
-            fetch_segments(store, &wanted.segments, &shelf.folder).await.map_err(Failed::Else)?;
-            // An agent's backup has a manifest. Anything else may be a database of etcd, which is no stream.
-            if wanted.sha256.is_some() || store.manifest(&wanted.full).await.map_err(Failed::Full)?.is_some() {
-                return stream(store, member, &shelf, &wanted, flags).await;
-            }
-            fetch_full(store, &wanted, &shelf.file).await.map_err(Failed::Full)?;
-            run_restore(member, &shelf.file, &shelf.lead_on(&wanted, flags).map_err(Failed::Else)?).await.map_err(Failed::Else)
-        };
-        let made = made.await;
-        shelf.clear().await;
-        match made {
-            Ok(reached) => {
-                let revision = reached.unwrap_or(wanted.revision);
-                return Ok(Restored { revision, full: wanted.full, deltas: wanted.segments.len(), passed_over: bad.passed_over() });
-            }
-            Err(Failed::Full(error)) => bad.pass_over(wanted, error)?,
-            Err(Failed::Else(error)) => return Err(error),
-        }
-    }
+    let run = async |planned: &Planned| execute(store, planned, source, (member, member.data_dir), None).await;
+    with_fallback(Planner::new(store, source, is_excluded).await?, run).await
 }
 
-/// Whether a plan leads to this source without these full backups.
-pub(super) async fn is_reachable(store: &Store, source: &Source, without: &[String]) -> Result<bool, Error> {
-    match RejectedBackups::new(without).find(store, source).await {
-        Ok(_) => Ok(true),
-        Err(Error::Refuted(_)) => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
-/// Reads all that a restore of this source would read, and checks it: the object is there and whole, can be decrypted, and so is each
-/// file of deltas that leads to the wanted state.
+/// Plans a restore, and reads and checks every file of the plan.
 ///
 /// # Errors
 /// What is not there or damaged.
-pub async fn look(store: &Store, source: &Source) -> Result<Restored, Error> {
-    let mut bad = RejectedBackups::new(&[]);
-    loop {
-        let wanted = bad.find(store, source).await?;
-        if let Err(error) = read_full(store, &wanted, async |_: &[u8]| Ok(())).await {
-            bad.pass_over(wanted, error)?;
-            continue;
-        }
-        let mut read = futures::stream::iter(wanted.segments.iter().map(|name| fetch_segment(store, name))).buffered(AT_ONCE);
-        while read.try_next().await?.is_some() {}
-        drop(read);
-        let (revision, deltas) = (wanted.revision, wanted.segments.len());
-        return Ok(Restored { revision, full: wanted.full, deltas, passed_over: bad.passed_over() });
+pub async fn look(store: &Store, source: &Source, allows_empty: bool) -> Result<Restored, Error> {
+    let planner = Planner::new(store, source, |_| false).await?;
+    if allows_empty && planner.is_store_empty() {
+        return Ok(Restored { is_empty: true, ..Restored::default() });
     }
+    with_fallback(planner, async |planned: &Planned| {
+        read_full(store, planned, async |_: &[u8]| Ok(())).await.map_err(Failed::Full)?;
+        let reads = planned.segment_names().map(|name| async move { store.segment(&name).await.map(drop) });
+        futures::stream::iter(reads).buffered(AT_ONCE).try_collect::<()>().await.map_err(Failed::Else)
+    })
+    .await
 }
 
 /// What failed: the full backup, or anything else.
@@ -183,116 +168,93 @@ enum Failed {
     Else(Error),
 }
 
-/// Full backups that are not begun with: those that the caller names, and those that turned out to be unusable.
-struct RejectedBackups<'a> {
-    without: &'a [String],
-    found: Vec<(String, Error)>,
-}
-
-impl<'a> RejectedBackups<'a> {
-    fn new(without: &'a [String]) -> Self {
-        Self { without, found: Vec::new() }
-    }
-
-    /// The way to what is wanted.
-    async fn find(&self, store: &Store, source: &Source) -> Result<RestoreRequest, Error> {
-        let unusable = |name: &String| self.without.contains(name) || self.found.iter().any(|(bad, _)| bad == name);
-        match find(store, source, unusable).await {
-            // The first reason is the one that counts: without it there would have been a way.
-            Err(error @ Error::Refuted(_)) => match self.found.first() {
-                Some((_, first)) => Err(Error::Refuted(format!("{first}; and without it: {error}"))),
-                None => Err(error),
-            },
-            other => other,
+/// Runs a plan. If its full backup is damaged, plans again without that backup.
+async fn with_fallback(mut planner: Planner<'_>, run: impl AsyncFn(&Planned) -> Result<(), Failed>) -> Result<Restored, Error> {
+    loop {
+        let planned = planner.plan().await?;
+        tracing::info!(
+            backup = planned.plan.backup,
+            revision = planned.plan.revision,
+            deltas = planned.segments.len(),
+            "planned the restore"
+        );
+        match run(&planned).await {
+            Ok(()) => return Ok(Restored::of(planned, planner.passed_over)),
+            Err(Failed::Full(error)) => planner.pass_over(planned.plan, error)?,
+            Err(Failed::Else(error)) => return Err(error),
         }
-    }
-
-    /// Goes on without this full backup, if it was a plan that chose it and the backup is what is wrong.
-    fn pass_over(&mut self, wanted: RestoreRequest, error: Error) -> Result<(), Error> {
-        if wanted.target.is_none() || !error.refutes() {
-            return Err(error);
-        }
-        tracing::warn!(backup = wanted.full, full = wanted.full, %error, "cannot use a full backup: trying the one before it");
-        self.found.push((wanted.full, error));
-        Ok(())
-    }
-
-    fn passed_over(self) -> Vec<String> {
-        self.found.into_iter().map(|(name, _)| name).collect()
     }
 }
 
-async fn find(store: &Store, source: &Source, unusable: impl Fn(&String) -> bool) -> Result<RestoreRequest, Error> {
-    let target = match (source.revision, source.time) {
-        (Some(revision), _) => Some(RestoreTarget::Revision(revision)),
-        (None, Some(time)) => Some(RestoreTarget::Time(time.as_millisecond())),
-        (None, None) => source.object.ends_with('/').then_some(RestoreTarget::Newest),
+/// Creates `member` from the planned files, and checks the revision reached. Downloads go next to `downloads`.
+async fn execute(
+    store: &Store,
+    planned: &Planned,
+    source: &Source,
+    (member, downloads): (&Member<'_>, &Path),
+    bump: Option<i64>,
+) -> Result<(), Failed> {
+    DownloadDir::beside(downloads).clear().await;
+    let size = match &planned.manifest {
+        Some(manifest) => manifest.size.unsigned_abs(),
+        None => store.size(&planned.plan.backup).await.map_err(Failed::Else)?,
     };
-    let Some(target) = target else {
-        return Ok(RestoreRequest {
-            full: source.object.clone(),
-            segments: Vec::new(),
-            target: None,
-            revision: 0,
-            sha256: None,
-            size: 0,
-        });
+    let shelf = DownloadDir::choose(downloads, size);
+    shelf.clear().await;
+    let mut flags: Vec<String> =
+        bump.iter().flat_map(|bump| [format!("--bump-revision={bump}"), "--mark-compacted".into()]).collect();
+    flags.extend(planned.segments.first().map(|_| format!("--delta={}", shelf.folder.display())));
+    flags.extend(source.revision.map(|revision| format!("--to-revision={revision}")));
+    flags.extend(source.time.map(|time| format!("--to-time={time}")));
+    let made = async {
+        fetch_segments(store, planned, &shelf.folder).await.map_err(Failed::Else)?;
+        // An agent's backup has a manifest. Anything else may be a database of etcd, which is no stream.
+        if planned.manifest.is_some() {
+            return stream(store, member, planned, &flags).await;
+        }
+        fetch_full(store, planned, &shelf.file).await.map_err(Failed::Full)?;
+        run_restore(member, &shelf.file, &flags).await.map_err(Failed::Else)
     };
-    let (fulls, segments) = store.list(catalog::folder(&source.object)).await?;
-    let named = Some(source.object.as_str()).filter(|name| !name.ends_with('/'));
-    let fulls = catalog::without(fulls, named, unusable).map_err(Error::Refuted)?;
-    let RestorePlan { full, segments } = catalog::plan(fulls, &segments, target).map_err(Error::Refuted)?;
-    tracing::info!(
-        backup = full.name,
-        full = full.name,
-        revision = full.manifest.revision,
-        deltas = segments.len(),
-        "what leads to the wanted state"
-    );
-    Ok(RestoreRequest {
-        revision: full.manifest.revision,
-        size: full.manifest.size.unsigned_abs(),
-        full: full.name,
-        segments: segments.into_iter().map(|segment| segment.name).collect(),
-        target: Some(target),
-        sha256: Some(full.manifest.sha256).filter(|digest| !digest.is_empty()),
-    })
+    let made = made.await;
+    shelf.clear().await;
+    let Some((reached, expected)) = made?.zip(planned.plan.revision).filter(|(reached, expected)| reached != expected) else {
+        return Ok(());
+    };
+    // A retry would take the directory for a finished restore.
+    tokio::fs::remove_dir_all(member.data_dir.join("member")).await.map_err(io("the restored member")).map_err(Failed::Else)?;
+    Err(Failed::Else(Error::Refuted(format!("the restore reached revision {reached}, not the planned revision {expected}"))))
 }
 
 /// Reads a full backup to its end, and checks it.
-async fn read_full(
-    store: &Store,
-    wanted: &RestoreRequest,
-    mut take: impl AsyncFnMut(&[u8]) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let object = &wanted.full;
+async fn read_full(store: &Store, wanted: &Planned, mut take: impl AsyncFnMut(&[u8]) -> Result<(), Error>) -> Result<(), Error> {
+    let object = &wanted.plan.backup;
     let mut digest = DigestTrailer::default();
-    let max_bytes = usize::try_from(wanted.size).ok().filter(|size| *size > 0).unwrap_or(usize::MAX);
-    let read = store.read_limited(object, max_bytes, async |piece| {
+    let size = wanted.manifest.as_ref().and_then(|manifest| usize::try_from(manifest.size).ok());
+    let read = store.read_limited(object, size.filter(|size| *size > 0).unwrap_or(usize::MAX), async |piece| {
         digest.take(piece);
         take(piece).await
     });
     read.await?;
     let found = digest.verify().map_err(|error| Error::Refuted(format!("{object}: {error}")))?;
-    match &wanted.sha256 {
+    match &wanted.plan.sha256 {
         Some(told) if *told != found => Err(Error::Refuted(format!("{object} does not match its manifest: its digest is {found}"))),
         _ => Ok(()),
     }
 }
 
-async fn fetch_full(store: &Store, wanted: &RestoreRequest, file: &Path) -> Result<(), Error> {
+async fn fetch_full(store: &Store, wanted: &Planned, file: &Path) -> Result<(), Error> {
     let shown = file.display().to_string();
     let mut out = tokio::fs::File::create(file).await.map_err(io(&shown))?;
     read_full(store, wanted, async |piece: &[u8]| out.write_all(piece).await.map_err(io(&shown))).await?;
     out.sync_all().await.map_err(io(&shown))
 }
 
-async fn fetch_segments(store: &Store, names: &[String], folder: &Path) -> Result<(), Error> {
-    if names.is_empty() {
+async fn fetch_segments(store: &Store, planned: &Planned, folder: &Path) -> Result<(), Error> {
+    if planned.segments.is_empty() {
         return Ok(());
     }
     tokio::fs::create_dir_all(folder).await.map_err(io(folder.display().to_string()))?;
-    let fetched = names.iter().map(|name| fetch_segment(store, name));
+    let fetched = planned.segment_names().map(|name| async move { fetch_segment(store, &name).await });
     let mut fetched = futures::stream::iter(fetched).buffered(AT_ONCE).enumerate();
     while let Some((at, content)) = fetched.next().await {
         let file: PathBuf = folder.join(format!("{at:08}.segment"));
@@ -311,36 +273,10 @@ async fn fetch_segment(store: &Store, name: &str) -> Result<Vec<u8>, Error> {
 /// The exit code of the server's program for data that cannot be used.
 pub(super) const WRONG_DATA: i32 = 4;
 
-impl DownloadDir {
-    /// These flags, and those that lead on from the full backup.
-    fn lead_on(&self, wanted: &RestoreRequest, flags: &[&str]) -> Result<Vec<String>, Error> {
-        let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
-        if !wanted.segments.is_empty() {
-            flags.push(format!("--delta={}", self.folder.display()));
-        }
-        match wanted.target {
-            Some(RestoreTarget::Revision(revision)) => flags.push(format!("--to-revision={revision}")),
-            Some(RestoreTarget::Time(time_ms)) => {
-                let time = jiff::Timestamp::from_millisecond(time_ms).map_err(|error| Error::Refused(error.to_string()))?;
-                flags.push(format!("--to-time={time}"));
-            }
-            Some(RestoreTarget::Newest) | None => {}
-        }
-        Ok(flags)
-    }
-}
-
 /// Has a member made of a full backup while it is read.
-async fn stream(
-    store: &Store,
-    member: &Member<'_>,
-    shelf: &DownloadDir,
-    wanted: &RestoreRequest,
-    flags: &[&str],
-) -> Result<Option<i64>, Failed> {
-    let flags = shelf.lead_on(wanted, flags).map_err(Failed::Else)?;
+async fn stream(store: &Store, member: &Member<'_>, wanted: &Planned, flags: &[String]) -> Result<Option<i64>, Failed> {
     let program = |error| Failed::Else(io(member.server.display().to_string())(error));
-    let mut child = restore_command(member, Path::new("-"), &flags)
+    let mut child = restore_command(member, Path::new("-"), flags)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

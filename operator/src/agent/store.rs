@@ -4,29 +4,33 @@
 //! what is read here is decrypted and decompressed if necessary; what is written is on the disk of a volume, or accepted by the service, on
 //! return.
 
+use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path as ObjectPath;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutPayload};
+use quorate_client::proto::{backup, segment};
 
 use super::Error;
 use super::bucket::{self, Place, StoreFlags};
-use super::catalog::{self, ChangeSegment, FullBackup, Manifest};
+use super::catalog::{self, Manifest};
 use super::compression::Decompressor;
 use super::encryption::{Decryptor, Encryptor, Keys};
 use super::patience::{Patience, time_for};
 use super::upload::{PART, Parts, Upload};
 
-/// Manifests that are read, and objects that are deleted, at the same time.
+/// Objects that are deleted at the same time.
 const AT_ONCE: usize = 16;
 /// When somebody who waits is told why, at the latest.
 const SOON: Duration = Duration::from_secs(30);
 /// Parts of one object that are fetched at the same time.
 const AHEAD: usize = 3;
+
+const MAX_LISTING_TIME: Duration = Duration::from_secs(3600);
 
 /// An open store.
 pub struct Store {
@@ -35,6 +39,8 @@ pub struct Store {
     patience: Patience,
     /// It has answered: from now on it is only busy, or out of reach for a while.
     heard: AtomicBool,
+    listed_objects: AtomicU64,
+    read_bytes: AtomicU64,
 }
 
 fn path(name: &str) -> Result<ObjectPath, Error> {
@@ -52,7 +58,14 @@ impl Store {
 
     /// A store at a place that is open already.
     pub fn at(place: Place, keys: Option<Keys>) -> Self {
-        Self { place, keys, patience: Patience::TRANSFER, heard: AtomicBool::new(false) }
+        Self {
+            place,
+            keys,
+            patience: Patience::TRANSFER,
+            heard: AtomicBool::new(false),
+            listed_objects: 0.into(),
+            read_bytes: 0.into(),
+        }
     }
 
     /// A store over objects that are open already.
@@ -143,6 +156,7 @@ impl Store {
             decompressor.push(piece);
             while let Some(content) = decompressor.next().map_err(damaged)? {
                 bytes = bytes.saturating_add(content.len());
+                self.read_bytes.fetch_add(content.len() as u64, Ordering::Relaxed);
                 if bytes > max_bytes && decompressor.is_compressed() {
                     return Err(damaged(std::io::Error::other(format!("its content exceeds {max_bytes} bytes"))));
                 }
@@ -218,12 +232,22 @@ impl Store {
     /// Returns the content of an incremental file or another small object.
     pub async fn get(&self, name: &str) -> Result<Vec<u8>, Error> {
         let mut out = Vec::new();
-        self.read_limited(name, quorate_client::proto::segment::MAX_COMPRESSED_CONTENT_BYTES, async |piece| {
+        self.read_limited(name, segment::MAX_COMPRESSED_CONTENT_BYTES, async |piece| {
             out.extend_from_slice(piece);
             Ok(())
         })
         .await?;
         Ok(out)
+    }
+
+    /// Returns a decoded incremental file and its hash.
+    pub async fn segment(&self, name: &str) -> Result<(backup::Segment, [u8; 32]), Error> {
+        segment::decode(&self.get(name).await?).map_err(|error| Error::Refuted(format!("{name} {error}")))
+    }
+
+    /// Returns the number of objects listed and of uncompressed bytes read so far.
+    pub fn progress(&self) -> (u64, u64) {
+        (self.listed_objects.load(Ordering::Relaxed), self.read_bytes.load(Ordering::Relaxed))
     }
 
     /// An object's bytes as it lies in the store; 0 when it is not there.
@@ -245,19 +269,19 @@ impl Store {
 
     /// Puts a manifest beside its full backup. Manifests hold no data of the cluster and are never encrypted.
     pub async fn put_manifest(&self, object: &str, manifest: &Manifest) -> Result<(), Error> {
-        let content = serde_json::to_vec_pretty(manifest).expect("a manifest is plain data");
-        self.put_as_it_is(&catalog::manifest_name(object), content, self.patience()).await
+        self.put_json(&catalog::manifest_name(object), manifest).await
     }
 
-    /// Deletes objects; returns the names of those that could not be, each with why.
-    pub async fn delete_all(&self, names: &[String]) -> Vec<(String, Error)> {
-        let deleted = names.iter().map(|name| async move { (name.clone(), self.delete(name).await) });
-        let mut deleted = futures::stream::iter(deleted).buffer_unordered(AT_ONCE);
-        let mut left = Vec::new();
-        while let Some((name, outcome)) = deleted.next().await {
-            left.extend(outcome.err().map(|error| (name, error)));
-        }
-        left
+    /// Writes an unencrypted JSON object.
+    pub async fn put_json(&self, name: &str, value: &impl serde::Serialize) -> Result<(), Error> {
+        self.put_as_it_is(name, serde_json::to_vec_pretty(value).expect("plain data"), self.patience()).await
+    }
+
+    /// Deletes objects. Returns the first one that could not be deleted, with the error.
+    pub async fn delete_all(&self, names: impl Iterator<Item = String>) -> Option<(String, Error)> {
+        let failures =
+            futures::stream::iter(names).map(|name| async move { self.delete(&name).await.err().map(|error| (name, error)) });
+        failures.buffer_unordered(AT_ONCE).fold(None, async |first, failure| first.or(failure)).await
     }
 
     /// The manifest beside a full backup; none when there is none.
@@ -267,50 +291,48 @@ impl Store {
     pub async fn manifest(&self, object: &str) -> Result<Option<Manifest>, Error> {
         let name = catalog::manifest_name(object);
         let Some(bytes) = self.small(&name).await? else { return Ok(None) };
-        serde_json::from_slice(&bytes).map(Some).map_err(|error| Error::Refuted(format!("{name} is not a valid manifest: {error}")))
+        Manifest::parse(&bytes).map(Some).map_err(|error| Error::Refuted(format!("{name} is not a valid manifest: {error}")))
     }
 
     /// An object as it is; none when it is not there.
-    async fn small(&self, name: &str) -> Result<Option<bytes::Bytes>, Error> {
-        match self.hear(self.objects().get(&path(name)?).await) {
-            Ok(found) => Ok(Some(found.bytes().await?)),
+    pub(super) async fn small(&self, name: &str) -> Result<Option<bytes::Bytes>, Error> {
+        let name = path(name)?;
+        let get = || async { self.objects().get(&name).await?.bytes().await };
+        match self.hear(self.retries().ask(time_for(PART), get).await) {
+            Ok(content) => Ok(Some(content)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// The full backups and files of deltas in a folder. What is not ours is passed over.
-    pub async fn list(&self, folder: &str) -> Result<(Vec<FullBackup>, Vec<ChangeSegment>), Error> {
-        let prefix = path(folder.trim_end_matches('/'))?;
-        let names: Vec<String> = self.objects().list(Some(&prefix)).map_ok(|meta| meta.location.to_string()).try_collect().await?;
-        let segments = names.iter().filter_map(|name| catalog::segment(folder, name)).collect();
-        let mut fulls = Vec::new();
-        let manifests: Vec<&String> = names.iter().filter(|name| catalog::is_manifest(folder, name)).collect();
-        for few in manifests.chunks(AT_ONCE) {
-            let read = few.iter().map(|name| async {
-                let bytes = self.small(name).await?;
-                Ok::<_, Error>(bytes.map(|bytes| serde_json::from_slice::<Manifest>(&bytes)))
-            });
-            for (name, manifest) in few.iter().zip(futures::future::try_join_all(read).await?) {
-                match manifest {
-                    Some(Ok(manifest)) => {
-                        let name = name.strip_suffix(".json").unwrap_or(name).to_string();
-                        fulls.push(FullBackup { name, manifest });
-                    }
-                    Some(Err(error)) => tracing::warn!(object = name.as_str(), %error, "not a manifest of a backup"),
-                    // Somebody deleted it after it was listed.
-                    None => {}
-                }
+    /// Passes the name of each object below `prefix` to `visit`, skipping those that sort before `offset`.
+    pub(super) async fn list(&self, prefix: &str, offset: Option<&str>, mut visit: impl FnMut(&str)) -> Result<(), Error> {
+        let prefix = path(prefix.trim_end_matches('/'))?;
+        let state = RefCell::new((offset.map(path).transpose()?, &mut visit));
+        let resume = || async {
+            let mut objects = match &state.borrow().0 {
+                Some(offset) => self.objects().list_with_offset(Some(&prefix), offset),
+                None => self.objects().list(Some(&prefix)),
+            };
+            while let Some(object) = self.hear(objects.try_next().await)? {
+                self.listed_objects.fetch_add(1, Ordering::Relaxed);
+                let (offset, visit) = &mut *state.borrow_mut();
+                visit(object.location.as_ref());
+                *offset = Some(object.location);
             }
+            Ok(())
+        };
+        match resume().await {
+            // A service lists in order, so the listing continues after its last name.
+            Err(_) if !self.retries().gives_up.is_zero() => Ok(self.retries().ask(MAX_LISTING_TIME, resume).await?),
+            result => Ok(result?),
         }
-        Ok((fulls, segments))
     }
 
-    /// Files of deltas of one cluster in a folder.
-    pub async fn segments(&self, folder: &str, cluster: &str) -> Result<Vec<ChangeSegment>, Error> {
-        let prefix = path(&format!("{folder}deltas/{cluster}"))?;
-        let names: Vec<String> = self.objects().list(Some(&prefix)).map_ok(|meta| meta.location.to_string()).try_collect().await?;
-        Ok(names.iter().filter_map(|name| catalog::segment(folder, name)).collect())
+    /// Returns the retries for listings and small objects: none for a directory, or a service that has never responded.
+    fn retries(&self) -> Patience {
+        let is_reachable = matches!(self.place, Place::Service { .. }) && self.heard.load(Ordering::Relaxed);
+        if is_reachable { self.patience } else { Patience { gives_up: Duration::ZERO, ..self.patience } }
     }
 }
 
@@ -487,11 +509,13 @@ mod tests {
         assert_eq!(store.manifest("a/x.snapshot").await.unwrap(), None);
         store.put_manifest("a/x.snapshot", &Manifest { revision: 7, ..Manifest::default() }).await.unwrap();
         assert_eq!(store.manifest("a/x.snapshot").await.unwrap().map(|manifest| manifest.revision), Some(7));
-        assert_eq!(store.list("a/").await.unwrap().0.len(), 1);
+        assert_eq!(store.catalog("a/").await.unwrap().histories.len(), 1);
         store.put("a/y.snapshot.json", b"{".to_vec()).await.unwrap();
-        assert!(store.manifest("a/y.snapshot").await.is_err() && store.list("a/").await.unwrap().0.len() == 1);
+        assert!(
+            store.manifest("a/y.snapshot").await.is_err() && store.catalog("a/").await.unwrap().unreadable == ["a/y.snapshot.json"]
+        );
         let names = ["a/b", "a/x.snapshot.json", "a/never"].map(String::from);
-        assert!(store.delete_all(&names).await.is_empty() && store.list("a/").await.unwrap().0.is_empty());
+        assert!(store.delete_all(names.into_iter()).await.is_none() && store.catalog("a/").await.unwrap().histories.is_empty());
         std::fs::remove_dir_all(&folder).unwrap();
     }
 

@@ -43,10 +43,12 @@ impl TemporaryServer {
         log_dir: &Path,
         inspect: impl AsyncFnOnce(&Self) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let (client_url, log_path) = (loopback()?, log_dir.join("log"));
+        let (client_url, log_path) = (loopback()?.replace("http:", "https:"), log_dir.join("log"));
+        let tls = root_certificate()?;
         let log = std::fs::File::create(&log_path).map_err(io("the server's log"))?;
-        let mut child = command(member, &client_url).stderr(log).spawn().map_err(io(member.server.display().to_string()))?;
-        let inspection = async { inspect(&Self::connect(client_url).await?).await };
+        let mut child =
+            command(member, &client_url, tls.path()).stderr(log).spawn().map_err(io(member.server.display().to_string()))?;
+        let inspection = async { inspect(&Self::connect(client_url, tls.path()).await?).await };
         let result = tokio::select! {
             result = tokio::time::timeout(MAX_LIFETIME, inspection) => {
                 result.unwrap_or_else(|_| Err(Error::Refused("the restored member did not become ready in time".into())))
@@ -64,8 +66,8 @@ impl TemporaryServer {
     }
 
     /// Waits until the server leads. The caller limits the wait.
-    async fn connect(url: String) -> Result<Self, Error> {
-        let client = client(&[url], None)?;
+    async fn connect(url: String, tls: &Path) -> Result<Self, Error> {
+        let client = client(&[url], Some(tls))?;
         let revision = loop {
             match client.range(pb::RangeRequest { key: vec![0].into(), count_only: true, ..Default::default() }).await {
                 Ok(response) => break response.header.unwrap_or_default().revision,
@@ -102,7 +104,7 @@ impl TemporaryServer {
     }
 }
 
-fn command(Member { data_dir, name, peer_url, server, .. }: &Member<'_>, client_url: &str) -> Command {
+fn command(Member { data_dir, name, peer_url, server, .. }: &Member<'_>, client_url: &str, tls: &Path) -> Command {
     let is_setting = |name: &str| name.starts_with("ETCD_") || name.starts_with("QUORATE_");
     let mut command = Command::new(server);
     command
@@ -112,6 +114,11 @@ fn command(Member { data_dir, name, peer_url, server, .. }: &Member<'_>, client_
         .args([format!("--listen-client-urls={client_url}"), format!("--advertise-client-urls={client_url}")])
         .args([format!("--listen-peer-urls={peer_url}"), format!("--initial-advertise-peer-urls={peer_url}")])
         .arg(format!("--initial-cluster={name}={peer_url}"))
+        .args(
+            [("cert-file", "tls.crt"), ("key-file", "tls.key"), ("trusted-ca-file", "ca.crt")]
+                .map(|(flag, file)| format!("--{flag}={}", tls.join(file).display())),
+        )
+        .arg("--client-cert-auth")
         // Without a quota, the server neither compacts to protect it nor raises NOSPACE.
         .arg("--quota-backend-bytes=-1")
         .env("QUORATE_SUSPEND_LEASE_EXPIRY", "true")
@@ -124,7 +131,31 @@ fn command(Member { data_dir, name, peer_url, server, .. }: &Member<'_>, client_
     command
 }
 
-/// Returns a loopback URL whose port was just free. No other process in the pod listens.
+/// Writes a CA and a certificate for both ends of the connection. The certificate authenticates the
+/// user `root` if the data has authentication enabled, and keeps other local users out.
+fn root_certificate() -> Result<tempfile::TempDir, Error> {
+    let issue = || {
+        let (ca_key, key) = (rcgen::KeyPair::generate()?, rcgen::KeyPair::generate()?);
+        let (mut ca, mut leaf) = (rcgen::CertificateParams::default(), rcgen::CertificateParams::new(["127.0.0.1".to_string()])?);
+        ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        leaf.distinguished_name.push(rcgen::DnType::CommonName, "root");
+        let ca_pem = ca.self_signed(&ca_key)?.pem();
+        let leaf_pem = leaf.signed_by(&key, &rcgen::Issuer::new(ca, ca_key))?.pem();
+        Ok::<_, rcgen::Error>([("ca.crt", ca_pem), ("tls.crt", leaf_pem), ("tls.key", key.serialize_pem())])
+    };
+    let directory = private_directory()?;
+    for (name, pem) in issue().map_err(|error| Error::Refused(format!("cannot create a certificate: {error}")))? {
+        std::fs::write(directory.path().join(name), pem).map_err(io(name))?;
+    }
+    Ok(directory)
+}
+
+/// Creates a temporary directory that only this user can read.
+pub(super) fn private_directory() -> Result<tempfile::TempDir, Error> {
+    tempfile::Builder::new().permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700)).tempdir().map_err(io("TMPDIR"))
+}
+
+/// Returns a loopback URL whose port was just free.
 pub(super) fn loopback() -> Result<String, Error> {
     let address = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).map_err(io("loopback"))?;
     Ok(format!("http://{address}"))

@@ -11,10 +11,12 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::restore::{Member, fetch_and_make, is_reachable};
+use super::plan::Planner;
+use super::restore::{Member, fetch_and_make};
 use super::store::Store;
 use super::temporary_server::{Measured, TemporaryServer, loopback};
-use super::{Error, Restored, Source, io};
+use super::{Error, Manifest, Restored, Source, io};
+use crate::crd::restore_plan::RestorePlan;
 
 /// What was recorded when the backup was taken.
 #[derive(Clone, Debug, clap::Args)]
@@ -73,8 +75,8 @@ pub async fn verify(
     scratch: &Path,
     server: &Path,
 ) -> Result<Verified, Error> {
-    let alone = Source { object: object.to_string(), revision: None, time: None };
-    let (_, found) = show(store, &alone, &[], &scratch.join("full"), server, expected.compacted).await?;
+    let alone = Source { object: object.to_string(), ..Source::default() };
+    let (_, found) = show(store, &alone, |_| false, &scratch.join("full"), server, expected.compacted).await?;
     found.compare(expected)?;
     // A restore to a revision or time, and every one once Kubernetes' own objects are gone, goes by the manifest.
     let manifest = store.manifest(object).await?.ok_or_else(|| Error::Refuted(format!("{object} has no manifest")))?;
@@ -86,8 +88,8 @@ pub async fn verify(
         return Ok(verified);
     }
     let folder = super::catalog::folder(object);
-    let newest = Source { object: folder.to_string(), revision: None, time: None };
-    let (restored, found) = show(store, &newest, &[], &scratch.join("newest"), server, -1).await?;
+    let newest = Source { object: folder.to_string(), cluster_id: Some(manifest.cluster_id), ..Source::default() };
+    let (restored, found) = show(store, &newest, |_| false, &scratch.join("newest"), server, -1).await?;
     if found.revision != restored.revision {
         return Err(Error::Refuted(format!(
             "the incremental files end at revision {}, but restoring them gave revision {}",
@@ -95,18 +97,36 @@ pub async fn verify(
         )));
     }
     verified.chain_revision = Some(restored.revision);
-    let (fulls, _) = store.list(folder).await?;
-    let later: Vec<String> =
-        fulls.into_iter().filter(|full| full.manifest.revision >= expected.revision).map(|full| full.name).collect();
-    let here = Source { object: object.to_string(), revision: Some(expected.revision), time: None };
+    let is_later = |manifest: &Manifest| manifest.revision >= expected.revision;
+    let here = Source { object: object.to_string(), revision: Some(expected.revision), ..Source::default() };
     // The first of a run of deltas has none before it, and the newest may not be in the store yet.
-    if is_reachable(store, &here, &later).await? {
-        let (restored, found) = show(store, &here, &later, &scratch.join("before"), server, expected.compacted).await?;
+    let base = async || Ok::<_, Error>(Planner::new(store, &here, is_later).await?.base());
+    if let Some(planned) = base().await? {
+        let result = show(store, &here, is_later, &scratch.join("before"), server, expected.compacted).await;
+        // Retention may have deleted the earlier backup meanwhile, which says nothing about this one.
+        if result.is_err() && base().await? != Some(planned) {
+            return Ok(verified);
+        }
+        let (restored, found) = result?;
         let differs = |error: Error| Error::Refuted(format!("from {} and the incremental files after it: {error}", restored.full));
         found.compare_content(expected).map_err(differs)?;
         verified.led_from = Some(restored.full);
     }
     Ok(verified)
+}
+
+/// Restores the state that `source` selects, and compares its full backup with the manifest. Returns the
+/// plan and the number of keys.
+pub(super) async fn state(store: &Store, source: &Source, scratch: &Path, server: &Path) -> Result<(RestorePlan, i64), Error> {
+    let (restored, found) = show(store, source, |_| false, &scratch.join("state"), server, -1).await?;
+    if let Some(damaged) = restored.passed_over.first() {
+        return Err(Error::Refuted(format!("{damaged} is unusable; a restore would load {}", restored.plan.unwrap_or_default())));
+    }
+    let manifest =
+        store.manifest(&restored.full).await?.ok_or_else(|| Error::Refuted(format!("{} has no manifest", restored.full)))?;
+    let Manifest { revision, hash, compacted, keys, .. } = manifest;
+    verify(store, &restored.full, &Expected { revision, hash, compacted, keys }, false, scratch, server).await?;
+    Ok((restored.plan.unwrap_or_default(), found.keys))
 }
 
 impl Measured {
@@ -138,12 +158,12 @@ impl Measured {
     }
 }
 
-/// Restores into an empty folder, without these full backups, starts a server on it and asks. Returns what the restore said, and what
+/// Restores into an empty folder, without the excluded full backups, starts a server on it and asks. Returns what the restore said, and what
 /// was seen.
 async fn show(
     store: &Store,
     source: &Source,
-    without: &[String],
+    is_excluded: impl Fn(&Manifest) -> bool,
     folder: &Path,
     server: &Path,
     compacted: i64,
@@ -152,7 +172,7 @@ async fn show(
     let data_dir = folder.join("data");
     let peer_url = loopback()?;
     let member = Member { data_dir: &data_dir, name: "verify", peer_url: &peer_url, token: "verify", server };
-    let restored = fetch_and_make(store, source, without, &member, &[]).await?;
+    let restored = fetch_and_make(store, source, is_excluded, &member).await?;
     let asked = TemporaryServer::run(&member, folder, async |copy| copy.measure(compacted).await).await;
     let _ = tokio::fs::remove_dir_all(folder).await;
     Ok((restored, asked?))

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::SCHEDULE_LABEL;
 use super::folder;
+use super::retention::{RunningChain, verdict};
 use crate::address::every_address_here;
 use crate::agent::Report;
 use crate::cluster::admission::in_effect;
@@ -23,7 +24,7 @@ use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::set_condition;
 use crate::crd::backup::{IncrementalSpec, IncrementalStatus, QuorateBackupStoreSpec, ScheduleStatus};
-use crate::crd::{QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
+use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
 use crate::names::Reason;
 use crate::now;
 
@@ -43,12 +44,14 @@ fn name(schedule: &str) -> String {
     format!("{schedule}-deltas")
 }
 
-/// Keeps the Deployment as the schedule wants it and reads how far the agent is. Returns the report, if there is one.
+/// Keeps the Deployment as the schedule wants it and reads how far the agent is. Returns true if its files
+/// need a new full backup. `backups` are those of the schedule.
 pub async fn advance(
     context: &ReconcileContext,
     schedule: &QuorateBackupSchedule,
+    backups: &[QuorateBackup],
     status: &mut ScheduleStatus,
-) -> Result<Option<Report>, Error> {
+) -> Result<bool, Error> {
     let (namespace, own) = (schedule.namespace().unwrap_or_default(), schedule.name_any());
     let deployments: Api<Deployment> = Api::namespaced(context.client.clone(), &namespace);
     let Some(spec) = schedule.spec.incremental() else {
@@ -60,8 +63,9 @@ pub async fn advance(
             context.metrics.covered(&namespace, &own, None);
             stop(&deployments, schedule).await?;
         }
-        return Ok(None);
+        return Ok(false);
     };
+    let mut needs_full = false;
     let (flowing, reason, message, report) = match prepare(context, schedule, &namespace).await? {
         Err((reason, why)) => {
             if reason == Reason::KeptByAnother {
@@ -85,15 +89,27 @@ pub async fn advance(
                 true => match read(&context.client, &namespace, &name(&own), &selector(&own)).await? {
                     Err(why) => (false, Reason::Unreachable, why, None),
                     Ok(report) => {
-                        let (flowing, reason, message) = judge(&report, spec, Timestamp::now());
-                        (flowing, reason, message, Some(report))
+                        let directory = folder(&store, &cluster);
+                        let chain = RunningChain { store: &schedule.spec.store_ref.name, directory: &directory, report: &report };
+                        needs_full = !report.cluster_id.is_empty() && chain.needs_full(backups, Timestamp::now());
+                        let has_base = backups.iter().any(|backup| chain.continues(backup) && verdict(backup) != Some(false));
+                        match judge(&report, spec, Timestamp::now()) {
+                            (true, ..) if !has_base => (
+                                false,
+                                Reason::NoFullBackup,
+                                format!("{directory} has no full backup that the changes continue"),
+                                None,
+                            ),
+                            (flowing, reason, message) => (flowing, reason, message, has_base.then_some(report)),
+                        }
                     }
                 },
             }
         }
     };
     if let Some(report) = report.as_ref().filter(|report| report.covered_ms > 0) {
-        let mut kept = status.incremental().cloned();
+        // Once the stream stops, the revision must be exact: a quorum recovery compares the survivor with it.
+        let mut kept = status.incremental().filter(|_| flowing).cloned();
         tell(&mut kept, report);
         status.set_incremental(kept);
         context.metrics.covered(&namespace, &own, Some(report.covered_ms as f64 / 1000.0));
@@ -104,7 +120,7 @@ pub async fn advance(
     for condition in CONDITIONS {
         set_condition(&mut status.conditions, condition, flowing, reason.as_str(), &message, schedule.metadata.generation, now());
     }
-    Ok(report)
+    Ok(needs_full)
 }
 
 /// Up to when the store is known to hold everything, seconds since 1970, while the agent itself tells nothing.
@@ -170,10 +186,16 @@ async fn prepare(
 /// Puts the report into the status, in steps: each change of it is written, and read by everybody who watches.
 fn tell(known: &mut Option<IncrementalStatus>, report: &Report) {
     let covered_until = Timestamp::from_second(report.covered_ms / 1000).ok().map(Time);
-    let new = IncrementalStatus { since_revision: Some(report.since), revision: Some(report.revision), covered_until };
+    let new = IncrementalStatus {
+        cluster_id: Some(report.cluster_id.clone()),
+        since_revision: Some(report.since),
+        revision: Some(report.revision),
+        covered_until,
+    };
     let second = |status: &IncrementalStatus| status.covered_until.as_ref().map_or(0, |until| until.0.as_second());
     let near = known.as_ref().is_some_and(|known| {
-        known.since_revision == new.since_revision && (second(known)..second(known) + STEP).contains(&second(&new))
+        (&known.cluster_id, known.since_revision) == (&new.cluster_id, new.since_revision)
+            && (second(known)..second(known) + STEP).contains(&second(&new))
     });
     if !near {
         *known = Some(new);
@@ -307,7 +329,7 @@ mod tests {
         assert_eq!(reached(&one, None), None);
         one.metadata.creation_timestamp = Some(Time(Timestamp::from_second(1000).unwrap()));
         assert_eq!(reached(&one, None), Some(1000.0));
-        let mut told = IncrementalStatus { since_revision: None, revision: None, covered_until: None };
+        let mut told = IncrementalStatus::default();
         assert_eq!(reached(&one, Some(&told)), Some(1000.0));
         told.covered_until = Some(Time(Timestamp::from_second(2000).unwrap()));
         assert_eq!(reached(&one, Some(&told)), Some(2000.0));

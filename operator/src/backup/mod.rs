@@ -2,9 +2,11 @@
 //! and what they share with restores.
 
 pub mod incremental;
+pub mod listing;
 pub mod reconcile;
 pub mod retention;
 pub mod schedule;
+mod schedule_plan;
 pub mod store;
 pub mod verify;
 mod volume_snapshot;
@@ -16,6 +18,9 @@ use crate::cluster::{NOTE_LENGTH, ReconcileContext, agent_job, validate::Validat
 
 /// The label of backups that names their schedule.
 pub const SCHEDULE_LABEL: &str = "quorate.io/schedule";
+
+/// The annotation of a safety backup that names the UID of its restore.
+pub const SAFETY_OF: &str = "quorate.io/safety-of";
 
 /// How far a backup is.
 enum Outcome {

@@ -25,7 +25,7 @@ use crate::crd::backup::{BackupStatus, QuorateBackupStoreSpec};
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore};
 use crate::kubernetes::list_readable;
 use crate::names::{MemberPhase, MemberRole, Phase, Reason};
-use crate::now;
+use crate::{now, once};
 
 /// Until the next look at a backup that waits or runs.
 const PACE: Duration = Duration::from_secs(3);
@@ -36,11 +36,16 @@ const NEEDED: i64 = 3600;
 /// A finished backup needs no more looks.
 const DONE: Duration = Duration::from_secs(3600);
 
+/// The annotation that holds the final status, from which a recreated object gets it back.
+const RESULT: &str = "quorate.io/result";
+
 /// One reconcile.
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
     let api: Api<QuorateBackup> = Api::namespaced(context.client.clone(), namespace);
     let Some(backup) = api.get_opt(name).await? else { return Ok(DONE) };
-    let old = backup.status.clone().unwrap_or_default();
+    let backup = once::mark(&api, backup).await?;
+    let saved = || serde_json::from_str(backup.annotations().get(RESULT).filter(|_| once::is_copy(&backup))?).ok();
+    let old: BackupStatus = backup.status.clone().or_else(saved).unwrap_or_default();
     let ended = Phase::of(&old.phase).is_some_and(Phase::is_final);
     if backup.metadata.deletion_timestamp.is_some() {
         return Ok(DONE);
@@ -55,7 +60,8 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         write(&api, &backup, status).await?;
         return Ok(if settled { DONE } else { pace });
     }
-    let outcome = step(context, &backup, &mut status).await?;
+    let outcome =
+        if once::is_copy(&backup) { Outcome::Failed(once::NOT_RUN.into()) } else { step(context, &backup, &mut status).await? };
     let (phase, reason, message) = match outcome {
         Outcome::Waits(message) => (Phase::Pending, Reason::Waiting.as_str(), message),
         Outcome::Runs(failed) => (Phase::Running, "Running", trying("copying the data", failed.as_deref())),
@@ -94,7 +100,14 @@ async fn write(api: &Api<QuorateBackup>, backup: &QuorateBackup, mut status: Bac
             now(),
         );
     }
-    conditions::write(api, backup, status).await
+    let result = Phase::of(&status.phase)
+        .is_some_and(Phase::is_final)
+        .then(|| json!(BackupStatus { deleted: Vec::new(), windows: Vec::new(), ..status.clone() }).to_string());
+    // A renamed copy must not keep the result of its original.
+    match result.or(backup.annotations().get(RESULT).map(|_| String::new())) {
+        Some(result) => conditions::write(api, &once::annotate(api, backup, RESULT, &result).await?, status).await,
+        None => conditions::write(api, backup, status).await,
+    }
 }
 
 async fn step(context: &ReconcileContext, backup: &QuorateBackup, status: &mut BackupStatus) -> Result<Outcome, Error> {
@@ -148,7 +161,7 @@ async fn follow(
 }
 
 /// What the agent says of a backup that is in the store.
-fn record(status: &mut BackupStatus, BackupResult { manifest, deleted, left }: BackupResult) {
+fn record(status: &mut BackupStatus, BackupResult { manifest, deleted, left, windows }: BackupResult) {
     status.revision = Some(manifest.revision);
     status.taken_at = Timestamp::from_second(manifest.time_ms / 1000).ok().map(Time);
     status.hash_kv = Some(i64::from(manifest.hash));
@@ -159,7 +172,7 @@ fn record(status: &mut BackupStatus, BackupResult { manifest, deleted, left }: B
     status.size = Some(manifest.size);
     status.sha256 = Some(manifest.sha256);
     status.key_id = manifest.key;
-    (status.deleted, status.not_deleted) = (deleted, left);
+    (status.deleted, status.not_deleted, status.windows) = (deleted, left, windows);
 }
 
 /// Begins, once there is all that it needs.
@@ -263,6 +276,7 @@ async fn make_job(
         image: context.default_image.as_deref(),
         object: Some(&location),
         members: true,
+        is_safety_backup: backup.annotations().contains_key(super::SAFETY_OF),
         fallback_endpoints: endpoints[1..].to_vec(),
         ..AgentJob::new(job_name, owner, cluster, (store, &inputs), arguments)
     };

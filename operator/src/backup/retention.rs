@@ -6,10 +6,13 @@ use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 
+use super::verify;
+use crate::agent::{Report, catalog};
 use crate::cluster::maintenance::duration;
 use crate::crd::backup::QuorateBackupScheduleSpec;
 use crate::crd::{QuorateBackup, QuorateCluster};
 use crate::names::Phase;
+use crate::once::is_copy;
 
 /// After a backup that failed, the deltas wait so long for the next one, seconds.
 const AGAIN: i64 = 300;
@@ -124,9 +127,12 @@ fn newest_first<'a>(backups: impl Iterator<Item = &'a QuorateBackup>) -> Vec<&'a
 }
 
 /// Returns true if `backup` was taken of `cluster`, and not of an earlier cluster with the same name.
-/// Returns false if that is unknown.
+/// Returns false if that is unknown, as it is for a recreated object.
 pub fn is_of(backup: &QuorateBackup, cluster: &QuorateCluster) -> bool {
-    let Some(status) = backup.status.as_ref().filter(|_| backup.spec.cluster_ref.name == cluster.name_any()) else { return false };
+    let Some(status) = backup.status.as_ref().filter(|_| backup.spec.cluster_ref.name == cluster.name_any() && !is_copy(backup))
+    else {
+        return false;
+    };
     match status.location.as_deref().and_then(|location| location.rsplit('/').nth(1)) {
         Some(folder) => cluster.metadata.uid.as_deref() == Some(folder),
         // A volume snapshot has no folder. The backup's own creation time is not enough, because a tool
@@ -140,7 +146,7 @@ pub fn is_of(backup: &QuorateBackup, cluster: &QuorateCluster) -> bool {
 }
 
 /// Returns the successful backups of `cluster` in `store` that are not kept, newest first. The newest
-/// verified backup is always kept. A backup that failed verification does not count as kept, and is
+/// verified backup is always kept, and so is one that is being verified. A backup that failed verification does not count as kept, and is
 /// superseded once enough newer ones exist.
 pub fn superseded<'a>(backups: &'a [QuorateBackup], keep: &Keep, store: &str, cluster: &QuorateCluster) -> Vec<&'a QuorateBackup> {
     let is_candidate = |backup: &&QuorateBackup| succeeded(backup) && backup.spec.store_ref.name == store && is_of(backup, cluster);
@@ -157,32 +163,61 @@ pub fn superseded<'a>(backups: &'a [QuorateBackup], keep: &Keep, store: &str, cl
             kept += 1;
         }
     }
-    out.retain(|backup| Some(backup.name_any()) != proved && !thinned.contains(&backup.name_any()));
+    out.retain(|backup| Some(backup.name_any()) != proved && !thinned.contains(&backup.name_any()) && !verify::is_running(backup));
     out
 }
 
-/// Whether the next backup is to be proved, when every so many-th is.
+/// Whether the next backup is to be proved, when every so many-th is. It is not while another one is being
+/// verified, so that slow verifications cannot pile up.
 pub fn proves_next(backups: &[QuorateBackup], every: i32) -> bool {
+    if backups.iter().any(verify::is_running) {
+        return false;
+    }
     let since = newest_first(backups.iter()).into_iter().take_while(|backup| !backup.spec.verify).count();
     since + 1 >= usize::try_from(every).unwrap_or(1) || backups.iter().all(|backup| !backup.spec.verify)
 }
 
-/// Whether deltas in this store that are whole from a revision on have no full backup to lead on from, and none is under way.
-pub fn lacks_full(backups: &[QuorateBackup], store: &str, cluster_id: &str, since: i64, now: Timestamp) -> bool {
-    let younger = |backup: &QuorateBackup, seconds: i64| {
-        backup.creation_timestamp().is_some_and(|made| now.as_second() - made.0.as_second() < seconds)
-    };
-    let serves = |backup: &&QuorateBackup| match phase(backup) {
-        Some(Phase::Succeeded) => {
-            let status = backup.status.clone().unwrap_or_default();
-            let sound = verdict(backup) != Some(false) || younger(backup, AGAIN_REFUTED);
-            let here = backup.spec.store_ref.name == store && status.cluster_id.as_deref() == Some(cluster_id);
-            here && sound && status.revision.is_some_and(|revision| revision >= since)
-        }
-        Some(Phase::Failed) => younger(backup, AGAIN),
+/// The files that the incremental agent is writing.
+pub struct RunningChain<'a> {
+    /// The name of the QuorateBackupStore.
+    pub store: &'a str,
+    /// The directory in that store.
+    pub directory: &'a str,
+    /// The agent's report.
+    pub report: &'a Report,
+}
+
+impl RunningChain<'_> {
+    /// Returns true if the files continue `backup`, and the agent has not found that backup missing.
+    pub fn continues(&self, backup: &QuorateBackup) -> bool {
+        let Some(status) = backup.status.as_ref().filter(|_| succeeded(backup)) else { return false };
+        let is_here =
+            backup.spec.store_ref.name == self.store && status.location.as_deref().map(catalog::folder) == Some(self.directory);
+        let is_missing = status.finished_at.as_ref().map(|at| at.0.as_second()) < self.report.no_full_backup_ms.map(|ms| ms / 1000);
+        is_here
+            && !is_missing
+            && status.cluster_id.as_ref() == Some(&self.report.cluster_id)
+            && status.revision >= Some(self.report.since)
+    }
+
+    /// Returns true if the files have no full backup to start from, and none is under way or has just failed.
+    pub fn needs_full(&self, backups: &[QuorateBackup], now: Timestamp) -> bool {
+        let is_base = |backup| self.continues(backup) && (verdict(backup) != Some(false) || is_younger(backup, AGAIN_REFUTED, now));
+        !backups.iter().any(|backup| is_base(backup) || postpones_next(backup, now))
+    }
+}
+
+/// Returns true if `backup` is unfinished or has just failed, so that no unscheduled backup should start.
+pub fn postpones_next(backup: &QuorateBackup, now: Timestamp) -> bool {
+    match phase(backup) {
+        Some(Phase::Succeeded) => false,
+        Some(Phase::Failed) => is_younger(backup, AGAIN, now) && !is_copy(backup),
         _ => true,
-    };
-    !backups.iter().any(|backup| serves(&backup))
+    }
+}
+
+fn is_younger(backup: &QuorateBackup, seconds: i64, now: Timestamp) -> bool {
+    backup.creation_timestamp().is_some_and(|made| now.as_second() - made.0.as_second() < seconds)
 }
 
 #[cfg(test)]
@@ -348,8 +383,14 @@ mod tests {
     #[test]
     fn missing_fulls() {
         let lacks = |kinds: &str, cluster: &str, since: i64, now: i64| {
-            lacks_full(&backups(kinds), "here", cluster, since, Timestamp::from_second(now).unwrap())
+            let report = Report { cluster_id: cluster.into(), since, ..Report::default() };
+            RunningChain { store: "here", directory: "prefix/ns/kv/uid/", report: &report }
+                .needs_full(&backups(kinds), Timestamp::from_second(now).unwrap())
         };
+        for (directory, no_full_backup_ms) in [("moved/ns/kv/uid/", None), ("prefix/ns/kv/uid/", Some(9000))] {
+            let report = Report { cluster_id: "c".into(), no_full_backup_ms, ..Report::default() };
+            assert!(RunningChain { store: "here", directory, report: &report }.needs_full(&backups("S"), Timestamp::UNIX_EPOCH));
+        }
         assert!(lacks("", "c", 5, 0));
         assert!(lacks("SSS", "c", 3, 9000) && !lacks("SSS", "c", 2, 9000));
         assert!(lacks("SSS", "other", 0, 9000));
@@ -358,6 +399,18 @@ mod tests {
         // One in another store, or that cannot be restored, is none to lead on from.
         assert!(lacks("sss", "c", 0, 9000));
         assert!(lacks("SR", "c", 1, 9000) && !lacks("SR", "c", 0, 9000) && !lacks("SR", "c", 1, 4000));
+    }
+
+    #[test]
+    fn running_verification_keeps_its_backup_and_postpones_the_next() {
+        let mut all = backups("SSS");
+        all[0].spec.verify = true;
+        let mut cluster = QuorateCluster::new("kv", serde_json::from_value(json!({})).unwrap());
+        cluster.metadata.uid = Some("uid".into());
+        let keep =
+            Keep::of(&QuorateBackupScheduleSpec { keep_last: Some(1), ..Default::default() }, Timestamp::UNIX_EPOCH).unwrap();
+        assert_eq!(superseded(&all, &keep, "here", &cluster), [&all[1]]);
+        assert!(!proves_next(&all, 1) && proves_next(&all[1..], 1));
     }
 
     /// A proof that could not be made leaves the verdict as it was.

@@ -1,9 +1,10 @@
-//! Reports whether the Secrets and the volume claim of a QuorateBackupStore exist.
+//! Reports whether the Secrets and the volume claim of a QuorateBackupStore exist, and starts requested listings.
 
 use std::time::Duration;
 
-use kube::Api;
+use kube::{Api, ResourceExt};
 
+use super::listing;
 use crate::cluster::agent_job::references;
 use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::{self, set_condition};
@@ -18,9 +19,14 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
     let api: Api<QuorateBackupStore> = Api::namespaced(context.client.clone(), namespace);
     let Some(store) = api.get_opt(name).await? else { return Ok(READY_INTERVAL) };
-    let missing = references::read(&context.client, namespace, &store.spec, None).await?.missing;
+    let inputs = references::read(&context.client, namespace, &store.spec, None).await?;
     let mut status = store.status.clone().unwrap_or_default();
     status.observed_generation = store.metadata.generation;
+    let request = store.annotations().get(listing::REQUEST);
+    if let Some(request) = request.filter(|_| request != status.listing.as_ref().map(|listing| &listing.request)) {
+        status.listing = Some(listing::start(context, &store, &inputs, request).await?);
+    }
+    let missing = inputs.missing;
     let (reason, message) = match &missing {
         Some(missing) => (Reason::ReferenceMissing.as_str(), missing.as_str()),
         None => (Reason::ReferencesResolved.as_str(), "the referenced objects exist; only a backup tests access to the storage"),

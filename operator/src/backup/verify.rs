@@ -72,6 +72,11 @@ pub fn is_settled(backup: &QuorateBackup, status: &BackupStatus) -> bool {
     status.verification_request() == asked && status.conditions.iter().any(|c| c.type_ == "Verified" && c.status != "Unknown")
 }
 
+/// Returns true while a verification of `backup` is running or about to start.
+pub fn is_running(backup: &QuorateBackup) -> bool {
+    backup.status.as_ref().is_some_and(|status| !is_settled(backup, status) && !is_open(status))
+}
+
 /// True while a proof waits to be made again.
 pub fn is_open(status: &BackupStatus) -> bool {
     status.conditions.iter().any(|c| c.type_ == "Verified" && c.status == "Unknown")

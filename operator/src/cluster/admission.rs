@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use super::build::{self, TEMPLATE_ANNOTATION};
 use super::observe::ObservedObjects;
 use super::validate::{ValidatedCluster, ValidationError, step, validate};
-use super::{Error, ReconcileContext, adoption, apply, dry_run, error, inherit, secrets};
+use super::{Error, ReconcileContext, adoption, apply, bootstrap, dry_run, error, inherit, secrets};
 use crate::crd::{QuorateCluster, QuorateClusterSpec};
 use crate::names::Reason;
 
@@ -64,6 +64,11 @@ pub(crate) async fn resolve(
     cluster.volume_node_labels.clone_from(&context.volume_node_labels);
     if !build::has_server(&cluster) {
         return Err(ValidationError::NoServer.into());
+    }
+    if let Some(mut spec) = cluster.spec.bootstrap.clone().filter(|spec| spec.auto.is_some()) {
+        let objects = ObservedObjects::read(client, &cluster, &[]).await?;
+        bootstrap::expand_auto(&mut spec, &status, objects.has_earlier_data(&cluster));
+        cluster.spec.bootstrap = Some(spec);
     }
     let adopts = cluster.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes);
     if adopts && !cluster.spec.paused && status.cluster_id.is_none() {

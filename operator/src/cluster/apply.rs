@@ -85,7 +85,8 @@ fn is_orphan(cluster: &ValidatedCluster, meta: &ObjectMeta) -> bool {
 
 /// It is one, and this cluster goes on with what the deleted one has left.
 pub fn is_adopted(cluster: &ValidatedCluster, meta: &ObjectMeta) -> bool {
-    cluster.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes) && is_orphan(cluster, meta)
+    cluster.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes || bootstrap.auto.is_some())
+        && is_orphan(cluster, meta)
 }
 
 /// Fails when an object that is there is not this cluster's.

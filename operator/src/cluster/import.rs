@@ -58,7 +58,8 @@ pub async fn advance(context: &ReconcileContext, view: &ImportView<'_>) -> Resul
         if status.import.is_some() && !cluster.spec.paused {
             apply::remove(client, cluster, &context.applied, "apps/v1", "Deployment", &name).await?;
         }
-        return Ok(status.import.clone());
+        // An import that was withdrawn before the cluster formed never started.
+        return Ok(status.import.clone().filter(|_| status.cluster_id.is_some()));
     };
     let known = match &status.import {
         Some(known) => known.clone(),

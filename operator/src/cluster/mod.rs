@@ -11,6 +11,7 @@ mod adoption;
 pub mod agent_job;
 pub(crate) mod apply;
 mod authentication;
+mod bootstrap;
 pub(crate) mod build;
 pub mod certificates;
 pub(crate) mod dry_run;
@@ -25,6 +26,7 @@ mod leader_zone;
 pub mod maintenance;
 pub(crate) mod observe;
 pub mod plan;
+pub mod preflight;
 pub mod requests;
 mod resize;
 pub mod resting;
@@ -51,7 +53,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 
 use crate::crd::cluster::TlsMode;
 use crate::crd::import::ImportStatus;
-use crate::crd::{ClusterStatus, QuorateCluster};
+use crate::crd::{ClusterStatus, QuorateCluster, QuorateClusterSpec};
 use crate::member_client::{ClusterProbe, Members};
 use crate::metrics::Metrics;
 use crate::names::Reason;
@@ -272,10 +274,8 @@ async fn observe_plan_act(
     let (template, _) = build::hashes(&cluster);
     let members = Members::new(objects.targets(&cluster), identity.as_ref(), cluster.extra_election_time())?;
     // Who asks costs a page of figures: only where somebody wants to know.
-    let maintained = &cluster.spec.maintenance;
-    let asked = requests::read(client, &cluster, &old).await?;
-    let windows = maintained.compaction.is_some() || maintained.reclaim.is_some();
-    let space = windows || !old.alarms.is_empty() || asked.request.is_some();
+    let asked = requests::read(client, (&cluster.namespace, &cluster.name), &old).await?;
+    let space = has_maintenance_windows(&cluster) || !old.alarms.is_empty() || asked.request.is_some();
     let known = old.cluster_id.as_ref().filter(|_| old.active_task().is_none()).and_then(|id| u64::from_str_radix(id, 16).ok());
     let mut survey = members.survey(known, space).await;
     let mut old_now = with_cluster_id(&old, &cluster, &objects, &mut survey, now);
@@ -295,33 +295,28 @@ async fn observe_plan_act(
     };
     let observed = look(&objects, None);
 
-    let mut trouble = None;
+    let is_admitted = rejection.is_none();
+    let mut trouble = Vec::from_iter(rejection);
+    let mut bootstrap = old_now.bootstrap.clone();
     let mut outside = None;
     // Nothing is made for volumes before it is on record whose they are.
     if !paused && matches!(stage, restore::RestoreStage::Filled) {
-        let kept = surroundings::keep_up(context, &cluster, &objects, &observed, (&asked, old.recovery.as_ref())).await?;
-        (stage, outside, trouble) = (kept.stage, kept.outside, kept.trouble);
+        let kept = surroundings::keep_up(context, &cluster, &objects, &observed, (&asked, &old)).await?;
+        (stage, outside, bootstrap) = (kept.stage, kept.outside, kept.bootstrap);
+        trouble.extend(kept.trouble);
         let has_clients = old.served_without_auth == Some(true);
-        trouble = trouble.or(authentication::ensure(&cluster, &members, &survey, identity.as_ref(), has_clients).await);
+        trouble.extend(authentication::ensure(&cluster, &members, &survey, identity.as_ref(), has_clients).await);
         if objects.set.is_none() {
             objects = observe::ObservedObjects::read(client, &cluster, &old.volumes).await?;
         }
     }
-    let observed = look(&objects, outside);
-    let window = || cluster.spec.update.window.as_ref().and_then(maintenance::window_trouble);
+    let step_failure = context.failures.lock().expect("no one panics in there").get(&cluster.uid).cloned();
+    let observed = view::ClusterView { step_failure, ..look(&objects, outside) };
+    old_now.bootstrap = bootstrap;
     if !paused {
-        trouble = trouble.or(enforce_revocations(client, &cluster, (&members, &survey), &mut old_now).await);
+        trouble.extend(enforce_revocations(client, &cluster, (&members, &survey), &mut old_now).await);
     }
-    if rejection.is_none() && !paused {
-        old_now.applied_spec = Some(serde_json::json!(object.spec));
-    }
-    if survey.members.is_some() && !cluster.awaits_import && !cluster.spec.auth.is_some_and(|auth| auth.enabled) {
-        old_now.served_without_auth = Some(true);
-    }
-    old_now.default_quota_bytes = cluster.default_quota_bytes;
-    old_now.preferred_leaders.clone_from(&cluster.preferred_leaders);
-    old_now.assigned_user_ids = cluster.has_assigned_user_ids.then_some(true);
-    let trouble = rejection.or(trouble).or_else(|| import_state::trouble(&old_now)).or_else(window);
+    trouble.extend(record_settings(&mut old_now, &cluster, is_admitted.then_some(&object.spec), &survey));
     let plan = plan_for(&observed, stage, from_volumes);
     let seen = status::StatusInput {
         cluster: &cluster,
@@ -331,7 +326,6 @@ async fn observe_plan_act(
         standing: standing.as_ref(),
         trouble,
         start_failure: start_failure::find(client, &cluster, &objects, &observed).await,
-        failure: context.failures.lock().expect("no one panics in there").get(&cluster.uid).cloned(),
     };
     let status = status::report(&old_now, object.metadata.generation, &seen);
     let pace = status::pace(&status, now);
@@ -347,9 +341,38 @@ async fn observe_plan_act(
         identity,
         store: known,
         survey,
-        by_the_clock: windows || cluster.spec.update.window.is_some() || is_changing_authority(standing.as_ref()),
+        by_the_clock: has_maintenance_windows(&cluster)
+            || cluster.spec.update.window.is_some()
+            || is_changing_authority(standing.as_ref()),
     });
     Ok((pace, rest))
+}
+
+/// Records the settings in effect in `status`, and returns the problems that it and the spec show.
+/// `spec` is the object's spec, unless that was rejected.
+fn record_settings(
+    status: &mut ClusterStatus,
+    cluster: &ValidatedCluster,
+    spec: Option<&QuorateClusterSpec>,
+    survey: &ClusterProbe,
+) -> Vec<(Reason, String)> {
+    if let Some(spec) = spec.filter(|_| !cluster.spec.paused) {
+        status.applied_spec = Some(serde_json::json!(spec));
+    }
+    if survey.members.is_some() && !cluster.awaits_import && !cluster.spec.auth.is_some_and(|auth| auth.enabled) {
+        status.served_without_auth = Some(true);
+    }
+    status.default_quota_bytes = cluster.default_quota_bytes;
+    status.preferred_leaders.clone_from(&cluster.preferred_leaders);
+    status.assigned_user_ids = cluster.has_assigned_user_ids.then_some(true);
+    import_state::trouble(status)
+        .into_iter()
+        .chain(cluster.spec.update.window.as_ref().and_then(maintenance::window_trouble))
+        .collect()
+}
+
+fn has_maintenance_windows(cluster: &ValidatedCluster) -> bool {
+    cluster.spec.maintenance.compaction.is_some() || cluster.spec.maintenance.reclaim.is_some()
 }
 
 /// Nobody tells of changes of Secrets and certificates that others look after, nor of what an import does.

@@ -162,6 +162,19 @@ impl ObservedObjects {
         self.claims.values().any(|claim| claim.labels().get(UID_LABEL) != Some(&cluster.uid))
     }
 
+    /// Returns true if a claim holds the data of a deleted cluster. The claim of an unfinished restore does not.
+    pub fn has_earlier_data(&self, cluster: &ValidatedCluster) -> bool {
+        self.claims.values().any(|claim| {
+            let has = |key: &str| claim.annotations().contains_key(key);
+            stamp_of(claim) != cluster.uid && (!has(build::RESTORE_ANNOTATION) || has(build::IMAGE_ANNOTATION))
+        })
+    }
+
+    /// Returns true if a pod or a volume claim of this very cluster exists.
+    pub fn has_pods_or_claims(&self, cluster: &ValidatedCluster) -> bool {
+        !self.pods.is_empty() || self.claims.values().any(|claim| claim.labels().get(UID_LABEL) == Some(&cluster.uid))
+    }
+
     /// The image that new pods get.
     pub fn image(&self) -> Option<String> {
         let template = self.set.as_ref()?.spec.as_ref()?.template.spec.as_ref()?;
@@ -298,6 +311,8 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         let mut pod = pod_view(pod, template);
         pod.current &= was_restarted;
         pod.resizable = resizable;
+        // Kubernetes keeps such a pod ready for reads. The planner must not count on it for writes.
+        pod.ready &= !survey.is_disk_full(*slot);
         pod.at_gate = survey.at_gate.contains(slot);
         pod.node_lost = objects.nodes_lost.contains(slot);
         pod.node_off = objects.nodes_off.get(slot).copied();
@@ -373,6 +388,9 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
             .iter()
             .filter_map(|member| Some((u32::try_from(member.slot?).ok()?, u64::try_from(member.applied_index?).ok()?)))
             .collect(),
+        revisions: survey.answers.iter().filter_map(|(slot, status)| Some((*slot, status.header.as_ref()?.revision))).collect(),
+        backed_up_revision: asked.backed_up_revision.clone(),
+        step_failure: None,
         task: status.active_task().and_then(task),
         withdrawn: asked.withdrawn,
         outside: outside.clone(),

@@ -1,4 +1,4 @@
-//! What QuorateTasks and QuorateRestores ask of a cluster, read afresh in each reconcile: one at a time, the oldest first.
+//! What QuorateTasks and QuorateRestores ask of a cluster, read afresh in each reconcile: one at a time, in the order of `rank`.
 //!
 //! Only what its own controller has admitted counts: that one has checked what it names, and taken the safety backup. Nothing new is
 //! taken up before the end of the last one has been told, so that none is done twice.
@@ -10,11 +10,12 @@ use kube::core::DeserializeGuard;
 use kube::{Api, Client, Resource, ResourceExt};
 
 use super::task::{PendingTask, TaskRequest};
-use super::validate::ValidatedCluster;
 use crate::crd::status::ClusterStatus;
 use crate::crd::task::{OldVolumes, TaskType};
-use crate::crd::{QuorateRestore, QuorateTask};
+use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateRestore, QuorateTask};
+use crate::kubernetes::list_readable;
 use crate::names::Phase;
+use crate::once::is_copy;
 
 /// What is asked.
 #[derive(Default)]
@@ -25,11 +26,12 @@ pub struct PendingRequests {
     pub withdrawn: bool,
     /// The restore that runs.
     pub restore: Option<QuorateRestore>,
+    /// For a quorum recovery: the highest revision of the cluster's ID in any backup, and the restore source that holds it.
+    pub backed_up_revision: Option<(i64, String)>,
 }
 
 /// Reads it.
-pub async fn read(client: &Client, cluster: &ValidatedCluster, status: &ClusterStatus) -> kube::Result<PendingRequests> {
-    let namespace = cluster.namespace.as_str();
+pub async fn read(client: &Client, (namespace, name): (&str, &str), status: &ClusterStatus) -> kube::Result<PendingRequests> {
     // One that cannot be read asks for nothing, and hinders nobody.
     let tasks: Api<DeserializeGuard<QuorateTask>> = Api::namespaced(client.clone(), namespace);
     let restores: Api<DeserializeGuard<QuorateRestore>> = Api::namespaced(client.clone(), namespace);
@@ -44,16 +46,16 @@ pub async fn read(client: &Client, cluster: &ValidatedCluster, status: &ClusterS
         restores.items.iter().any(|restore| running.is_some() && restore.0.is_err() && restore.meta().uid.as_deref() == running)
             || tasks.items.iter().any(|task| running.is_some() && task.0.is_err() && task.meta().uid.as_deref() == running);
     let tasks = tasks.items.into_iter().filter_map(|task| task.0.ok());
-    let tasks: Vec<_> = tasks.filter(|task| task.spec.cluster_ref.name == cluster.name).collect();
+    let tasks: Vec<_> = tasks.filter(|task| task.spec.cluster_ref.name == name && !is_copy(task)).collect();
     let restores = restores.items.into_iter().filter_map(|restore| restore.0.ok());
-    let restores: Vec<_> = restores.filter(|restore| restore.spec.cluster_ref.name == cluster.name).collect();
+    let restores: Vec<_> = restores.filter(|restore| restore.spec.cluster_ref.name == name && !is_copy(restore)).collect();
     if let Some(active) = status.active_task() {
         let there = |uid: Option<String>, going: bool| uid.as_ref() == Some(&active.uid) && !going;
         let going = |meta: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta| meta.deletion_timestamp.is_some();
         let restore = restores.into_iter().find(|restore| there(restore.uid(), going(restore.meta())));
         let task = tasks.iter().any(|task| there(task.uid(), going(task.meta())));
         // What cannot be read has not been taken back.
-        return Ok(PendingRequests { request: None, withdrawn: !task && restore.is_none() && !unreadable, restore });
+        return Ok(PendingRequests { withdrawn: !task && restore.is_none() && !unreadable, restore, ..PendingRequests::default() });
     }
     let mut open: Vec<(Option<_>, TaskRequest)> = Vec::new();
     let last = status.last_task().map(|ended| ended.uid.as_str());
@@ -81,8 +83,45 @@ pub async fn read(client: &Client, cluster: &ValidatedCluster, status: &ClusterS
             open.push((restore.metadata.creation_timestamp.clone(), request));
         }
     }
-    open.sort_by(|(a, x), (b, y)| (a, &x.uid).cmp(&(b, &y.uid)));
-    Ok(PendingRequests { request: open.into_iter().next().map(|(_, request)| request), withdrawn: false, restore: None })
+    let order = |(created, request): &(Option<Time>, TaskRequest)| {
+        (rank(&request.ask, created.as_ref().map_or(0, |at| at.0.as_second())), request.uid.clone())
+    };
+    let request = open.into_iter().min_by_key(order).map(|(_, request)| request);
+    let backed_up_revision = match (&request, &status.cluster_id) {
+        (Some(TaskRequest { ask: PendingTask::Recover { .. }, .. }), Some(id)) => backed_up_revision(client, namespace, id).await?,
+        _ => None,
+    };
+    Ok(PendingRequests { request, backed_up_revision, ..PendingRequests::default() })
+}
+
+/// Orders the requests, lowest first. Maintenance waits for a healthy cluster, so it must not delay a
+/// remedy. A newer recovery replaces an older one that cannot start.
+fn rank(task: &PendingTask, created: i64) -> (u8, i64) {
+    match task {
+        PendingTask::Restore { .. } => (0, created),
+        PendingTask::Recover { .. } => (1, -created),
+        PendingTask::Cutover { failover: true } => (2, created),
+        _ => (3, created),
+    }
+}
+
+async fn backed_up_revision(client: &Client, namespace: &str, cluster_id: &str) -> kube::Result<Option<(i64, String)>> {
+    let all = ListParams::default();
+    let schedules: Vec<QuorateBackupSchedule> = list_readable(Api::namespaced(client.clone(), namespace), &all).await?;
+    let backups: Vec<QuorateBackup> = list_readable(Api::namespaced(client.clone(), namespace), &all).await?;
+    let incremental = schedules.iter().filter_map(|schedule| {
+        let status = schedule.status.as_ref()?.incremental().filter(|status| status.cluster_id.as_deref() == Some(cluster_id))?;
+        Some((
+            status.revision?,
+            format!("{{clusterName: {}, storeRef: {{name: {}}}}}", schedule.spec.cluster_ref.name, schedule.spec.store_ref.name),
+        ))
+    });
+    let full = backups.iter().filter_map(|backup| {
+        let status = backup.status.as_ref().filter(|status| status.cluster_id.as_deref() == Some(cluster_id))?;
+        let has_failed = status.conditions.iter().any(|condition| condition.type_ == "Failed" && condition.status == "True");
+        Some((status.revision.filter(|_| !has_failed)?, format!("{{backupRef: {{name: {}}}}}", backup.name_any())))
+    });
+    Ok(incremental.chain(full).max())
 }
 
 fn ask(task: &QuorateTask) -> PendingTask {
@@ -146,12 +185,12 @@ mod tests {
         let items = json!([restore("bad", "2026-02-30T10:00:00Z"), restore("good", "2026-02-28T10:00:00Z")]);
         fake.put("/apis/quorate.io/v1alpha1/namespaces/ns/quoraterestores", list("QuorateRestoreList", items));
         fake.put("/apis/quorate.io/v1alpha1/namespaces/ns/quoratetasks", list("QuorateTaskList", json!([])));
-        let asked = read(&client, &cluster, &ClusterStatus::default()).await.unwrap();
+        let asked = read(&client, (&cluster.namespace, &cluster.name), &ClusterStatus::default()).await.unwrap();
         assert_eq!(asked.request.map(|request| request.name).as_deref(), Some("good"));
         let active = |name: &str| TaskProgress::sample(&format!("uid-{name}"));
         for (name, withdrawn) in [("bad", false), ("good", false), ("gone", true)] {
             let status = ClusterStatus { active_task: Some(active(name)), ..ClusterStatus::default() };
-            assert_eq!(read(&client, &cluster, &status).await.unwrap().withdrawn, withdrawn, "{name}");
+            assert_eq!(read(&client, (&cluster.namespace, &cluster.name), &status).await.unwrap().withdrawn, withdrawn, "{name}");
         }
     }
 }

@@ -40,6 +40,8 @@ pub struct RestingCluster {
 /// What members say that makes a difference.
 #[derive(Clone, Debug, PartialEq)]
 struct Glance {
+    /// The number of errors in each status. A full disk changes nothing in Kubernetes.
+    errors: Vec<usize>,
     members: Option<Vec<Member>>,
     /// Slots that answer, each with the leader it knows and whether it is up to date.
     answers: Vec<(Ordinal, u64, bool)>,
@@ -50,7 +52,8 @@ struct Glance {
 impl Glance {
     fn of(survey: &ClusterProbe) -> Self {
         let answers = survey.answers.iter().map(|(slot, answer)| (*slot, answer.leader, is_up_to_date(answer, survey))).collect();
-        Self { members: survey.members.clone(), answers, alarms: survey.alarms.clone(), is_full: survey.is_full }
+        let errors = survey.answers.values().map(|status| status.errors.len()).collect();
+        Self { errors, members: survey.members.clone(), answers, alarms: survey.alarms.clone(), is_full: survey.is_full }
     }
 }
 
@@ -139,6 +142,15 @@ mod tests {
         assert!(all.lasts("ns", "kv").await);
         all.found("ns", "kv", all.changes("ns", "kv"), None);
         assert!(!all.lasts("ns", "kv").await);
+    }
+
+    #[test]
+    fn new_status_error_ends_the_rest() {
+        let glance = |errors: Vec<String>| {
+            let status = quorate_client::proto::etcdserverpb::StatusResponse { errors, ..Default::default() };
+            Glance::of(&ClusterProbe { answers: [(0, status)].into(), ..ClusterProbe::default() })
+        };
+        assert!(glance(Vec::new()) != glance(vec![quorate_client::proto::DISK_FULL.into()]));
     }
 
     /// A member that does not answer any more, or another leader, is a difference; another size is none.

@@ -6,7 +6,7 @@
 
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::api::PostParams;
+use kube::api::{ListParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
 
@@ -14,14 +14,15 @@ use super::validate::ValidatedCluster;
 use super::volume_snapshot::{self, ReadySnapshot, SnapshotState};
 use super::{Error, ReconcileContext};
 use super::{apply, build, volumes};
-use crate::cluster::agent_job::pod::AgentJob;
+use crate::cluster::agent_job::pod::{AgentJob, object_name};
 use crate::cluster::agent_job::references;
 use crate::cluster::agent_job::{self, Progress, job, progress, trying};
 use crate::crd::backup::QuorateBackupStoreSpec;
 use crate::crd::cluster::RestoreSource;
-use crate::crd::{QuorateBackup, QuorateBackupStore};
+use crate::crd::restore_plan::RestorePlan;
+use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore};
 use crate::kubernetes;
-use crate::names::Phase;
+use crate::names::{Phase, Reason};
 
 /// How far it is.
 pub enum RestoreStage {
@@ -37,6 +38,8 @@ pub enum RestoreStage {
 pub struct VolumeRestore<'a> {
     /// Where the data comes from.
     pub source: &'a RestoreSource,
+    /// The preflight's plan for `source`. Volume snapshots and older agents have none.
+    pub plan: Option<&'a RestorePlan>,
     /// The Job's name.
     pub job: String,
     /// Makes the store's cluster id another one than that of any other restore.
@@ -65,33 +68,77 @@ pub enum NotLocated {
     Never(String),
 }
 
-/// Looks up where a source is.
+/// Returns the status, reason and message of the condition TargetCovered.
+pub fn target_covered(plan: &RestorePlan) -> (bool, Reason, String) {
+    (plan.shortfall.is_none(), if plan.shortfall.is_none() { Reason::Covered } else { Reason::Shortfall }, plan.to_string())
+}
+
+/// Returns the store of the cluster's incremental backups, else of its full backups, else the only store.
+/// Stores of volume snapshots do not count. The inner error says why the choice is not unique.
+pub async fn default_store(client: &Client, (namespace, cluster): (&str, &str)) -> kube::Result<Result<String, String>> {
+    let all = ListParams::default();
+    let mut stores: Vec<QuorateBackupStore> = kubernetes::list_readable(Api::namespaced(client.clone(), namespace), &all).await?;
+    let schedules: Vec<QuorateBackupSchedule> = kubernetes::list_readable(Api::namespaced(client.clone(), namespace), &all).await?;
+    stores.retain(|store| store.spec.volume_snapshot.is_none());
+    let rank = |store: &QuorateBackupStore| {
+        let specs = schedules.iter().map(|schedule| &schedule.spec);
+        specs
+            .filter(|spec| spec.cluster_ref.name == cluster && spec.store_ref.name == store.name_any())
+            .map(|spec| spec.incremental().is_some())
+            .max()
+    };
+    let best = stores.iter().map(rank).max();
+    let names: Vec<_> = stores.iter().filter(|store| Some(rank(store)) == best).map(ResourceExt::name_any).collect();
+    Ok(match &names[..] {
+        [name] => Ok(name.clone()),
+        [] => Err("the namespace has no QuorateBackupStore with a bucket or volume".into()),
+        _ => Err(format!("several backup stores qualify ({})", names.join(", "))),
+    })
+}
+
+/// Looks up where a source is. `cluster` is the name of the restored cluster. A `plan` fixes the store.
 ///
 /// # Errors
 /// When the API server fails.
-pub async fn locate(client: &Client, namespace: &str, source: &RestoreSource) -> kube::Result<Result<Located, NotLocated>> {
-    let (store, location) = match (&source.backup_ref, &source.store_ref, &source.location) {
-        (Some(name), _, _) => {
+pub async fn locate(
+    client: &Client,
+    (namespace, cluster): (&str, &str),
+    source: &RestoreSource,
+    plan: Option<&RestorePlan>,
+) -> kube::Result<Result<Located, NotLocated>> {
+    let cluster = source.cluster_name.as_deref().unwrap_or(cluster);
+    let store = plan.and_then(|plan| plan.store.as_ref()).or(source.store_ref.as_ref().map(|store| &store.name));
+    let (store, location) = match (&source.backup_ref, store) {
+        (Some(name), _) => {
             let api: Api<QuorateBackup> = Api::namespaced(client.clone(), namespace);
             let Some(backup) = api.get_opt(&name.name).await? else {
                 return Ok(Err(NotLocated::Missing(format!("QuorateBackup {} does not exist", name.name))));
             };
             let status = backup.status.unwrap_or_default();
             match (Phase::of(&status.phase), status.location) {
-                (Some(Phase::Succeeded), Some(location)) => (backup.spec.store_ref.name, location),
+                (Some(Phase::Succeeded), Some(location)) => (backup.spec.store_ref.name, Some(location)),
                 (Some(Phase::Failed), _) => return Ok(Err(NotLocated::Never(format!("QuorateBackup {} failed", name.name)))),
                 _ => return Ok(Err(NotLocated::Yet(format!("waiting for QuorateBackup {} to complete", name.name)))),
             }
         }
-        (None, Some(store), Some(location)) => (store.name.clone(), location.clone()),
-        _ => return Ok(Err(NotLocated::Never("the source names no backup".into()))),
+        (None, Some(store)) => (store.clone(), source.location.clone()),
+        (None, None) => match default_store(client, (namespace, cluster)).await? {
+            Ok(store) => (store, None),
+            Err(why) => return Ok(Err(NotLocated::Missing(format!("{why}, and the source has no storeRef")))),
+        },
     };
     let stores: Api<QuorateBackupStore> = Api::namespaced(client.clone(), namespace);
     Ok(match stores.get_opt(&store).await? {
         Some(object) if object.spec.volume_snapshot.is_some() && (source.revision.is_some() || source.time.is_some()) => {
             Err(NotLocated::Never("a volume snapshot holds one state: remove the source's revision and time".into()))
         }
-        Some(object) => Ok(Located { store_name: store, store: object.spec, location }),
+        Some(object) if object.spec.volume_snapshot.is_some() && location.is_none() => {
+            Err(NotLocated::Never("a store of volume snapshots has no catalog, so the source needs a backupRef".into()))
+        }
+        Some(object) => {
+            let location = location.unwrap_or_else(|| object_name(&object.spec, &format!("{namespace}/{cluster}/")));
+            Ok(Located { store_name: store, store: object.spec, location })
+        }
         None => Err(NotLocated::Missing(format!("QuorateBackupStore {store} does not exist"))),
     })
 }
@@ -133,7 +180,7 @@ pub async fn advance(
             }
         });
     }
-    let Located { store, location, .. } = match locate(client, namespace, source).await? {
+    let Located { store, location, .. } = match locate(client, (namespace, &cluster.name), source, filling.plan).await? {
         Ok(located) => located,
         Err(NotLocated::Yet(why)) => return Ok(RestoreStage::Busy(why)),
         Err(NotLocated::Missing(why) | NotLocated::Never(why)) => return Ok(RestoreStage::Failed(why)),
@@ -182,10 +229,19 @@ pub async fn advance(
 /// Returns the first member's claim. `location` names the `snapshot`, if it is restored from one.
 pub fn claim(cluster: &ValidatedCluster, location: &str, snapshot: Option<&ReadySnapshot>) -> Value {
     let mut claim = build::claim(cluster, &cluster.claim(0), &cluster.spec.storage.size);
+    claim["metadata"]["annotations"][build::RESTORE_ANNOTATION] = "true".into();
     if let Some(snapshot) = snapshot {
         volume_snapshot::begin_with(&mut claim["spec"], location, snapshot);
     }
     claim
+}
+
+/// Returns the labels of a Job that belongs to `cluster`.
+pub fn job_labels(cluster: &ValidatedCluster) -> serde_json::Map<String, Value> {
+    let mut labels = build::labels(cluster);
+    // The Services select members by these labels; this pod is none.
+    labels.insert("app.kubernetes.io/name".into(), "quorate-agent".into());
+    labels
 }
 
 /// Returns the Job that fills the first member's volume.
@@ -196,11 +252,8 @@ pub fn restore_job(
     (store, inputs): (&QuorateBackupStoreSpec, &references::ReferencedObjects),
     location: &str,
 ) -> Value {
-    let VolumeRestore { source, job: job_name, token, bump } = filling;
+    let VolumeRestore { source, plan, job: job_name, token, bump } = filling;
     let snapshot = &store.volume_snapshot;
-    let mut labels = build::labels(cluster);
-    // The Services select members by these labels; this pod is none.
-    labels.insert("app.kubernetes.io/name".into(), "quorate-agent".into());
     let arguments = vec![
         if snapshot.is_some() { "restore-volume" } else { "restore" }.to_string(),
         "--data-dir=/var/lib/quorate/data".into(),
@@ -212,7 +265,8 @@ pub fn restore_job(
     let arguments = arguments.into_iter().chain(bump).chain(source.arguments()).collect();
     let claim = cluster.claim(0);
     let worker = AgentJob {
-        labels,
+        labels: job_labels(cluster),
+        plan: *plan,
         image: context.default_image.as_deref(),
         object: snapshot.is_none().then_some(location),
         data: Some(&claim),
@@ -225,7 +279,16 @@ pub fn restore_job(
 ///
 /// # Errors
 /// When the API server fails.
-pub async fn bump(context: &ReconcileContext, namespace: &str, source: &RestoreSource, reached: i64) -> Result<i64, Error> {
+pub async fn bump(
+    context: &ReconcileContext,
+    namespace: &str,
+    source: &RestoreSource,
+    plan: Option<&RestorePlan>,
+    reached: i64,
+) -> Result<i64, Error> {
+    if let Some(plan) = plan {
+        return Ok(crate::agent::restore::revision_bump(plan, reached));
+    }
     let mut begins = 0;
     if let Some(backup) = &source.backup_ref {
         let api: Api<QuorateBackup> = Api::namespaced(context.client.clone(), namespace);

@@ -25,6 +25,7 @@ mod certificates;
 mod import;
 mod maintenance;
 mod quorum;
+mod space;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -69,11 +70,9 @@ pub struct StatusInput<'a> {
     /// How certificates stand.
     pub standing: Option<&'a CertificateStatus>,
     /// What goes wrong besides, in words.
-    pub trouble: Option<(Reason, String)>,
+    pub trouble: Vec<(Reason, String)>,
     /// Why a member's pod does not start.
     pub start_failure: Option<StartFailure>,
-    /// Why the last step failed.
-    pub failure: Option<String>,
 }
 
 /// The next status, from the one that stands.
@@ -119,6 +118,9 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
             .into();
             let applied = answer_of(survey, &member.id).and_then(|answer| i64::try_from(answer.raft_applied_index).ok());
             member.applied_index = applied.or(member.applied_index);
+            if member.role == MemberRole::Leader.as_str() {
+                member.role = MemberRole::Voter.as_str().into();
+            }
         }
     }
     quorum::record(&mut status, observed);
@@ -211,8 +213,9 @@ fn member_status(seen: &StatusInput<'_>, member: &Member, old: &[MemberStatus]) 
     let answer = answer_of(seen.survey, &id);
     let applied = answer.and_then(|answer| i64::try_from(answer.raft_applied_index).ok());
     let before = old.iter().find(|old| old.id == id).and_then(|old| old.applied_index);
-    // Only rough: a status that changed with every write would never rest.
-    let still = before.filter(|before| applied.is_some_and(|applied| (0..1000).contains(&(applied - before))));
+    // A status that changed with every write would never rest. While a member lags, a quorum recovery may need the exact index.
+    let is_healthy = observed.members.iter().flatten().all(|member| member.healthy);
+    let still = before.filter(|before| is_healthy && applied.is_some_and(|applied| (0..1000).contains(&(applied - before))));
     let listed = seen.survey.members.iter().flatten().find(|listed| listed.id == member.id);
     let url = listed.and_then(|listed| listed.peer_urls.first().cloned()).unwrap_or_default();
     let operation = seen.plan.operation.as_ref().filter(|operation| operation.slot.is_some() && operation.slot == member.slot);
@@ -287,7 +290,7 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
     let available = import::not_yet(seen).unwrap_or(available);
     let progressing = match &plan.operation {
         Some(operation) if !observed.wish.paused => {
-            let failure = seen.failure.as_ref().map(|failure| format!(" (the last try failed: {failure})"));
+            let failure = observed.step_failure.as_ref().map(|failure| format!(" (the last try failed: {failure})"));
             let message = format!("{}{}", with_object_names(&operation.step, seen.cluster), failure.unwrap_or_default());
             finding("Progressing", true, operation.kind, message)
         }
@@ -337,6 +340,9 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
     let mut findings = vec![ready, available, progressing, degraded, quorum, certificates, paused, stalled, up_to_date];
     findings.extend(maintenance::maintained(status, seen));
     findings.extend(import::imported(seen));
+    findings.extend(space::quota_fits(status, seen));
+    let covered = status.bootstrap.as_ref().and_then(|bootstrap| bootstrap.plan.as_ref()).map(super::restore::target_covered);
+    findings.extend(covered.map(|(is_covered, reason, message)| finding("TargetCovered", is_covered, reason, message)));
     findings
 }
 
@@ -347,10 +353,13 @@ fn stalled(status: &ClusterStatus, seen: &StatusInput<'_>, quorum: &ConditionUpd
         let cause = failure.map(|failure| format!("; {}", failure.message)).unwrap_or_default();
         finding("Stalled", true, reason, format!("{text}{cause}"))
     };
-    match (&seen.plan.blocked, &seen.trouble, failure) {
-        (Some(blocked), ..) => because(blocked.reason.into(), &with_object_names(&blocked.message, seen.cluster)),
-        (_, Some((reason, message)), _) => because((*reason).into(), message),
-        (.., Some(failure)) if failure.needs_action => finding("Stalled", true, Reason::MemberNotStarting, failure.message.clone()),
+    // The first problem gives the reason, and the message lists all of them.
+    let blocked = seen.plan.blocked.iter().map(|blocked| (blocked.reason, with_object_names(&blocked.message, seen.cluster)));
+    let full_disks = space::full_disks(seen).map(|message| (Reason::DiskFull, message));
+    let (reasons, messages): (Vec<Reason>, Vec<String>) = blocked.chain(seen.trouble.iter().cloned()).chain(full_disks).unzip();
+    match (reasons.first(), failure) {
+        (Some(reason), _) => because((*reason).into(), &messages.join(". Also, ")),
+        (_, Some(failure)) if failure.needs_action => finding("Stalled", true, Reason::MemberNotStarting, failure.message.clone()),
         _ if quorum::locked_out_for(status, seen) >= LOCKED_OUT_AFTER
             || quorum::lost_for(status, seen, quorum) >= LOST_AFTER + seen.observed.wish.extra_election_time =>
         {

@@ -6,9 +6,11 @@ use kube::ResourceExt;
 use super::build::IMAGE_ANNOTATION;
 use super::task::{ExternalStep, TaskStage};
 use super::validate::ValidatedCluster;
-use super::{Error, ReconcileContext, apply, build, observe, requests, restore, status, view, volume_retention, volumes};
+use super::{
+    Error, ReconcileContext, apply, bootstrap, build, observe, requests, restore, status, view, volume_retention, volumes,
+};
 use crate::crd::cluster::BootstrapSpec;
-use crate::crd::status::RecoveryStatus;
+use crate::crd::status::{BootstrapStatus, ClusterStatus, RecoveryStatus};
 use crate::names::Reason;
 
 /// What came of it.
@@ -18,7 +20,9 @@ pub(super) struct Upkeep {
     /// How far a task is with what it does besides steps.
     pub outside: Option<ExternalStep>,
     /// What could not be done, and hinders nothing else.
-    pub trouble: Option<(Reason, String)>,
+    pub trouble: Vec<(Reason, String)>,
+    /// The new value of `status.bootstrap`.
+    pub bootstrap: Option<BootstrapStatus>,
 }
 
 /// Does all of it, in the order in which pods need it.
@@ -27,35 +31,19 @@ pub(super) async fn keep_up(
     cluster: &ValidatedCluster,
     objects: &observe::ObservedObjects,
     observed: &view::ClusterView,
-    (asked, recovery): (&requests::PendingRequests, Option<&RecoveryStatus>),
+    (asked, status): (&requests::PendingRequests, &ClusterStatus),
 ) -> Result<Upkeep, Error> {
-    surround(context, cluster, objects, observed, recovery).await?;
-    let stage = fill_first_volume(context, cluster, objects, observed).await?;
+    surround(context, cluster, objects, observed, status.recovery.as_ref()).await?;
+    let mut bootstrap = status.bootstrap.clone();
+    let stage = match observed.formed {
+        true => restore::RestoreStage::Filled,
+        false => bootstrap::advance(context, cluster, objects, &mut bootstrap).await?,
+    };
     let outside = task_outside(context, cluster, observed, asked).await?;
     if matches!(stage, restore::RestoreStage::Filled) {
         keep_set(context, cluster, objects, observed).await?;
     }
-    Ok(Upkeep { stage, outside, trouble: tend_pods_and_volumes(context, cluster, objects, observed).await })
-}
-
-/// Before the first pod starts, and only then, its volume may have to be filled from a backup.
-async fn fill_first_volume(
-    context: &ReconcileContext,
-    cluster: &ValidatedCluster,
-    objects: &observe::ObservedObjects,
-    observed: &view::ClusterView,
-) -> Result<restore::RestoreStage, Error> {
-    let source = cluster.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.restore.as_ref());
-    let Some(source) = source.filter(|_| !observed.formed) else { return Ok(restore::RestoreStage::Filled) };
-    if cluster.stamp != cluster.uid {
-        let why = "spec.bootstrap.restore: this cluster already adopted the volumes of a deleted one; use another name";
-        return Ok(restore::RestoreStage::Failed(why.into()));
-    }
-    if objects.set.is_some() {
-        return Ok(restore::RestoreStage::Filled);
-    }
-    let filling = restore::VolumeRestore { source, job: cluster.named("restore"), token: &cluster.uid, bump: None };
-    restore::advance(context, cluster, &filling).await
+    Ok(Upkeep { stage, outside, bootstrap, trouble: tend_pods_and_volumes(context, cluster, objects, observed).await })
 }
 
 /// What a task does besides steps: the first volume is filled, or put back. Both only while no pod could touch it.
@@ -86,9 +74,9 @@ async fn task_outside(
         TaskStage::Filling if !observed.withdrawn => {
             let old = observed.volume(task.slot).is_some_and(|volume| task.is_old(&volume.uid));
             let Some(restore) = asked.restore.as_ref().filter(|_| !old) else { return Ok(None) };
-            let source = &restore.spec.source;
-            let bump = Some(restore::bump(context, &cluster.namespace, source, task.revision).await?);
-            let filling = restore::VolumeRestore { source, job, token: &task.uid, bump };
+            let (source, plan) = (&restore.spec.source, restore.status.as_ref().and_then(|status| status.plan.as_ref()));
+            let bump = Some(restore::bump(context, &cluster.namespace, source, plan, task.revision).await?);
+            let filling = restore::VolumeRestore { source, plan, job, token: &task.uid, bump };
             Ok(Some(match restore::advance(context, cluster, &filling).await? {
                 restore::RestoreStage::Filled => ExternalStep::Done,
                 restore::RestoreStage::Busy(what) => ExternalStep::Busy(what),
@@ -108,7 +96,9 @@ async fn surround(
     known: Option<&RecoveryStatus>,
 ) -> Result<(), Error> {
     let (client, applied) = (&context.client, &context.applied);
-    let ticket = match (&objects.ticket, observed.formed) {
+    // No member has read the ticket before these exist, so it can still follow a change of `spec.bootstrap`.
+    let is_in_use = objects.set.is_some() || objects.has_pods_or_claims(cluster);
+    let ticket = match (objects.ticket.as_ref().filter(|_| is_in_use), observed.formed) {
         // The first ticket stands until it is used: two different ones could found two stores. What disks are stamped with is no
         // choice: no pod of an earlier ticket got further than to a volume that was not its own.
         (Some(ticket), false) if ticket.cluster == cluster.stamp => ticket.clone(),
@@ -167,8 +157,8 @@ async fn tend_pods_and_volumes(
     cluster: &ValidatedCluster,
     objects: &observe::ObservedObjects,
     observed: &view::ClusterView,
-) -> Option<(Reason, String)> {
-    let mut trouble = objects.node_untold.clone().map(|why| (Reason::VolumeNodeUnknown, why));
+) -> Vec<(Reason, String)> {
+    let mut trouble = None;
     for member in observed.members.iter().flatten() {
         if let Some(pod) = member.slot.and_then(|slot| objects.pods.get(&slot))
             && let Err(error) = apply::label_role(&context.client, pod, status::role(member)).await
@@ -204,5 +194,5 @@ async fn tend_pods_and_volumes(
             Ok(()) => (),
         }
     }
-    trouble
+    trouble.into_iter().chain(objects.node_untold.clone().map(|why| (Reason::VolumeNodeUnknown, why))).collect()
 }

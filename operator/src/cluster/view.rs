@@ -41,8 +41,14 @@ pub struct ClusterView {
     pub revision: i64,
     /// How far the logs of members reach that answer without a quorum: term and index of the last entry.
     pub positions: BTreeMap<Ordinal, (u64, u64)>,
-    /// The last entry that each slot's member was seen to have applied.
+    /// A lower bound of the last entry that each slot's member has applied.
     pub applied: BTreeMap<Ordinal, u64>,
+    /// The revision of each member that responds.
+    pub revisions: BTreeMap<Ordinal, i64>,
+    /// The highest revision of this cluster ID in any backup, and the restore source that holds it. Read only for a quorum recovery.
+    pub backed_up_revision: Option<(i64, String)>,
+    /// Why the previous step failed.
+    pub step_failure: Option<String>,
     /// What somebody asked for and is under way.
     pub task: Option<ActiveTask>,
     /// The task's resource is gone or going.

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::cluster::{NameReference, Resources};
+use super::restore_plan::RestoreWindow;
 use super::rules::{any_object, any_objects};
 
 /// Location and settings of the backup store. Set exactly one of `s3`, `gcs`, `azure`, `volume` and
@@ -75,9 +76,26 @@ pub struct StoreStatus {
     /// The generation of the spec that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
+    /// The last listing that `kubectl quorate backups` requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listing: Option<ListingStatus>,
     /// Condition Ready, which is True if the referenced Secrets and PersistentVolumeClaim exist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+}
+
+/// A listing of a store's catalog.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct ListingStatus {
+    /// Value of the annotation quorate.io/list.
+    pub request: String,
+    /// The Job whose log holds the catalog.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
+    /// Why there is no Job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// Settings of the pods that work with a store. They run where the cluster's members may run.
@@ -324,6 +342,9 @@ pub struct BackupStatus {
     /// Objects of older backups that were deleted after this one was complete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deleted: Vec<String>,
+    /// For a scheduled backup: the newest eight restorable periods in its directory when it finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub windows: Vec<RestoreWindow>,
     /// Why older backups could not be deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_deleted: Option<String>,
@@ -369,6 +390,7 @@ pub struct BackupStatus {
     printcolumn(name = "Covered", type_ = "date", json_path = ".status.incremental.coveredUntil"),
     printcolumn(name = "Verified", type_ = "date", json_path = ".status.lastVerifiedAt"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Succeeded", type_ = "date", json_path = ".status.lastSuccessAt"),
     validation = Rule::new("self.metadata.name.size() <= 40").message("the name becomes part of backups' names: use at most 40 characters")
 )]
 #[serde(rename_all = "camelCase")]
@@ -431,7 +453,7 @@ pub struct QuorateBackupScheduleSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Verify {
-    /// Verify every n-th backup as soon as it is complete. Default: 1, unless there is a schedule.
+    /// Verify every n-th backup as soon as it is complete. While a verification is running, the next one is postponed to a later backup. Default: 1, unless there is a schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10000))]
     pub every: Option<i32>,
@@ -459,7 +481,7 @@ pub struct IncrementalSpec {
     #[schemars(length(max = 5))]
     pub interval: String,
     /// How long point-in-time restores remain possible, such as 7d. Older states can be restored
-    /// only from full backups. Default: back to the oldest full backup.
+    /// only from full backups. Default: back to the oldest scheduled full backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,5}[mhd]$')").message("keepFor is a number and m, h or d, such as 7d"))]
@@ -518,7 +540,10 @@ pub struct ScheduleStatus {
     /// Deprecated: use incremental.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deltas: Option<IncrementalStatus>,
-    /// Conditions Ready, Stalled and Valid. Depending on the spec, also ContinuousBackup
+    /// The newest eight restorable periods, as of the last full backup. Incremental backups extend the last one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub windows: Vec<RestoreWindow>,
+    /// Conditions Ready, Stalled, Valid and LastBackupSucceeded. Depending on the spec, also ContinuousBackup
     /// (deprecated name: Flowing), Verified and Pruned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
@@ -528,6 +553,9 @@ pub struct ScheduleStatus {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct IncrementalStatus {
+    /// ID of the cluster that the revisions belong to.
+    #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
     /// First revision of the range that the backups cover without a gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_revision: Option<i64>,

@@ -53,7 +53,9 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
         .message("metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first"),
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))")
         .message("size cannot be reduced below status.volumeSize: volumes only grow").field_path(".spec.storage.size"),
-    validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'")
+    validation = Rule::new("!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : self.spec.bootstrap == oldSelf.spec.bootstrap)")
+        .message("bootstrap cannot be changed after the members were created: create a new cluster, or use a QuorateRestore if this one has formed").field_path(".spec.bootstrap"),
+    validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.clusterID) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'")
         .message("bootstrap cannot be removed during an import: cut over or fail over first").field_path(".spec.bootstrap"),
     validation = Rule::new("!has(self.status) || !has(self.status.__import__) || !(self.status.__import__.phase in ['CuttingOver', 'HandedOver']) || !has(self.spec.bootstrap) || !has(self.spec.bootstrap.importFrom) || (has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.importFrom) && self.spec.bootstrap.importFrom.endpoints == oldSelf.spec.bootstrap.importFrom.endpoints)")
         .message("the source cannot change once the cutover has begun").field_path(".spec.bootstrap")
@@ -131,7 +133,7 @@ pub struct QuorateClusterSpec {
     /// Scheduled compaction and defragmentation, and what to do when the quota is exceeded.
     #[serde(default)]
     pub maintenance: MaintenanceSpec,
-    /// Source of the initial data. Only the fields of `importFrom` can change later. Default: the
+    /// Source of the initial data. Once members have started, only the fields of `importFrom` can change. Default: the
     /// cluster starts empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
@@ -148,10 +150,13 @@ fn three() -> i32 {
 /// Where the initial data comes from.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.importFrom) ? has(oldSelf.importFrom) : self == oldSelf").message("bootstrap cannot be changed after creation: create a new cluster"))]
-#[x_kube(validation = Rule::new("[has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)")
-    .message("set exactly one of restore, importFrom and fromVolumes: true"))]
+#[x_kube(validation = Rule::new("[has(self.auto), has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)")
+    .message("set exactly one of restore, importFrom and fromVolumes: true, or set only auto"))]
 pub struct BootstrapSpec {
+    /// Adopt the volumes of a deleted cluster with the same name. If there are none, restore the newest
+    /// backup of that name. Start empty only if the backup store has nothing under that name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto: Option<AutoBootstrap>,
     /// Start from a backup. The restore raises the revision far above the backup's, so that clients
     /// detect the change and list again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -167,28 +172,46 @@ pub struct BootstrapSpec {
     pub import_from: Option<ImportSource>,
 }
 
+/// Where an automatic bootstrap looks for backups.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct AutoBootstrap {
+    /// The QuorateBackupStore that the cluster's schedule writes to. Volume snapshots are not supported.
+    pub store_ref: NameReference,
+}
+
 impl BootstrapSpec {
     /// The first member's volume holds data before it starts.
     pub fn fills_a_volume(&self) -> bool {
-        self.import_from.is_none()
+        self.restore.is_some() || self.from_volumes
     }
 }
 
 /// A backup.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.backupRef) != (has(self.storeRef) && has(self.location)) && has(self.storeRef) == has(self.location)")
-    .message("set either backupRef, or storeRef and location"))]
+#[x_kube(validation = Rule::new("[has(self.backupRef), has(self.location), has(self.clusterName), has(self.time), has(self.revision)].exists(given, given)")
+    .message("set time, revision or clusterName, or set either backupRef, or storeRef and location"))]
+#[x_kube(validation = Rule::new("!has(self.backupRef) || !has(self.storeRef)").message("set either backupRef, or storeRef and location"))]
+#[x_kube(validation = Rule::new("!has(self.location) || has(self.storeRef)").message("set either backupRef, or storeRef and location"))]
+#[x_kube(validation = Rule::new("!has(self.clusterName) || !has(self.backupRef)").message("set either clusterName or backupRef"))]
+#[x_kube(validation = Rule::new("!has(self.clusterName) || !has(self.location)").message("set either clusterName or location"))]
 #[x_kube(validation = Rule::new("!has(self.revision) || !has(self.time)").message("set either revision or time"))]
 pub struct RestoreSource {
-    /// A QuorateBackup in the same namespace. Set either this field, or `storeRef` and `location`.
+    /// The cluster in the same namespace whose backups to restore. It need not exist any more. Default:
+    /// the restored cluster's own name, unless `backupRef` or `location` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 40), pattern(r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
+    pub cluster_name: Option<String>,
+    /// A QuorateBackup in the same namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ref: Option<NameReference>,
-    /// A QuorateBackupStore in the same namespace. Requires `location`.
+    /// A QuorateBackupStore in the same namespace. Default: the store of the cluster's schedule, or the
+    /// namespace's only store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_ref: Option<NameReference>,
     /// Name of the backup object in the store, as in a QuorateBackup's `status.location`. A
-    /// directory that ends in a slash selects its newest full backup.
+    /// directory that ends in a slash, such as `NAMESPACE/NAME/`, selects its newest state. Requires `storeRef`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub location: Option<String>,
@@ -198,7 +221,7 @@ pub struct RestoreSource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub revision: Option<i64>,
-    /// Restore the newest recorded state at or before this time (RFC 3339, by the cluster's clock).
+    /// Restore the state that the cluster had at this time (RFC 3339, by the cluster's clock).
     /// Cannot be combined with `revision`. Default: the state that `backupRef` or `location`
     /// selects.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{NameReference, RestoreSource};
+use super::restore_plan::RestorePlan;
 use super::task::{OldVolumes, RetainedVolume};
 
 /// Replaces a cluster's data with a backup.
@@ -92,6 +93,9 @@ pub struct RestoreStatus {
     /// The current step, or the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
+    /// The state that is restored. It is resolved once, before any member stops.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<RestorePlan>,
     /// Name of the QuorateBackup that is the safety backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub safety_backup: Option<String>,
@@ -109,7 +113,7 @@ pub struct RestoreStatus {
     /// End time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
-    /// Conditions Complete, Ready, Failed and Stalled, and SourceUsable once the backup has been
+    /// Conditions Complete, Ready, Failed and Stalled, and SourceUsable and TargetCovered once the backup has been
     /// checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,

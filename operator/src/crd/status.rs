@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::import::ImportStatus;
+use super::restore_plan::RestorePlan;
 use super::rules::any_object;
 
 /// Observed state of the cluster.
@@ -84,6 +85,9 @@ pub struct ClusterStatus {
     /// (`bootstrap.fromVolumes`). The members' data records this UID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
+    /// The result of `bootstrap.restore` or `bootstrap.auto`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bootstrap: Option<BootstrapStatus>,
     /// The last quorum recovery. Members reject data from before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
@@ -146,9 +150,23 @@ pub struct MemberStatus {
     /// Version of the member, from its image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Approximate Raft applied index when the member was last observed.
+    /// Lower bound of the member's Raft applied index. It is updated less often while all members are healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_index: Option<i64>,
+}
+
+/// The backup that a cluster starts from.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct BootstrapStatus {
+    /// Hash of the request that this result belongs to.
+    pub request: String,
+    /// The backup store had nothing under the cluster's name, so the cluster started empty.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_backups: bool,
+    /// The state that is restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<RestorePlan>,
 }
 
 /// A volume that a member used.

@@ -4,7 +4,6 @@
 //! Until it is admitted nothing has been done to the cluster; a source that cannot be restored, or a safety backup that fails, ends it
 //! there.
 
-pub mod preflight;
 mod rehearsal;
 mod safety_backup;
 
@@ -12,16 +11,17 @@ use std::time::Duration;
 
 use kube::{Api, ResourceExt};
 
-use crate::cluster::restore::{NotLocated, locate};
-use crate::cluster::{Error, ReconcileContext};
+use crate::cluster::admission::in_effect;
+use crate::cluster::preflight::{self, Preflight, PreflightResult};
+use crate::cluster::restore::{Located, NotLocated, locate, target_covered};
+use crate::cluster::{Error, ReconcileContext, agent_job};
 use crate::conditions::{self, LifecycleFields, PhaseUpdate, set_condition};
 use crate::crd::restore::RestoreStatus;
 use crate::crd::status::ClusterStatus;
 use crate::crd::{QuorateCluster, QuorateRestore};
-use crate::expiry;
 use crate::names::{Phase, Reason};
 use crate::task::kept;
-use preflight::{PreflightResult, look};
+use crate::{expiry, once};
 
 /// Until the next look at one that waits or runs.
 const PACE: Duration = Duration::from_secs(3);
@@ -32,6 +32,7 @@ const DONE: Duration = Duration::from_secs(3600);
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
     let api: Api<QuorateRestore> = Api::namespaced(context.client.clone(), namespace);
     let Some(restore) = api.get_opt(name).await? else { return Ok(DONE) };
+    let restore = once::mark(&api, restore).await?;
     let old = restore.status.clone().unwrap_or_default();
     if restore.metadata.deletion_timestamp.is_some() {
         return Ok(DONE);
@@ -48,11 +49,16 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let cluster = clusters.get_opt(&restore.spec.cluster_ref.name).await?;
     let mut status = old;
     let (phase, step) = match &cluster {
+        _ if once::is_copy(&restore) => (Phase::Failed, once::NOT_RUN.into()),
         None => (Phase::Pending, format!("there is no QuorateCluster {}", restore.spec.cluster_ref.name)),
         Some(cluster) => match told(&restore, cluster, &mut status) {
             Some(told) => told,
             None => prepare(context, &restore, cluster, &mut status).await?,
         },
+    };
+    let step = match &status.plan {
+        Some(plan) if matches!(phase, Phase::BackingUp | Phase::Admitted | Phase::Succeeded) => format!("{step} ({plan})"),
+        _ => step,
     };
     status.step = Some(step.clone());
     let stamp = LifecycleFields {
@@ -101,6 +107,49 @@ fn whole(seen: &ClusterStatus, wished: i32) -> bool {
     wished == 0 || (healthy == wished && i32::try_from(seen.members.len()) == Ok(wished))
 }
 
+/// Runs the preflight and records its plan. Returns the phase and step unless the source is usable.
+async fn check_source(
+    context: &ReconcileContext,
+    restore: &QuorateRestore,
+    cluster: &QuorateCluster,
+    source: &Located,
+    status: &mut RestoreStatus,
+) -> Result<Option<(Phase, String)>, Error> {
+    let cluster = match in_effect(cluster, context.default_image.as_deref()) {
+        Ok(cluster) => cluster,
+        Err(why) => return Ok(Some((Phase::Pending, format!("QuorateCluster {}: {why}", cluster.name_any())))),
+    };
+    let owner = serde_json::json!({
+        "apiVersion": "quorate.io/v1alpha1", "kind": "QuorateRestore", "name": restore.name_any(), "uid": restore.uid(),
+        "controller": true, "blockOwnerDeletion": true,
+    });
+    let job = format!("{}-look", restore.name_any());
+    let check = Preflight { job: &job, owner, labels: agent_job::labels(), arguments: restore.spec.source.arguments() };
+    let result = preflight::run(context, &cluster, source, check).await?;
+    let mut set = |kind: &str, (is_true, reason, message): (bool, Reason, String)| {
+        set_condition(&mut status.conditions, kind, is_true, reason.as_str(), &message, restore.metadata.generation, crate::now());
+    };
+    Ok(match result {
+        PreflightResult::Waits(why) | PreflightResult::Blocked(why) => Some((Phase::Pending, why)),
+        PreflightResult::Bad(why) => {
+            set("SourceUsable", (false, Reason::Unusable, why.clone()));
+            Some((Phase::Failed, format!("cannot restore the source: {why}; nothing was changed")))
+        }
+        PreflightResult::Good(found) => {
+            let mut message = format!("read and checked {} with {} incremental files", found.full, found.deltas);
+            if !found.passed_over.is_empty() {
+                message += &format!("; skipped unusable ones: {}", found.passed_over.join(", "));
+            }
+            set("SourceUsable", (true, Reason::Readable, message));
+            if let Some(plan) = &found.plan {
+                set("TargetCovered", target_covered(plan));
+            }
+            status.plan = found.plan;
+            None
+        }
+    })
+}
+
 /// What comes before: the source is there, the cluster is the one that was meant, and what it holds is safe.
 async fn prepare(
     context: &ReconcileContext,
@@ -126,25 +175,16 @@ async fn prepare(
         }
         Some(_) => (),
     }
-    let source = match locate(client, &namespace, &restore.spec.source).await? {
+    let source = match locate(client, (&namespace, &cluster.name_any()), &restore.spec.source, status.plan.as_ref()).await? {
         Ok(source) => source,
         Err(NotLocated::Yet(why) | NotLocated::Missing(why)) => return Ok((Phase::Pending, why)),
         Err(NotLocated::Never(why)) => return Ok((Phase::Failed, format!("{why}: nothing was changed"))),
     };
-    let (good, reason, told) = match look(context, restore, cluster, &source).await? {
-        PreflightResult::Waits(why) => return Ok((Phase::Pending, why)),
-        PreflightResult::Good(found) => {
-            let mut said = format!("read and checked {} with {} incremental files", found.full, found.deltas);
-            if !found.passed_over.is_empty() {
-                said += &format!("; skipped unusable ones: {}", found.passed_over.join(", "));
-            }
-            (true, Reason::Readable.as_str(), said)
-        }
-        PreflightResult::Bad(why) => (false, Reason::Unusable.as_str(), why),
-    };
-    set_condition(&mut status.conditions, "SourceUsable", good, reason, &told, restore.metadata.generation, crate::now());
-    if !good {
-        return Ok((Phase::Failed, format!("cannot restore the source: {told}; nothing was changed")));
+    // A second preflight could select the safety backup.
+    if status.plan.is_none()
+        && let Some(outcome) = check_source(context, restore, cluster, &source, status).await?
+    {
+        return Ok(outcome);
     }
     // Once is enough, and the safety backup's pod would count against the quota.
     if status.safety_backup.is_none()

@@ -42,7 +42,8 @@ pub(super) async fn obstacle(
     }
 
     let inputs = references::read(client, &cluster.namespace, &source.store, None).await?;
-    let filling = VolumeRestore { source: &request.spec.source, job: cluster.named("restore"), token: &cluster.uid, bump: None };
+    let filling =
+        VolumeRestore { source: &request.spec.source, plan: None, job: cluster.named("restore"), token: &cluster.uid, bump: None };
     let job = restore::restore_job(context, &cluster, &filling, (&source.store, &inputs), &source.location);
     let member = objects.pods.values().next();
     let requests = async {

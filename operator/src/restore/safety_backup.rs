@@ -4,6 +4,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 
+use crate::backup::SAFETY_OF;
 use crate::cluster::Error;
 use crate::cluster::requests::is_fresh;
 use crate::crd::backup::QuorateBackupSpec;
@@ -40,7 +41,7 @@ pub(super) async fn ensure(
             }
         };
     };
-    if known.annotations().get(RESTORE) != restore.meta().uid.as_ref() {
+    if known.annotations().get(SAFETY_OF) != restore.meta().uid.as_ref() {
         let step = format!("QuorateBackup {name} is not managed by this restore: delete it, or use another name for this restore");
         return Ok((Phase::Pending, step));
     }
@@ -84,7 +85,7 @@ async fn take(
     backup.metadata = ObjectMeta {
         namespace: restore.namespace(),
         // It outlives the restore: who deletes that may want it most.
-        annotations: Some([(RESTORE.to_string(), restore.uid().unwrap_or_default())].into()),
+        annotations: Some([(SAFETY_OF.to_string(), restore.uid().unwrap_or_default())].into()),
         ..backup.metadata
     };
     match backups.create(&PostParams::default(), &backup).await {
@@ -137,9 +138,6 @@ fn safety_name(restore: &str, before: Option<&str>) -> String {
 
 /// Letters of the longest name of a QuorateBackup.
 const LONGEST_NAME: usize = 52;
-
-/// The annotation of a safety backup that names the UID of its restore.
-const RESTORE: &str = "quorate.io/safety-of";
 
 #[cfg(test)]
 mod tests {

@@ -7,13 +7,13 @@ use std::time::Duration;
 use kube::{Api, ResourceExt};
 
 use crate::cluster::view::Kind;
-use crate::cluster::{Error, ReconcileContext};
+use crate::cluster::{Error, ReconcileContext, requests};
 use crate::conditions::{self, LifecycleFields, PhaseUpdate};
 use crate::crd::status::{ClusterStatus, OldVolume};
 use crate::crd::task::{QuorateTaskSpec, RetainedVolume, TaskStatus, TaskType};
 use crate::crd::{QuorateCluster, QuorateTask};
-use crate::expiry;
-use crate::names::Phase;
+use crate::names::{Phase, Reason};
+use crate::{expiry, once};
 
 /// Until the next look at one that waits or runs.
 const PACE: Duration = Duration::from_secs(3);
@@ -24,6 +24,7 @@ const DONE: Duration = Duration::from_secs(3600);
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
     let api: Api<QuorateTask> = Api::namespaced(context.client.clone(), namespace);
     let Some(task) = api.get_opt(name).await? else { return Ok(DONE) };
+    let task = once::mark(&api, task).await?;
     let old = task.status.clone().unwrap_or_default();
     if task.metadata.deletion_timestamp.is_some() {
         return Ok(DONE);
@@ -39,7 +40,25 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let clusters: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
     let cluster = clusters.get_opt(&task.spec.cluster_ref.name).await?;
     let seen = cluster.as_ref().map(|cluster| cluster.status.clone().unwrap_or_default());
-    let next = next(&task.spec, &task.uid().unwrap_or_default(), &old, seen.as_ref());
+    let uid = task.uid().unwrap_or_default();
+    let mut next = next(&task.spec, &uid, &old, seen.as_ref());
+    let mut stall = conditions::stall_of(cluster.as_ref(), task.uid());
+    if once::is_copy(&task) {
+        (next.phase, next.step) = (Some(Phase::Failed.as_str().into()), Some(once::NOT_RUN.into()));
+    } else if let Some(seen) =
+        seen.as_ref().filter(|_| [&old, &next].iter().all(|status| Phase::of(&status.phase) == Some(Phase::Admitted)))
+    {
+        let first = requests::read(&context.client, (namespace, &task.spec.cluster_ref.name), seen).await?.request;
+        let blocker =
+            first.filter(|first| first.uid != uid).map(|first| first.name).or(seen.active_task().map(|task| task.name.clone()));
+        if let Some(blocker) = blocker {
+            next.step = Some(format!("waiting for {blocker}, which runs first"));
+        } else if task.spec.kind == TaskType::RecoverQuorum {
+            let stops = |reason: &str| matches!(Reason::parse(reason), Some(Reason::WritesWouldBeLost | Reason::NoSurvivor));
+            stall = seen.conditions.iter().find(|condition| condition.type_ == "Stalled" && stops(&condition.reason));
+            next.step = stall.map(|stall| stall.message.clone()).or(next.step);
+        }
+    }
     let mut status =
         TaskStatus { started_at: old.started_at.clone(), finished_at: None, conditions: old.conditions.clone(), ..next };
     let (phase, message) = (Phase::of(&status.phase).unwrap_or(Phase::Pending), status.step.clone().unwrap_or_default());
@@ -52,7 +71,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let generation = task.metadata.generation;
     stamp.set(&PhaseUpdate { phase, reason: phase.as_str(), message: &message, generation }, crate::now());
     status.observed_generation = task.metadata.generation;
-    conditions::summarize(&mut status.conditions, conditions::stall_of(cluster.as_ref(), task.uid()), crate::now());
+    conditions::summarize(&mut status.conditions, stall, crate::now());
     conditions::write(&api, &task, status).await?;
     Ok(PACE)
 }

@@ -37,10 +37,10 @@ rules:
   - apiGroups: [quorate.io]
     resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
     verbs: [get, list, watch]
-  # deleted after ttlSecondsAfterFinished
+  # annotated so that a recreated copy does not run, and deleted after ttlSecondsAfterFinished
   - apiGroups: [quorate.io]
     resources: [quoratetasks, quoraterestores]
-    verbs: [get, list, watch, delete]
+    verbs: [get, list, watch, patch, delete]
   - apiGroups: [quorate.io]
     resources: ["*/status"]
     verbs: [update, patch]

@@ -100,9 +100,9 @@ fn the_operators_role_is_no_wider_than_its_calls() {
         ("quoratebackupschedules", "get list watch"),
         ("quoratebackupstores", "get list watch"),
         ("quorateclusters", "get list watch"),
-        ("quoraterestores", "get list watch delete"),
+        ("quoraterestores", "get list watch patch delete"),
         ("quorateroles", "get list watch patch"),
-        ("quoratetasks", "get list watch delete"),
+        ("quoratetasks", "get list watch patch delete"),
         ("quorateusers", "get list watch patch"),
         ("secrets", "get list watch create update"),
         ("serviceaccounts", "get create patch"),
@@ -226,18 +226,18 @@ fn judged_beforehand(rule: &str) -> Option<Value> {
     }
     Some(match rule {
         "isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))" => json!({"pattern": AMOUNT}),
-        "[has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)" => {
+        "[has(self.auto), has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)" =>
+        {
             json!({"oneOf": [
+                {"required": ["auto"]},
                 {"required": ["restore"]},
                 {"required": ["importFrom"]},
                 {"properties": {"fromVolumes": {"const": true}}, "required": ["fromVolumes"]},
             ]})
         }
-        "has(self.backupRef) != (has(self.storeRef) && has(self.location)) && has(self.storeRef) == has(self.location)" => {
-            json!({"oneOf": [
-                {"required": ["backupRef"], "not": {"anyOf": [{"required": ["storeRef"]}, {"required": ["location"]}]}},
-                {"required": ["storeRef", "location"], "not": {"required": ["backupRef"]}},
-            ]})
+        "[has(self.backupRef), has(self.location), has(self.clusterName), has(self.time), has(self.revision)].exists(given, given)" =>
+        {
+            json!({"anyOf": (["backupRef", "location", "clusterName", "time", "revision"].map(|field| json!({"required": [field]})))})
         }
         _ => {
             let (one, other) = rule.split_once(" != ")?;

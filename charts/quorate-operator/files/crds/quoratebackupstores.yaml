@@ -344,6 +344,24 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              listing:
+                description: The last listing that `kubectl quorate backups` requested.
+                nullable: true
+                properties:
+                  error:
+                    description: Why there is no Job.
+                    nullable: true
+                    type: string
+                  job:
+                    description: The Job whose log holds the catalog.
+                    nullable: true
+                    type: string
+                  request:
+                    description: Value of the annotation quorate.io/list.
+                    type: string
+                required:
+                - request
+                type: object
               observedGeneration:
                 description: The generation of the spec that this status is based on.
                 format: int64

@@ -73,10 +73,29 @@ spec:
                 type: object
               bootstrap:
                 description: |-
-                  Source of the initial data. Only the fields of `importFrom` can change later. Default: the
+                  Source of the initial data. Once members have started, only the fields of `importFrom` can change. Default: the
                   cluster starts empty.
                 nullable: true
                 properties:
+                  auto:
+                    description: |-
+                      Adopt the volumes of a deleted cluster with the same name. If there are none, restore the newest
+                      backup of that name. Start empty only if the backup store has nothing under that name.
+                    nullable: true
+                    properties:
+                      storeRef:
+                        description: The QuorateBackupStore that the cluster's schedule writes to. Volume snapshots are not supported.
+                        properties:
+                          name:
+                            description: Name of the referenced object.
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    required:
+                    - storeRef
+                    type: object
                   fromVolumes:
                     description: |-
                       Adopt the volumes of a deleted cluster with the same name (`storage.whenDeleted: Retain`).
@@ -144,7 +163,7 @@ spec:
                     nullable: true
                     properties:
                       backupRef:
-                        description: A QuorateBackup in the same namespace. Set either this field, or `storeRef` and `location`.
+                        description: A QuorateBackup in the same namespace.
                         nullable: true
                         properties:
                           name:
@@ -154,10 +173,19 @@ spec:
                         required:
                         - name
                         type: object
+                      clusterName:
+                        description: |-
+                          The cluster in the same namespace whose backups to restore. It need not exist any more. Default:
+                          the restored cluster's own name, unless `backupRef` or `location` is set.
+                        maxLength: 40
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                        type: string
                       location:
                         description: |-
                           Name of the backup object in the store, as in a QuorateBackup's `status.location`. A
-                          directory that ends in a slash selects its newest full backup.
+                          directory that ends in a slash, such as `NAMESPACE/NAME/`, selects its newest state. Requires `storeRef`.
                         maxLength: 1024
                         minLength: 1
                         nullable: true
@@ -172,7 +200,9 @@ spec:
                         nullable: true
                         type: integer
                       storeRef:
-                        description: A QuorateBackupStore in the same namespace. Requires `location`.
+                        description: |-
+                          A QuorateBackupStore in the same namespace. Default: the store of the cluster's schedule, or the
+                          namespace's only store.
                         nullable: true
                         properties:
                           name:
@@ -184,7 +214,7 @@ spec:
                         type: object
                       time:
                         description: |-
-                          Restore the newest recorded state at or before this time (RFC 3339, by the cluster's clock).
+                          Restore the state that the cluster had at this time (RFC 3339, by the cluster's clock).
                           Cannot be combined with `revision`. Default: the state that `backupRef` or `location`
                           selects.
                         format: date-time
@@ -192,16 +222,22 @@ spec:
                         type: string
                     type: object
                     x-kubernetes-validations:
+                    - message: set time, revision or clusterName, or set either backupRef, or storeRef and location
+                      rule: '[has(self.backupRef), has(self.location), has(self.clusterName), has(self.time), has(self.revision)].exists(given, given)'
                     - message: set either backupRef, or storeRef and location
-                      rule: has(self.backupRef) != (has(self.storeRef) && has(self.location)) && has(self.storeRef) == has(self.location)
+                      rule: '!has(self.backupRef) || !has(self.storeRef)'
+                    - message: set either backupRef, or storeRef and location
+                      rule: '!has(self.location) || has(self.storeRef)'
+                    - message: set either clusterName or backupRef
+                      rule: '!has(self.clusterName) || !has(self.backupRef)'
+                    - message: set either clusterName or location
+                      rule: '!has(self.clusterName) || !has(self.location)'
                     - message: set either revision or time
                       rule: '!has(self.revision) || !has(self.time)'
                 type: object
                 x-kubernetes-validations:
-                - message: 'bootstrap cannot be changed after creation: create a new cluster'
-                  rule: 'has(self.importFrom) ? has(oldSelf.importFrom) : self == oldSelf'
-                - message: 'set exactly one of restore, importFrom and fromVolumes: true'
-                  rule: '[has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)'
+                - message: 'set exactly one of restore, importFrom and fromVolumes: true, or set only auto'
+                  rule: '[has(self.auto), has(self.restore), has(self.importFrom), has(self.fromVolumes) && self.fromVolumes].exists_one(given, given)'
               config:
                 default: {}
                 description: Settings of the server. A change restarts the members one by one, the leader last.
@@ -4955,6 +4991,67 @@ spec:
                 description: True if the platform (OpenShift) assigns the user and group IDs of the pods.
                 nullable: true
                 type: boolean
+              bootstrap:
+                description: The result of `bootstrap.restore` or `bootstrap.auto`.
+                nullable: true
+                properties:
+                  noBackups:
+                    description: The backup store had nothing under the cluster's name, so the cluster started empty.
+                    type: boolean
+                  plan:
+                    description: The state that is restored.
+                    nullable: true
+                    properties:
+                      backup:
+                        description: Name of the full backup's object.
+                        type: string
+                      clusterID:
+                        description: ID of the cluster that wrote the data.
+                        nullable: true
+                        type: string
+                      firstFile:
+                        description: Name of the first incremental file to replay.
+                        nullable: true
+                        type: string
+                      highestRevision:
+                        description: Highest revision in the cluster's backups. The restored cluster starts far above it.
+                        format: int64
+                        nullable: true
+                        type: integer
+                      lastFile:
+                        description: Name of the last incremental file to replay.
+                        nullable: true
+                        type: string
+                      revision:
+                        description: Revision of the restored state, before the restore raises it.
+                        format: int64
+                        nullable: true
+                        type: integer
+                      sha256:
+                        description: SHA-256 of the full backup, if it has a manifest.
+                        nullable: true
+                        type: string
+                      shortfall:
+                        description: Why the restored state may be older than the requested one.
+                        nullable: true
+                        type: string
+                      store:
+                        description: Name of the QuorateBackupStore.
+                        nullable: true
+                        type: string
+                      time:
+                        description: Time of the last restored change (RFC 3339).
+                        nullable: true
+                        type: string
+                    required:
+                    - backup
+                    type: object
+                  request:
+                    description: Hash of the request that this result belongs to.
+                    type: string
+                required:
+                - request
+                type: object
               clusterID:
                 description: |-
                   Cluster ID, in hexadecimal. Once it is set, empty volumes never form a new cluster under
@@ -5283,7 +5380,7 @@ spec:
                   description: A member.
                   properties:
                     appliedIndex:
-                      description: Approximate Raft applied index when the member was last observed.
+                      description: Lower bound of the member's Raft applied index. It is updated less often while all members are healthy.
                       format: int64
                       nullable: true
                       type: integer
@@ -5536,8 +5633,11 @@ spec:
           message: 'size cannot be reduced below status.volumeSize: volumes only grow'
           rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))
         - fieldPath: .spec.bootstrap
+          message: 'bootstrap cannot be changed after the members were created: create a new cluster, or use a QuorateRestore if this one has formed'
+          rule: '!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : self.spec.bootstrap == oldSelf.spec.bootstrap)'
+        - fieldPath: .spec.bootstrap
           message: 'bootstrap cannot be removed during an import: cut over or fail over first'
-          rule: has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'
+          rule: has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.clusterID) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'
         - fieldPath: .spec.bootstrap
           message: the source cannot change once the cutover has begun
           rule: '!has(self.status) || !has(self.status.__import__) || !(self.status.__import__.phase in [''CuttingOver'', ''HandedOver'']) || !has(self.spec.bootstrap) || !has(self.spec.bootstrap.importFrom) || (has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.importFrom) && self.spec.bootstrap.importFrom.endpoints == oldSelf.spec.bootstrap.importFrom.endpoints)'

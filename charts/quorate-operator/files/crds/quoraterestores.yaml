@@ -95,7 +95,7 @@ spec:
                   cluster's, so that clients detect the change and list again.
                 properties:
                   backupRef:
-                    description: A QuorateBackup in the same namespace. Set either this field, or `storeRef` and `location`.
+                    description: A QuorateBackup in the same namespace.
                     nullable: true
                     properties:
                       name:
@@ -105,10 +105,19 @@ spec:
                     required:
                     - name
                     type: object
+                  clusterName:
+                    description: |-
+                      The cluster in the same namespace whose backups to restore. It need not exist any more. Default:
+                      the restored cluster's own name, unless `backupRef` or `location` is set.
+                    maxLength: 40
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                    type: string
                   location:
                     description: |-
                       Name of the backup object in the store, as in a QuorateBackup's `status.location`. A
-                      directory that ends in a slash selects its newest full backup.
+                      directory that ends in a slash, such as `NAMESPACE/NAME/`, selects its newest state. Requires `storeRef`.
                     maxLength: 1024
                     minLength: 1
                     nullable: true
@@ -123,7 +132,9 @@ spec:
                     nullable: true
                     type: integer
                   storeRef:
-                    description: A QuorateBackupStore in the same namespace. Requires `location`.
+                    description: |-
+                      A QuorateBackupStore in the same namespace. Default: the store of the cluster's schedule, or the
+                      namespace's only store.
                     nullable: true
                     properties:
                       name:
@@ -135,7 +146,7 @@ spec:
                     type: object
                   time:
                     description: |-
-                      Restore the newest recorded state at or before this time (RFC 3339, by the cluster's clock).
+                      Restore the state that the cluster had at this time (RFC 3339, by the cluster's clock).
                       Cannot be combined with `revision`. Default: the state that `backupRef` or `location`
                       selects.
                     format: date-time
@@ -143,8 +154,16 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-validations:
+                - message: set time, revision or clusterName, or set either backupRef, or storeRef and location
+                  rule: '[has(self.backupRef), has(self.location), has(self.clusterName), has(self.time), has(self.revision)].exists(given, given)'
                 - message: set either backupRef, or storeRef and location
-                  rule: has(self.backupRef) != (has(self.storeRef) && has(self.location)) && has(self.storeRef) == has(self.location)
+                  rule: '!has(self.backupRef) || !has(self.storeRef)'
+                - message: set either backupRef, or storeRef and location
+                  rule: '!has(self.location) || has(self.storeRef)'
+                - message: set either clusterName or backupRef
+                  rule: '!has(self.clusterName) || !has(self.backupRef)'
+                - message: set either clusterName or location
+                  rule: '!has(self.clusterName) || !has(self.location)'
                 - message: set either revision or time
                   rule: '!has(self.revision) || !has(self.time)'
               ttlSecondsAfterFinished:
@@ -169,7 +188,7 @@ spec:
             properties:
               conditions:
                 description: |-
-                  Conditions Complete, Ready, Failed and Stalled, and SourceUsable once the backup has been
+                  Conditions Complete, Ready, Failed and Stalled, and SourceUsable and TargetCovered once the backup has been
                   checked.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
@@ -237,6 +256,54 @@ spec:
                 description: Pending, BackingUp, Admitted, Running, Rejoining, Succeeded or Failed.
                 nullable: true
                 type: string
+              plan:
+                description: The state that is restored. It is resolved once, before any member stops.
+                nullable: true
+                properties:
+                  backup:
+                    description: Name of the full backup's object.
+                    type: string
+                  clusterID:
+                    description: ID of the cluster that wrote the data.
+                    nullable: true
+                    type: string
+                  firstFile:
+                    description: Name of the first incremental file to replay.
+                    nullable: true
+                    type: string
+                  highestRevision:
+                    description: Highest revision in the cluster's backups. The restored cluster starts far above it.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  lastFile:
+                    description: Name of the last incremental file to replay.
+                    nullable: true
+                    type: string
+                  revision:
+                    description: Revision of the restored state, before the restore raises it.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  sha256:
+                    description: SHA-256 of the full backup, if it has a manifest.
+                    nullable: true
+                    type: string
+                  shortfall:
+                    description: Why the restored state may be older than the requested one.
+                    nullable: true
+                    type: string
+                  store:
+                    description: Name of the QuorateBackupStore.
+                    nullable: true
+                    type: string
+                  time:
+                    description: Time of the last restored change (RFC 3339).
+                    nullable: true
+                    type: string
+                required:
+                - backup
+                type: object
               safetyBackup:
                 description: Name of the QuorateBackup that is the safety backup.
                 nullable: true

@@ -8,54 +8,74 @@ fn delta(revision: i64, rows: &[i64], compacted: i64) -> bp::Delta {
 /// A writer that knows of no file yet.
 fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: watch::Receiver<bool>) -> IncrementalWriter<'a> {
     let interval = Duration::from_secs(5);
-    IncrementalWriter { store, folder, holder: String::new(), interval, page, stop, last: None, distrusts: false }
+    IncrementalWriter {
+        store,
+        folder,
+        holder: String::new(),
+        interval,
+        page,
+        stop,
+        last: None,
+        distrusts: false,
+        tips: watch::channel(None).0,
+        inventories: mpsc::channel(1).1,
+        recorded: None,
+    }
+}
+
+const DIRECTORY: &str = "f/deltas/0000000000000005/";
+
+/// Writes one file, and returns its name.
+async fn append(keeper: &mut IncrementalWriter<'_>, revision: i64, rows: &[i64]) -> Segment {
+    keeper.last.get_or_insert(LastSegment { cluster: 5, since: 3, revision: 3, hash: Vec::new(), newest: None });
+    let mut pending = Pending::default();
+    pending.take(bp::Delta { cluster: 5, side_whole: true, time_ms: 1000, ..delta(revision, rows, 0) }, None);
+    keeper.write(None, &mut pending).await.unwrap();
+    keeper.tips.borrow().unwrap().file
+}
+
+/// Adds a full backup, and returns the files that a restore of the newest state replays.
+async fn replayed_from(store: &Store, revision: i64) -> Vec<Segment> {
+    let manifest = catalog::Manifest { revision, cluster_id: "0000000000000005".into(), ..catalog::Manifest::default() };
+    store.put("f/full.snapshot", Vec::new()).await.unwrap();
+    store.put_manifest("f/full.snapshot", &manifest).await.unwrap();
+    store.catalog("f/").await.unwrap().resolve(catalog::RestoreTarget::Newest).unwrap().segments
 }
 
 /// Agents that begin anew on a quiet history each write a file of the same range. All of them stay, each names the one before it as
 /// the replay wants it, and the plan leads through all of them.
 #[tokio::test]
 async fn restarts_on_a_quiet_history() {
-    const FOLDER: &str = "lab/ns/kv/u/";
     let store = Store::over(Arc::new(object_store::memory::InMemory::new()), None);
     let (page, (_stop, stopped)) = (ChangePage::default(), watch::channel(false));
-    let mut keeper = keeper(&store, FOLDER, &page, stopped);
-    let told = |revision: i64, rows: &[i64]| bp::Delta { cluster: 5, side_whole: true, time_ms: 1000, ..delta(revision, rows, 0) };
-    let mut last = LastSegment { cluster: 5, since: 3, revision: 3, hash: Vec::new(), newest: None };
-    for (deltas, restarts) in [(told(9, &[4, 9]), true), (told(9, &[]), true), (told(9, &[]), true), (told(10, &[10]), false)] {
-        let (name, content, next) = file(FOLDER, &last, vec![deltas]).unwrap();
-        store.put(&name, content).await.unwrap();
-        last = next;
-        if restarts {
-            let found = keeper.find(5).await.unwrap().unwrap();
-            assert_eq!((found.since, found.revision, &found.hash), (3, last.revision, &last.hash));
-            last = found;
-        }
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    let mut files = Vec::new();
+    for (revision, rows) in [(9, &[4, 9][..]), (9, &[]), (9, &[]), (10, &[10])] {
+        files.push(append(&mut keeper, revision, rows).await);
+        let found = keeper.find(5).await.unwrap().unwrap();
+        assert_eq!((found.since, found.revision, &found.hash), (3, revision, &keeper.last.as_ref().unwrap().hash));
     }
-    let files = store.segments(FOLDER, "0000000000000005").await.unwrap();
-    assert_eq!(files.len(), 4);
-    let manifest = catalog::Manifest { revision: 4, cluster_id: "0000000000000005".into(), ..catalog::Manifest::default() };
-    let full = catalog::FullBackup { name: "full".into(), manifest };
-    let plan = catalog::plan(vec![full], &files, catalog::RestoreTarget::Newest).unwrap();
-    assert_eq!(plan.segments.len(), 4);
-    let mut before = Vec::new();
-    for file in plan.segments {
-        let (segment, hash) = segment::decode(&store.get(&file.name).await.unwrap()).unwrap();
-        assert_eq!(segment.previous, before);
-        before = hash.to_vec();
-    }
+    assert_eq!(replayed_from(&store, 4).await, files);
 
     // A file that cannot be read is not gone on from, though it ends where the next one begins.
-    let newest = files.iter().max().unwrap();
-    store.put(&newest.name, b"cut".to_vec()).await.unwrap();
+    store.put(&format!("{DIRECTORY}{}", files[3]), b"cut".to_vec()).await.unwrap();
     assert!(keeper.find(5).await.unwrap().is_none() && keeper.distrusts);
-    let anew = LastSegment { since: 10, revision: 10, hash: FOLLOWS_NONE.to_vec(), ..last };
-    let (name, content, _) = file(FOLDER, &anew, vec![told(12, &[12])]).unwrap();
-    store.put(&name, content).await.unwrap();
-    let files = store.segments(FOLDER, "0000000000000005").await.unwrap();
-    let manifest = catalog::Manifest { revision: 10, cluster_id: "0000000000000005".into(), ..catalog::Manifest::default() };
-    let plan =
-        catalog::plan(vec![catalog::FullBackup { name: "full".into(), manifest }], &files, catalog::RestoreTarget::Newest).unwrap();
-    assert_eq!(plan.segments.iter().map(|file| file.name.as_str()).collect::<Vec<_>>(), [name.as_str()]);
+    keeper.last.as_mut().unwrap().hash = FOLLOWS_NONE.to_vec();
+    let restart = append(&mut keeper, 12, &[12]).await;
+    assert_eq!(replayed_from(&store, 10).await, [restart]);
+}
+
+#[tokio::test]
+async fn restarted_agent_lists_only_the_files_since_its_coverage_record() {
+    let store = Store::over(Arc::new(object_store::memory::InMemory::new()), None);
+    let (page, (_stop, stopped)) = (ChangePage::default(), watch::channel(false));
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    for revision in 4..=50 {
+        keeper.record_coverage().await;
+        append(&mut keeper, revision, &[revision]).await;
+    }
+    let found = keeper.find(5).await.unwrap().unwrap();
+    assert_eq!((found.since, found.revision, store.progress().0), (3, 50, 2));
 }
 
 /// Files that somebody deletes are missed: a hole is shown, and without the newest file the agent goes on from what is there.
@@ -64,25 +84,19 @@ async fn deleted_files() {
     let store = Store::over(Arc::new(object_store::memory::InMemory::new()), None);
     let (page, (_stop, stopped)) = (ChangePage::default(), watch::channel(false));
     let mut keeper = keeper(&store, "f/", &page, stopped);
-    let mut last = LastSegment { cluster: 5, since: 3, revision: 3, hash: Vec::new(), newest: None };
-    let mut names = Vec::new();
     for revision in 4..8 {
-        let told = bp::Delta { cluster: 5, time_ms: revision * 10, ..delta(revision, &[revision], 0) };
-        let (name, content, next) = file("f/", &last, vec![told]).unwrap();
-        store.put(&name, content).await.unwrap();
-        names.push(name);
-        last = next;
+        append(&mut keeper, revision, &[revision]).await;
     }
-    keeper.last = Some(last);
-    keeper.look().await.unwrap();
-    assert_eq!((keeper.last.as_ref().unwrap().since, page.lock().unwrap().since), (3, 0), "all is there");
-    store.delete(&names[1]).await.unwrap();
-    keeper.look().await.unwrap();
-    assert_eq!((keeper.last.as_ref().unwrap().since, page.lock().unwrap().since), (5, 5));
-    store.delete(&names[3]).await.unwrap();
-    assert!(keeper.look().await.is_err() && keeper.last.is_none());
+    keeper.record_coverage().await;
+    let files = replayed_from(&store, 3).await;
+    for (deleted, expected) in [(Segment::default(), Some((3, false))), (files[1], Some((5, true))), (files[3], None)] {
+        store.delete(&format!("{DIRECTORY}{deleted}")).await.unwrap();
+        let tip = keeper.tips.borrow().unwrap();
+        let result = keeper.apply_inventory(&inventory::take(&store, "f/", tip).await.unwrap());
+        let report = page.lock().unwrap();
+        assert_eq!(result.ok().map(|()| (report.since, report.no_full_backup_ms.is_some())), expected);
+    }
     assert_eq!(keeper.find(5).await.unwrap().unwrap().revision, 6);
-    keeper.look().await.unwrap();
 }
 
 /// News cover the time that they are of; that there are none covers the time since when that was waited for, and nothing at all

@@ -12,6 +12,7 @@ use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::volume_snapshot::{ReadySnapshot, begin_with};
 use crate::crd::backup::{QuorateBackupStoreSpec, StorePods};
 use crate::crd::cluster::NameReference;
+use crate::crd::restore_plan::RestorePlan;
 
 /// What a pod is made from.
 #[derive(Clone)]
@@ -38,6 +39,10 @@ pub struct AgentJob<'a> {
     pub members: bool,
     /// The client URLs that a full backup tries if its member fails.
     pub fallback_endpoints: Vec<String>,
+    /// The backup precedes a restore.
+    pub is_safety_backup: bool,
+    /// The plan that a restore executes.
+    pub plan: Option<&'a RestorePlan>,
     /// The volume claim of the member whose data is restored, mounted where members have it.
     pub data: Option<&'a str>,
     /// The VolumeSnapshot that a volume of its own begins with, mounted in the same place, which goes with the pod.
@@ -69,6 +74,8 @@ impl<'a> AgentJob<'a> {
             arguments,
             members,
             fallback_endpoints: Vec::new(),
+            is_safety_backup: false,
+            plan: None,
             data,
             copy_of,
             scratch,
@@ -236,12 +243,17 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
     if !worker.fallback_endpoints.is_empty() {
         variables.push(json!({"name": crate::agent::FALLBACK_ENDPOINTS, "value": worker.fallback_endpoints.join(",")}));
     }
+    variables.extend(worker.is_safety_backup.then(|| json!({"name": crate::agent::SAFETY_BACKUP, "value": "true"})));
+    if let Some(plan) = worker.plan {
+        // Kubernetes would expand `$(NAME)` in an object's name.
+        variables.push(json!({"name": crate::agent::RESTORE_PLAN, "value": json!(plan).to_string().replace('$', "$$")}));
+    }
     if let Some(encryption) = &store.encryption {
         volumes.push(json!({"name": "keys", "secret": {"secretName": encryption.secret_ref.name, "defaultMode": 0o440}}));
         mounts.push(json!({"name": "keys", "mountPath": "/etc/quorate/keys", "readOnly": true}));
         arguments.push("--keys=/etc/quorate/keys".into());
     }
-    arguments.extend(worker.object.iter().map(|object| format!("--object={object}")));
+    arguments.extend(worker.object.iter().map(|object| format!("--object={}", object.replace('$', "$$"))));
     if worker.members && cluster.tls() {
         let (_, _, secret) = cluster.secrets();
         volumes.push(json!({"name": "tls", "secret": {"secretName": secret, "defaultMode": 0o440}}));

@@ -34,6 +34,8 @@ pub const ROLE_LABEL: &str = "quorate.io/role";
 pub const TEMPLATE_ANNOTATION: &str = "quorate.io/template";
 /// The annotation of a volume claim with the last image in which all members were ready.
 pub const IMAGE_ANNOTATION: &str = "quorate.io/image";
+/// Marks a volume claim that a restore fills. It gets [`IMAGE_ANNOTATION`] once a member has served from it.
+pub const RESTORE_ANNOTATION: &str = "quorate.io/restored";
 /// The ending of the name of the Secret with the revocations.
 pub const REVOKED: &str = "revoked";
 /// The entry of that Secret that members read.

@@ -87,6 +87,10 @@ pub(super) fn asked(view: &PlanInput<'_>) -> Option<Decision> {
     if !view.calm() {
         return None;
     }
+    let was_requested = observed.operation.as_ref().is_some_and(|known| known.kind == kind && kind == Kind::Defragment);
+    if let Some(why) = observed.step_failure.as_ref().filter(|_| was_requested) {
+        return ended(kind, false, format!("a member was not defragmented: {why}"));
+    }
     match request.ask {
         PendingTask::Compact { keep } => {
             let known = observed.operation.as_ref().filter(|known| known.kind == kind);

@@ -135,6 +135,11 @@ fn survivor(observed: &ClusterView, named: Option<Ordinal>) -> Result<(Ordinal, 
             observed.pod(slot).is_some_and(|pod| matches!(pod.exit_code, Some(exit::DATA | exit::REMOVED)) && !pod.running);
         volume && !refuses && !observed.pod(slot).is_some_and(|pod| pod.at_gate)
     };
+    let backups_ahead_of = |slot: Ordinal| {
+        let ((backed_up, source), own) = (observed.backed_up_revision.as_ref()?, observed.revisions.get(&slot));
+        let own_text = own.map_or("an unknown revision".into(), |own| format!("revision {own}"));
+        (own < Some(backed_up)).then(|| format!("the backups reach revision {backed_up}, but member {slot} is at {own_text}: a QuorateRestore with the source {source} has these writes"))
+    };
     let slot = match named {
         Some(slot) if usable(slot) => slot,
         Some(slot) => {
@@ -152,6 +157,12 @@ fn survivor(observed: &ClusterView, named: Option<Ordinal>) -> Result<(Ordinal, 
                 let why = "no member with data answers: bring one back, or choose one in spec.recoverQuorum.slot of a new task";
                 return Err(NoSurvivor::NotYet(why.into()));
             };
+            if let Some(ahead) = backups_ahead_of(*slot) {
+                return Err(NoSurvivor::Named(format!(
+                    "{ahead}. To accept their loss instead, choose a member in \
+                        spec.recoverQuorum.slot of a new task"
+                )));
+            }
             // What a member has applied was acknowledged by a majority.
             let further = observed.applied.iter().filter(|(other, index)| *other != slot && *index > end);
             if let Some((other, index)) = further.max_by_key(|(_, index)| **index) {
@@ -169,9 +180,11 @@ fn survivor(observed: &ClusterView, named: Option<Ordinal>) -> Result<(Ordinal, 
         None => format!("member {slot} does not answer, so the end of its log is unknown"),
     };
     let others = observed.applied.iter().filter(|(other, _)| **other != slot).max_by_key(|(_, index)| **index);
-    let seen =
-        others.map_or(String::new(), |(other, index)| format!("; of the others member {other} was last seen at entry {index}"));
-    Ok((slot, format!("{reach}{seen}. Writes acknowledged without this member are lost")))
+    let seen = others.map_or(String::new(), |(other, index)| {
+        format!("; member {other} had applied at least entry {index}, and may have applied more")
+    });
+    let ahead = backups_ahead_of(slot).map(|ahead| format!("; {ahead}")).unwrap_or_default();
+    Ok((slot, format!("{reach}{seen}{ahead}. Writes acknowledged without this member are lost")))
 }
 
 /// The next step of one under way.

@@ -43,6 +43,12 @@ pub(super) fn ready(seen: &StatusInput<'_>) -> ConditionUpdate {
             );
             found(false, Reason::RenewalPaused, message)
         }
+        (TlsMode::SelfSigned, Some(CertificateStatus::Made { not_after, authority_not_after, .. }))
+            if *not_after.min(authority_not_after) <= seen.observed.now =>
+        {
+            let at = time(*not_after.min(authority_not_after)).0;
+            found(false, Reason::Expired, format!("the certificates expired at {at}: wait while the operator replaces them"))
+        }
         (TlsMode::SelfSigned, standing) => {
             let step = if let Some(CertificateStatus::Made { rotation, .. }) = standing { rotation.as_str() } else { "Steady" };
             finding("CertificatesReady", true, step, "certificates are valid and renewed automatically")

@@ -17,10 +17,10 @@ pub(super) fn not_yet(seen: &StatusInput<'_>) -> Option<ConditionUpdate> {
 /// The condition, where there is an import.
 pub(super) fn imported(seen: &StatusInput<'_>) -> Option<ConditionUpdate> {
     let import = seen.observed.import.as_ref()?;
-    let reason = match &seen.trouble {
+    let reason = match seen.trouble.iter().any(|(reason, _)| *reason == Reason::ImportFailed) {
         _ if import.done => Reason::HandedOver,
-        Some((Reason::ImportFailed, _)) => Reason::ImportFailed,
-        _ => Reason::Importing,
+        true => Reason::ImportFailed,
+        false => Reason::Importing,
     };
     Some(finding("Imported", import.done, reason, import.text.clone()))
 }

@@ -93,11 +93,13 @@ fn serving(seen: &StatusInput<'_>, ill: &[String]) -> [ConditionUpdate; 3] {
         finding("Available", false, Reason::MembersDiffer, message)
     } else if seen.survey.closed {
         finding("Available", false, Reason::HandedOver, "another cluster has taken over, so this one rejects writes")
+    } else if let Some(unwritable) = super::space::unwritable(seen) {
+        unwritable
     } else if seen.observed.upkeep.full || seen.observed.upkeep.rejects_objects {
         // Backups are taken of what is available, and this is.
         finding("Available", true, Reason::StoreFull, "reads work; writes that add data are refused: quota exceeded")
     } else {
-        finding("Available", true, Reason::QuorumServes, "reads and writes work")
+        finding("Available", true, Reason::QuorumServes, "a quorum serves requests")
     };
     let (voters, wanted) =
         (seen.observed.members.iter().flatten().filter(|member| !member.learner).count(), seen.observed.wish.replicas);
@@ -170,7 +172,7 @@ fn lost_text(status: &ClusterStatus, seen: &StatusInput<'_>) -> String {
     let other = status.members.iter().filter(silent).max_by_key(|member| member.applied_index);
     let other = other.map_or(String::new(), |member| {
         format!(
-            "; of the others, {} was the furthest when last seen, at about entry {}",
+            "; of the others, {} was the furthest when last seen, at entry {} or later",
             member.name,
             member.applied_index.unwrap_or(0)
         )
@@ -189,13 +191,13 @@ fn lost_text(status: &ClusterStatus, seen: &StatusInput<'_>) -> String {
             String::new()
         };
         return format!(
-            "{answering} of {needed} needed members answer{reach}. The volumes of {} are gone, so the quorum cannot recover automatically: \
+            "a quorum needs {needed} members, and {answering} responded{reach}. The volumes of {} are gone, so the quorum cannot recover automatically: \
                 restore a backup with a QuorateRestore{recover}",
             lost.join(", ")
         );
     }
     format!(
-        "{answering} of {needed} needed members answer{reach}{other}. No volume is deleted: bring members back, and nothing is lost. If \
+        "a quorum needs {needed} members, and {answering} responded{reach}{other}. No volume is deleted: bring members back, and nothing is lost. If \
             their data is permanently lost, a QuorateTask of type RecoverQuorum continues with {alone} and loses the writes that only the \
             others have; a QuorateRestore loses everything after its backup"
     )

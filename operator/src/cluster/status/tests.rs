@@ -40,16 +40,7 @@ fn told(old: &ClusterStatus, observed: &ClusterView, survey: &ClusterProbe, stan
     report(
         old,
         Some(1),
-        &StatusInput {
-            cluster: &cluster,
-            observed,
-            survey,
-            plan: &plan,
-            standing,
-            trouble: None,
-            start_failure: None,
-            failure: None,
-        },
+        &StatusInput { cluster: &cluster, observed, survey, plan: &plan, standing, trouble: Vec::new(), start_failure: None },
     )
 }
 
@@ -145,7 +136,7 @@ fn the_furthest_is_named() {
     let status = told(&old, &lost, &ClusterProbe::default(), None);
     let message = &status.conditions.iter().find(|known| known.type_ == "QuorumHealthy").unwrap().message;
     assert!(message.contains("of these, kv-1 has the longest log, up to entry 5990"), "{message}");
-    assert!(message.contains("of the others, kv-2 was the furthest when last seen, at about entry 4000"), "{message}");
+    assert!(message.contains("of the others, kv-2 was the furthest when last seen, at entry 4000 or later"), "{message}");
 }
 
 /// Pods that are ready read through a quorum. Where none answers the operator, that is what is told, with the reason, and not a loss;
@@ -217,8 +208,7 @@ fn given_certificates_that_end_are_told() {
             survey: &survey,
             plan: &plan,
             standing: Some(&standing),
-            trouble: None,
-            failure: None,
+            trouble: Vec::new(),
         };
         report(&ClusterStatus::default(), Some(1), &seen)
     };
@@ -259,5 +249,34 @@ fn the_end_of_a_task_is_told() {
             news(&ClusterStatus::default(), &ended).into_iter().map(|(warning, reason, _)| (warning, reason)).collect();
         assert_eq!(told, reasons.map(|reason| (!done, reason.to_string())));
         assert!(news(&ended, &ended).is_empty());
+    }
+}
+
+#[test]
+fn full_disks_are_reported_together_with_other_problems() {
+    let full = quorate_client::proto::etcdserverpb::StatusResponse {
+        errors: vec![quorate_client::proto::DISK_FULL.into()],
+        db_size_quota: 2 << 30,
+        ..Default::default()
+    };
+    let (cluster, plan, mut observed) = (validate(&sample(), Some("q:1")).unwrap(), plan(), observed());
+    observed.slots.get_mut(&0).unwrap().volume = Some(crate::cluster::view::Volume { size: "1Gi".into(), ..Default::default() });
+    for (members, available) in [(1, "QuorumServes"), (2, "DiskFull")] {
+        let survey = ClusterProbe { answers: (0..members).map(|slot| (slot, full.clone())).collect(), ..ClusterProbe::default() };
+        let trouble = vec![(Reason::InvalidSpec, "first".into()), (Reason::VolumeRefused, "second".into())];
+        let seen = StatusInput {
+            cluster: &cluster,
+            observed: &observed,
+            survey: &survey,
+            plan: &plan,
+            standing: None,
+            trouble,
+            start_failure: None,
+        };
+        let status = report(&ClusterStatus::default(), None, &seen);
+        assert_eq!(condition(&status, "Available"), is("True", available));
+        assert_eq!(condition(&status, "QuotaFits"), is("False", "QuotaExceedsVolume"));
+        let stalled = status.conditions.iter().find(|known| known.type_ == "Stalled").unwrap();
+        assert!(stalled.message.starts_with("first. Also, second. Also, the disk of kv-0"), "{stalled:?}");
     }
 }

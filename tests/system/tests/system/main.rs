@@ -1,6 +1,7 @@
 //! Tests that run real server processes.
 
 mod backup {
+    mod point_in_time;
     mod released;
     mod store;
     mod temporary_server;

@@ -48,9 +48,13 @@ impl Model {
             survey: &survey,
             plan,
             standing: None,
-            trouble: self.rejections.spec.then(|| (Reason::InvalidSpec, "the API server rejects the pod".into())),
+            trouble: self
+                .rejections
+                .spec
+                .then(|| (Reason::InvalidSpec, "the API server rejects the pod".into()))
+                .into_iter()
+                .collect(),
             start_failure: None,
-            failure: None,
         };
         let status = status::report(&ClusterStatus::default(), Some(1), &seen);
         let has = |kind: &str, value: &str| status.conditions.iter().any(|known| known.type_ == kind && known.status == value);

@@ -347,9 +347,16 @@ fn known_writes_are_given_up_only_by_name() {
         model.pass();
         model.operate(false);
     }
-    for (applied, slot, chosen) in [(1000, None, true), (1001, None, false), (1001, Some(2), true)] {
+    for (applied, backed_up, slot, chosen) in
+        [(1000, 7, None, true), (1001, 7, None, false), (1000, 8, None, false), (1001, 8, Some(2), true)]
+    {
         request(&mut model, PendingTask::Recover { slot, keep: true });
-        let mut observed = ClusterView { applied: [(0, applied)].into(), ..model.look() };
+        let mut observed = ClusterView {
+            applied: [(0, applied)].into(),
+            revisions: [(2, 7)].into(),
+            backed_up_revision: Some((backed_up, String::new())),
+            ..model.look()
+        };
         let blocked = twice(&mut observed).blocked.map(|blocked| blocked.reason);
         observed.now += 40;
         assert_eq!(
@@ -447,4 +454,13 @@ fn a_restore_without_a_first_volume_goes_back() {
     steps(&mut model);
     assert!(before.iter().all(|id| model.members.iter().any(|member| member.id == *id)), "{:?}", model.members);
     assert!(model.members.len() == 3 && model.ended.last().is_some_and(|ended| !ended.done));
+}
+
+#[test]
+fn defragment_task_fails_if_a_request_failed() {
+    let mut model = settled(3);
+    request(&mut model, PendingTask::Defragment);
+    let operation = plan(&model.look()).operation;
+    let ended = plan(&ClusterView { operation, step_failure: Some("rejected".into()), ..model.look() }).ended.unwrap();
+    assert!(!ended.done && ended.message.contains("rejected"), "{ended:?}");
 }

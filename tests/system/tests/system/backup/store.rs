@@ -271,7 +271,10 @@ async fn what_proofs_and_restores_find() {
     let reached = write("e").await;
     let last = write("f").await;
     // Whoever asks for a backup that was taken is told what it is; nothing is written over it.
-    assert_eq!(backup(&place, &source, "second", &[]), second);
+    let mut repeated = backup(&place, &source, "second", &[]);
+    assert_eq!(repeated["windows"][0]["lastRevision"], last);
+    repeated["windows"] = second["windows"].clone();
+    assert_eq!(repeated, second);
 
     let words = proof(&place, &second, "second", &dir.join("scratch"), &["--chain"]).unwrap();
     assert_eq!((words["chainRevision"].as_i64(), words["ledFrom"].as_str()), (Some(last), Some(named("first").as_str())));

@@ -74,8 +74,13 @@ async fn assert_slow_verification_changes_nothing(prelude: &str) {
     };
     tokio::time::sleep(Duration::from_secs(4)).await;
     let flags = std::fs::read_to_string(dir.path().join("server.flags")).unwrap();
-    let url = flags.lines().find_map(|flag| flag.strip_prefix("--listen-client-urls=")).unwrap();
-    let temporary = Client::new(Config::new([url.to_owned()])).unwrap();
+    let flag = |name: &str| flags.lines().find_map(|flag| flag.strip_prefix(name)).unwrap().to_owned();
+    let [ca, certificate, key] =
+        ["--trusted-ca-file=", "--cert-file=", "--key-file="].map(|name| quorate_client::Pem::File(flag(name).into()));
+    let mut config = Config::new([flag("--listen-client-urls=")]);
+    config.tls =
+        Some(quorate_client::TlsConfig { authorities: Some(ca), identity: Some((certificate, key)), ..Default::default() });
+    let temporary = Client::new(config).unwrap();
     let quota = temporary.status(pb::StatusRequest {}).await.unwrap().db_size_quota;
     let hash = temporary.hash_kv(pb::HashKvRequest { revision: 0 }).await.unwrap();
 

@@ -1,29 +1,42 @@
-//! The look at a restore's source while the members still serve: a Job reads everything that the restore will read, and checks it.
+//! The look at a restore's source before anything changes: a Job reads everything that the restore will read, and checks it.
 //! What is not there, cannot be reached, decrypted or is damaged is told in a sentence, and nothing was changed to the cluster.
 
 use k8s_openapi::api::batch::v1::Job;
 use kube::{Api, Client, ResourceExt};
-use serde_json::json;
+use serde_json::{Map, Value};
 
 use crate::agent::Restored;
-use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references;
 use crate::cluster::agent_job::{self, Progress, forget, job_of, progress, trying};
 use crate::cluster::restore::Located;
+use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::volume_snapshot::{self, SnapshotState};
 use crate::cluster::{Error, ReconcileContext};
-use crate::crd::{QuorateCluster, QuorateRestore};
 
 /// Tries before a source counts as bad; each asks a store that fails again and again for minutes.
 const TRIES: u32 = 1;
+
+/// The Job that checks a source.
+pub struct Preflight<'a> {
+    /// Its name.
+    pub job: &'a str,
+    /// Its owner reference.
+    pub owner: Value,
+    /// Its labels.
+    pub labels: Map<String, Value>,
+    /// The agent's flags that select the state.
+    pub arguments: Vec<String>,
+}
 
 /// How a source is.
 pub enum PreflightResult {
     /// It is looked at, or cannot be yet; why.
     Waits(String),
+    /// The check cannot start until the user acts; why.
+    Blocked(String),
     /// All of it was read and is well.
-    Good(Restored),
+    Good(Box<Restored>),
     /// It cannot be restored; why.
     Bad(String),
 }
@@ -35,11 +48,11 @@ async fn look_at_snapshot(client: &Client, namespace: &str, name: &str) -> Resul
         Some(SnapshotState::Pending(why)) => {
             PreflightResult::Waits(trying(&format!("waiting for VolumeSnapshot {name}"), why.as_deref()))
         }
-        Some(SnapshotState::Ready(ready)) => PreflightResult::Good(Restored {
+        Some(SnapshotState::Ready(ready)) => PreflightResult::Good(Box::new(Restored {
             revision: ready.revision.unwrap_or_default(),
             full: name.into(),
             ..Restored::default()
-        }),
+        })),
     })
 }
 
@@ -47,22 +60,21 @@ async fn look_at_snapshot(client: &Client, namespace: &str, name: &str) -> Resul
 ///
 /// # Errors
 /// When the API server fails.
-pub async fn look(
+pub async fn run(
     context: &ReconcileContext,
-    restore: &QuorateRestore,
-    cluster: &QuorateCluster,
+    cluster: &ValidatedCluster,
     source: &Located,
+    Preflight { job: job_name, owner, labels, arguments }: Preflight<'_>,
 ) -> Result<PreflightResult, Error> {
     let client = &context.client;
-    let (name, namespace) = (restore.name_any(), restore.namespace().unwrap_or_default());
+    let namespace = cluster.namespace.clone();
     if source.store.volume_snapshot.is_some() {
         return look_at_snapshot(client, &namespace, &source.location).await;
     }
     let jobs: Api<Job> = Api::namespaced(client.clone(), &namespace);
-    let job_name = format!("{name}-look");
     let reads = format!("job {job_name} checks that the backup can be restored");
-    if let Some(found) = jobs.get_opt(&job_name).await? {
-        if !found.owner_references().iter().any(|owner| Some(&owner.uid) == restore.metadata.uid.as_ref()) {
+    if let Some(found) = jobs.get_opt(job_name).await? {
+        if !found.owner_references().iter().any(|known| owner["uid"] == known.uid) {
             return Ok(PreflightResult::Waits(format!(
                 "job {job_name} is not managed by this restore: delete it, or use another name for this restore"
             )));
@@ -75,29 +87,27 @@ pub async fn look(
                 PreflightResult::Waits(reads)
             }
             Progress::Failed(why) | Progress::Refuted(why) => PreflightResult::Bad(why),
-            Progress::Done(words) => match serde_json::from_str(&words) {
-                Ok(restored) => PreflightResult::Good(restored),
+            Progress::Done(words) => match serde_json::from_str::<Box<Restored>>(&words) {
+                Ok(mut restored) => {
+                    restored.plan.iter_mut().for_each(|plan| plan.store = Some(source.store_name.clone()));
+                    PreflightResult::Good(restored)
+                }
                 Err(_) => PreflightResult::Bad(format!("cannot parse the result of the backup pod: {words:?}")),
             },
         });
     }
     let inputs = references::read(client, &namespace, &source.store, None).await?;
     if let Some(missing) = &inputs.missing {
-        return Ok(PreflightResult::Waits(missing.clone()));
+        return Ok(PreflightResult::Blocked(missing.clone()));
     }
-    let cluster = match in_effect(cluster, context.default_image.as_deref()) {
-        Ok(cluster) => cluster,
-        Err(why) => return Ok(PreflightResult::Waits(format!("QuorateCluster {}: {why}", cluster.name_any()))),
-    };
-    let owner = json!({
-        "apiVersion": "quorate.io/v1alpha1", "kind": "QuorateRestore", "name": name, "uid": restore.uid().unwrap_or_default(),
-        "controller": true, "blockOwnerDeletion": true,
-    });
-    let arguments = std::iter::once("look".to_string()).chain(restore.spec.source.arguments()).collect();
+    let arguments = std::iter::once("look".to_string()).chain(arguments).collect();
     let worker = AgentJob {
+        labels,
         image: context.default_image.as_deref(),
         object: Some(&source.location),
-        ..AgentJob::new(&job_name, owner, &cluster, (&source.store, &inputs), arguments)
+        ..AgentJob::new(job_name, owner, cluster, (&source.store, &inputs), arguments)
     };
-    Ok(PreflightResult::Waits(agent_job::create(client, &namespace, &job_of(&worker, TRIES)).await?.unwrap_or(reads)))
+    Ok(agent_job::create(client, &namespace, &job_of(&worker, TRIES))
+        .await?
+        .map_or(PreflightResult::Waits(reads), PreflightResult::Blocked))
 }

@@ -1,0 +1,131 @@
+//! The names of incremental files, and the chains that they form.
+
+/// The `previous` of a file that continues no other file, because the earlier files are of another history or unreadable.
+pub const RESTART: u64 = u64::MAX;
+const NO_PARENT: u32 = u32::MAX;
+
+/// An incremental file, as described by its name. A million of them take 40 MB.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Segment {
+    /// The file's last revision.
+    pub revision: i64,
+    /// The first 8 bytes of the file's hash.
+    pub own: u64,
+    /// The revision before the file's first one.
+    pub after: i64,
+    /// The entry clock at the file's end, in Unix milliseconds.
+    pub time_ms: i64,
+    /// The `own` of the preceding file, [`RESTART`], or 0 if any file that reaches `after` may precede it.
+    pub previous: u64,
+}
+
+impl Segment {
+    /// Returns the part of `hash` that names contain, or 0 for no hash.
+    pub fn short_hash(hash: &[u8]) -> u64 {
+        hash.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+    }
+
+    /// Parses a file name without its directory.
+    pub fn parse(name: &str) -> Option<Self> {
+        let mut parts = name.strip_suffix(".segment")?.split('-');
+        let mut next = |digits: usize, radix: u32| {
+            let is_valid = |part: &&str| part.len() == digits && part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+            u64::from_str_radix(parts.next().filter(is_valid)?, radix).ok()
+        };
+        let [after, revision, time_ms] = [19, 19, 15].map(|digits| i64::try_from(next(digits, 10)?).ok());
+        let segment = Self { after: after?, revision: revision?, time_ms: time_ms?, previous: next(16, 16)?, own: next(16, 16)? };
+        parts.next().is_none().then_some(segment)
+    }
+}
+
+impl std::fmt::Display for Segment {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { after, revision, time_ms, previous, own } = self;
+        write!(out, "{after:019}-{revision:019}-{time_ms:015}-{previous:016x}-{own:016x}.segment")
+    }
+}
+
+/// A longest sequence of files without a gap. If two agents continued the same file, two chains share their start.
+#[derive(Clone, Copy, Debug)]
+pub struct Chain {
+    /// The oldest file.
+    pub first: Segment,
+    /// The newest file.
+    pub last: Segment,
+    /// The number of files.
+    pub length: u32,
+}
+
+/// The incremental files of one cluster ID in one directory.
+#[derive(Debug, Default)]
+pub struct SegmentGraph {
+    files: Vec<Segment>,
+    parents: Vec<u32>,
+    /// The indexes of each chain's first and last file, and its length.
+    chains: Vec<[u32; 3]>,
+}
+
+impl SegmentGraph {
+    /// Links `files`, which may be in any order.
+    pub fn new(mut files: Vec<Segment>) -> Self {
+        files.sort_unstable();
+        files.dedup();
+        let parents: Vec<u32> = files.iter().map(|file| parent(&files, file).map_or(NO_PARENT, |index| index as u32)).collect();
+        let mut is_last = vec![true; files.len()];
+        for (file, &parent) in files.iter().zip(&parents) {
+            if files.get(parent as usize).is_some_and(|parent| parent.revision == file.after) {
+                is_last[parent as usize] = false;
+            }
+        }
+        let graph = Self { files, parents, chains: Vec::new() };
+        let chain =
+            |last: usize| graph.walk(Some(last)).fold([0; 3], |[.., length], index| [index as u32, last as u32, length + 1]);
+        Self { chains: (0..is_last.len()).filter(|index| is_last[*index]).map(chain).collect(), ..graph }
+    }
+
+    /// Names can form a cycle, so the number of files bounds the walk.
+    fn walk(&self, from: Option<usize>) -> impl Iterator<Item = usize> {
+        let parent = |index: &usize| Some(self.parents[*index]).filter(|parent| *parent != NO_PARENT).map(|parent| parent as usize);
+        std::iter::successors(from, parent).take(self.files.len())
+    }
+
+    /// Returns all files, ordered by their last revision.
+    pub fn files(&self) -> &[Segment] {
+        &self.files
+    }
+
+    /// Returns [`Self::files`] without copying them.
+    pub fn into_files(self) -> Vec<Segment> {
+        self.files
+    }
+
+    /// Returns all chains.
+    pub fn chains(&self) -> impl Iterator<Item = Chain> {
+        self.chains.iter().map(|&[first, last, length]| Chain {
+            first: self.files[first as usize],
+            last: self.files[last as usize],
+            length,
+        })
+    }
+
+    /// Returns the chain that was extended last.
+    pub fn newest(&self) -> Option<Chain> {
+        self.chains().max_by_key(|chain| (chain.last.time_ms, chain.last.revision, chain.length))
+    }
+
+    /// Returns `last` and the files before it, newest first. Returns nothing if `last` is missing.
+    pub fn ancestors(&self, last: Segment) -> impl Iterator<Item = Segment> {
+        self.walk(self.files.binary_search(&last).ok()).map(|index| self.files[index])
+    }
+}
+
+fn parent(files: &[Segment], file: &Segment) -> Option<usize> {
+    if file.previous != 0 {
+        return files.binary_search_by_key(&(file.after, file.previous), |other| (other.revision, other.own)).ok();
+    }
+    let order = |file: &Segment| (file.after, file.revision, file.time_ms);
+    (files.partition_point(|other| other.revision < file.after)..files.len())
+        .take_while(|index| files[*index].revision <= file.revision)
+        .filter(|index| order(&files[*index]) < order(file) && files[*index].time_ms <= file.time_ms)
+        .min_by_key(|index| (files[*index].revision, -files[*index].time_ms))
+}

@@ -1,0 +1,175 @@
+mod model;
+
+use super::RestoreTarget::{Newest, Revision, Time};
+use super::*;
+
+const DIR: &str = "ns/kv/8d1f0000-0000-0000-0000-000000000000/";
+
+/// The objects of a store. Only JSON objects have content.
+#[derive(Default)]
+struct Bucket(BTreeMap<String, Vec<u8>>);
+
+impl Bucket {
+    fn add_manifest(&mut self, name: &str, manifest: &Manifest) {
+        self.0.extend([(name.into(), Vec::new()), (manifest_name(name), serde_json::to_vec(manifest).unwrap())]);
+    }
+
+    /// Adds a backup of the schedule `n`, unless its name is `manual`.
+    fn full(mut self, name: &str, id: &str, revision: i64, time_ms: i64) -> Self {
+        let manifest = Manifest {
+            revision,
+            time_ms,
+            cluster_id: id.into(),
+            schedule: (name != "manual").then(|| "n".into()),
+            ..Manifest::default()
+        };
+        self.add_manifest(&format!("{DIR}{name}.snapshot"), &manifest);
+        self
+    }
+
+    fn file(mut self, id: &str, (after, revision, time_ms): (i64, i64, i64), previous: u64, own: u64) -> Self {
+        self.0.insert(format!("{}{}", segment_directory(DIR, id), Segment { after, revision, time_ms, previous, own }), Vec::new());
+        self
+    }
+
+    /// Adds linked files between these revisions. Each ends at ten times its revision.
+    fn chain(self, id: &str, revisions: &[i64]) -> Self {
+        revisions
+            .windows(2)
+            .zip(0..)
+            .fold(self, |bucket, (pair, index)| bucket.file(id, (pair[0], pair[1], pair[1] * 10), index, index + 1))
+    }
+
+    fn with_copy(mut self, other: &Self, directory: &str) -> Self {
+        self.0.extend(other.0.iter().map(|(name, content)| (name.replace(DIR, directory), content.clone())));
+        self
+    }
+
+    fn catalog(&self) -> Catalog {
+        let mut listing = Listing::default();
+        self.0.keys().rev().for_each(|name| listing.add_name(name));
+        listing.take_document_names().iter().for_each(|name| listing.add_document(name, &self.0[name]));
+        Catalog::new(listing)
+    }
+
+    /// Asserts that the error, or the backup's name with the files' revisions, contains `expected`.
+    #[track_caller]
+    fn check(&self, location: &str, target: RestoreTarget, expected: &str) {
+        let mut catalog = self.catalog();
+        let found = match catalog.retain_cluster(location).and_then(|()| catalog.resolve(target)) {
+            Ok(Selection { full, segments, ends_early_ms }) => {
+                let revisions: Vec<_> = segments.iter().map(|file| file.revision).collect();
+                format!("{} {revisions:?} {ends_early_ms:?}", full.name.trim_end_matches(".snapshot"))
+            }
+            Err(why) => why,
+        };
+        assert!(found.contains(expected), "{target:?}: {found}");
+    }
+}
+
+#[test]
+fn restore_selects_the_newest_backup_before_the_target_and_rejects_gaps() {
+    let bucket =
+        Bucket::default().full("n1", "a", 10, 100).full("n2", "a", 30, 300).chain("a", &[5, 12, 20, 35, 35]).chain("a", &[40, 50]);
+    bucket.check(DIR, Newest, "for revisions 36 to 40 are missing");
+    bucket.check(DIR, Time(9000), "revision 35 can be restored");
+    let bucket = bucket.full("n3", "b", 1000, 10_000).chain("b", &[990, 1005]);
+    for (target, expected) in [
+        (Revision(10), "n1 []"),
+        (Revision(15), "n1 [12, 20]"),
+        (Revision(30), "n2 []"),
+        (Revision(31), "n2 [35]"),
+        (Revision(35), "n2 [35, 35]"),
+        (Revision(45), "for revisions 36 to 40 are missing"),
+        (Revision(9), "at revision 10"),
+        (Revision(2000), "end at revision 1005"),
+        (Newest, "n3 [1005] None"),
+        (Time(150), "n1 [12, 20] None"),
+        (Time(299), "n1 [12, 20, 35] None"),
+        (Time(99), "00.099Z; nearest restorable points: 1970-01-01T00:00:00.100Z (revision 10)"),
+        (Time(351), "00.350Z (revision 35) and 1970-01-01T00:00:10.000Z (revision 1000)"),
+        (Time(20_000), "n3 [1005] Some(10050)"),
+    ] {
+        bucket.check(DIR, target, expected);
+    }
+    bucket.check(&format!("{DIR}n1.snapshot"), Time(10_020), "n3 [1005] None");
+    bucket.check(&format!("{DIR}x.snapshot"), Time(150), "no manifest");
+    bucket.chain("c", &[3000, 3001]).check(DIR, Newest, "continued with ID c, and there is no newer full backup");
+    Bucket::default().check(DIR, Newest, "no full backup");
+}
+
+#[test]
+fn branches_are_followed_separately() {
+    let link = |bucket: Bucket, (after, revision, previous, own)| bucket.file("a", (after, revision, revision * 10), previous, own);
+    let files = [(10, 20, 0, 7), (20, 20, 7, 9), (20, 30, 8, 1), (20, 25, 9, 2), (30, 40, 1, 3)];
+    let bucket = files.into_iter().fold(Bucket::default().full("n1", "a", 10, 100), link);
+    bucket.check(DIR, Newest, "before revision 20 is missing, and there is no newer full backup; revision 25 ");
+    bucket.check(DIR, Revision(25), "[20, 20, 25]");
+    let bucket = link(bucket, (20, 20, 9, 8));
+    bucket.check(DIR, Newest, "[20, 20, 20, 30, 40]");
+    bucket.check(DIR, Revision(20), "[20, 20, 20]");
+    let cycle = [(10, 10, 5, 6), (10, 10, 6, 5), (10, 11, 5, 4)];
+    cycle.into_iter().fold(Bucket::default().full("n1", "a", 10, 100), link).check(DIR, Newest, "11]");
+}
+
+#[test]
+fn rolled_back_cluster_does_not_mix_with_its_earlier_history() {
+    let bucket = Bucket::default().full("n1", "a", 40, 400).full("n2", "a", 56, 560).chain("a", &[40, 55, 100]);
+    let bucket = bucket.file("a", (50, 50, 1020), RESTART, 7).file("a", (50, 70, 1200), 7, 8);
+    bucket.check(DIR, Newest, "no newer full backup");
+    let bucket = bucket.full("n3", "a", 52, 1050);
+    bucket.check(DIR, Newest, "n3 [70]");
+    bucket.check(DIR, Revision(65), "n3 [70]");
+    bucket.file("a", (70, 150, 1300), 8, 9).check(DIR, Time(900), "n2 [100]");
+}
+
+#[test]
+fn cluster_name_covers_its_directories_unless_they_overlap() {
+    let first = || Bucket::default().full("n1", "a", 10, 100).chain("a", &[10, 20]);
+    let with = |id, time_ms| first().with_copy(&Bucket::default().full("n2", id, 30, time_ms), "ns/kv/second/");
+    with("b", 300).check("ns/kv/", Newest, "second/n2 []");
+    with("b", 300).check("ns/kv/", Time(150), "n1 [20]");
+    with("b", 300).check(DIR, Newest, "n1 [20]");
+    with("b", 300).check("ns/", Newest, "ns/kv/second/");
+    with("b", 150).check("ns/kv/", Newest, "two different clusters match");
+    with("b", 150).check("ns/kv/", Time(150), "two different clusters match");
+    with("b", 150).check("ns/kv/", Time(180), "n1 [20]");
+    let recreated = |revision| first().with_copy(&Bucket::default().full("n2", "b", revision, 300), "ns/kv/second/");
+    recreated(1).check("ns/kv/", Revision(15), "n1 [20]");
+    recreated(15).check("ns/kv/", Revision(15), "both have revision 15");
+    let named = format!("{DIR}n1.snapshot");
+    assert_eq!([scope(&named, Time(0)), scope(&named, Revision(1)), scope(DIR, Time(0))], ["ns/kv/", DIR, DIR]);
+    with("a", 300).check(&named, Time(300), "second/n2 []");
+    with("b", 300).check(&named, Time(300), "n1 [20] Some(200)");
+    for directory in ["", "copy/", "deltas/"] {
+        Bucket::default().with_copy(&first(), directory).check(directory, Newest, "n1 [20]");
+    }
+}
+
+#[test]
+fn foreign_objects_are_ignored() {
+    let names = ["deltas/a/1-2-3-4-5.segment", "deltas/x.segment", "x.json", "deltas/notes.json", "deltas/a.json"];
+    let catalog = Bucket(names.map(|name| (format!("{DIR}{name}"), Vec::new())).into()).catalog();
+    assert_eq!((catalog.histories.len(), catalog.unreadable.len(), catalog.objects), (0, 0, 5));
+}
+
+#[test]
+fn files_expire_with_the_scheduled_backups_or_the_period() {
+    let bucket = Bucket::default().full("manual", "b", 10, 100).full("n1", "b", 20, 200).full("n2", "b", 36, 360);
+    let catalog = bucket.chain("a", &[1, 2]).chain("b", &[5, 12, 20, 35, 40]).chain("c", &[90, 91]).catalog();
+    assert_eq!(catalog.expired_files("n", None), [1, 1, 0]);
+    assert_eq!(catalog.expired_files("n", Some(150)), [1, 0, 0]);
+    assert_eq!(catalog.expired_files("n", Some(5000)), [1, 3, 0]);
+    assert_eq!(catalog.expired_files("x", None), [0, 0, 0]);
+}
+
+#[test]
+fn time_inside_an_undated_backlog_is_rejected() {
+    use quorate_client::proto::backup::{Delta, Row};
+    let stop = |side_whole, earliest_ms| {
+        let delta = Delta { revision: 9, time_ms: 9000, rows: vec![Row::default()], side_whole, earliest_ms, ..Delta::default() };
+        crate::agent::plan::stopping_point((1000, 5), &[delta], Time(5000))
+    };
+    assert!(stop(true, None).is_err_and(|why| why.contains("(revision 5) and ")) && stop(false, Some(0)).is_err());
+    assert_eq!([stop(false, None), stop(true, Some(8900))], [Ok((1000, 5)), Ok((1000, 5))]);
+}

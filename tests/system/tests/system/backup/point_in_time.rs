@@ -1,0 +1,161 @@
+//! Restores to a time with the real server and agents, through the commands for a plain host.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use quorate_client::proto::etcdserverpb as pb;
+use serde_json::Value;
+use system_tests::backup::{Follower, Place, Server, operator, server};
+
+const DIRECTORY: &str = "ns/kv/uid/";
+
+/// Runs `quorate-operator backups`, and returns its JSON output or its error.
+fn backups(place: &Place, arguments: &[&str]) -> Result<Value, String> {
+    let output = Command::new(operator()).arg("backups").args(arguments).args(&place.flags).arg("-ojson").output().unwrap();
+    match output.status.success() {
+        true => Ok(serde_json::from_slice(&output.stdout).unwrap()),
+        false => Err(String::from_utf8_lossy(&output.stderr).into()),
+    }
+}
+
+fn restore(place: &Place, time: Timestamp, data_dir: &Path) -> Result<Value, String> {
+    backups(place, &["restore", "ns/kv", &format!("--time={time}"), "--data-dir", data_dir.to_str().unwrap()])
+}
+
+fn back_up(place: &Place, source: &Server, name: &str) {
+    place.run("backup", &[format!("--object={DIRECTORY}{name}.snapshot"), format!("--endpoint={}", source.endpoint)]).unwrap();
+}
+
+/// Runs the incremental agent until it has stored everything up to now.
+async fn catch_up(place: &Place, source: &Server, dir: &Path) {
+    let (now, agent) = (Timestamp::now(), Follower::start(place, DIRECTORY, &[&source.endpoint], &dir.join("agent.log")));
+    agent.until(|page| page["coveredMs"].as_i64() > Some(now.as_millisecond())).await;
+    agent.stop();
+}
+
+/// Returns a time that is further from the previous write than the resolution of restores.
+async fn quiet_moment() -> Timestamp {
+    tokio::time::sleep(Duration::from_millis(260)).await;
+    let now = Timestamp::now();
+    tokio::time::sleep(Duration::from_millis(5)).await;
+    now
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn time_selects_the_state_across_an_agent_outage_a_restart_and_a_restore() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    std::fs::write(dir.join("backup.key"), format!("\u{feff}{}\r\n", "ab".repeat(32))).unwrap();
+    let (place, mut source) =
+        (Place::folder(&dir.join("store")).sealed(&dir.join("backup.key")), Server::start(&dir.join("first")).await);
+    catch_up(&place, &source, dir).await;
+    back_up(&place, &source, "1");
+    let lease = source.client.lease_grant(pb::LeaseGrantRequest { ttl: 5000, id: 0 }).await.unwrap().id;
+    source.client.put(pb::PutRequest { key: "leased".into(), lease, ..Default::default() }).await.unwrap();
+    let mut states = Vec::new();
+    for round in 0..3 {
+        // The backlog spans several files, and each value fills a page.
+        for index in 0..3 {
+            source.put("large", &format!("{round}{index}").repeat(600_000)).await;
+        }
+        states.push((quiet_moment().await, source.all(0).await));
+        drop(source);
+        source = Server::start(&dir.join("first")).await;
+    }
+    let last_served = source.put("large", "accident").await;
+    catch_up(&place, &source, dir).await;
+    drop(source);
+
+    let gap = quiet_moment().await;
+    assert!(restore(&place, gap, &dir.join("late")).unwrap()["plan"]["shortfall"].as_str().unwrap().contains("the backups end at"));
+    restore(&place, states[0].0, &dir.join("second")).unwrap();
+    let source = Server::start(&dir.join("second")).await;
+    catch_up(&place, &source, dir).await;
+    back_up(&place, &source, "2");
+    let last_served = last_served.max(source.put("large", "second history").await);
+    states.push((quiet_moment().await, source.all(0).await));
+    catch_up(&place, &source, dir).await;
+
+    for (index, (time, expected)) in states.into_iter().enumerate() {
+        let result = restore(&place, time, &dir.join(index.to_string())).unwrap();
+        let restored = Server::start(&dir.join(index.to_string())).await;
+        assert!(restored.all(0).await == expected && result["plan"]["shortfall"].is_null(), "{index}: {result}");
+        assert_eq!(
+            restored.client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: lease, keys: false }).await.unwrap().granted_ttl,
+            5000
+        );
+        assert!(restored.put("a", "").await > last_served + 1_000_000);
+    }
+    assert!(restore(&place, gap, &dir.join("gap")).unwrap_err().contains("nearest restorable points") && !dir.join("gap").exists());
+    assert!(restore(&place, gap, &dir.join("second")).unwrap_err().contains("is not empty"));
+    let catalog = backups(&place, &["list"]).unwrap();
+    let windows = catalog["histories"].as_array().unwrap().iter().map(|history| history["windows"].as_array().unwrap().len());
+    assert_eq!(windows.collect::<Vec<_>>(), [1, 1], "{catalog}");
+    assert_eq!(backups(&place, &["verify", "ns/kv"]).unwrap()["keys"], 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_executes_the_preflights_plan_despite_newer_backups() {
+    let dir = tempfile::tempdir().unwrap();
+    let (place, source) = (Place::folder(&dir.path().join("store")), Server::start(&dir.path().join("source")).await);
+    catch_up(&place, &source, dir.path()).await;
+    back_up(&place, &source, "1");
+    let good = source.put("state", "good").await;
+    catch_up(&place, &source, dir.path()).await;
+    let plan = place.run("preflight", &["--object=ns/kv/".into()]).unwrap()["plan"].take();
+    source.put("state", "damaged").await;
+    catch_up(&place, &source, dir.path()).await;
+    back_up(&place, &source, "2");
+
+    let data_dir = dir.path().join("restored");
+    let mut arguments = ["--object=ns/kv/", "--name=one", "--peer-url=http://127.0.0.1:1", "--token=t"].map(String::from).to_vec();
+    arguments.extend([
+        format!("--plan={plan}"),
+        format!("--data-dir={}", data_dir.display()),
+        format!("--server={}", server().display()),
+    ]);
+    assert_eq!(place.run("restore", &arguments).unwrap()["revision"], good);
+    assert_eq!(Server::start(&data_dir).await.all(0).await, source.all(good).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn newest_state_is_rejected_if_it_is_a_safety_backup_or_its_key_is_missing() {
+    let dir = tempfile::tempdir().unwrap();
+    let (place, source) = (Place::folder(&dir.path().join("store")), Server::start(&dir.path().join("source")).await);
+    std::fs::write(dir.path().join("key"), "ab".repeat(32)).unwrap();
+    back_up(&place, &source, "1");
+    let safety = Place { environment: vec![("QUORATE_SAFETY_BACKUP", "true".into())], ..place.clone() };
+    for (name, writer, expected) in
+        [("2", place.sealed(&dir.path().join("key")), "is encrypted with key"), ("3", safety, "about to replace")]
+    {
+        source.put("a", name).await;
+        back_up(&writer, &source, name);
+        let error = place.run("preflight", &["--object=ns/kv/".into(), "--allow-empty".into()]).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_with_authentication_enabled_can_be_verified() {
+    let dir = tempfile::tempdir().unwrap();
+    let (place, source) = (Place::folder(&dir.path().join("store")), Server::start(&dir.path().join("source")).await);
+    source.put("a", "1").await;
+    let ctl = |arguments: &str| {
+        let mut command = Command::new(server().with_file_name("quoratectl"));
+        let output =
+            command.args(["--endpoints", &source.endpoint]).args(arguments.split(' ')).current_dir(dir.path()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    // The agent has no password, so its snapshot is replaced by one of the same keys with authentication on.
+    back_up(&place, &source, "1");
+    let save = "--user root:secret snapshot save --format=quorate auth.snapshot";
+    ["user add root:secret", "role add root", "user grant-role root root", "auth enable", save].into_iter().for_each(ctl);
+    let name = format!("{DIRECTORY}1.snapshot");
+    let mut manifest: Value = serde_json::from_slice(&place.read(&format!("{name}.json")).await).unwrap();
+    manifest["sha256"] = "".into();
+    place.write(&format!("{name}.json"), manifest.to_string()).await;
+    place.write(&name, std::fs::read(dir.path().join("auth.snapshot")).unwrap()).await;
+    assert_eq!(backups(&place, &["verify", &name]).unwrap()["keys"], 1);
+}
