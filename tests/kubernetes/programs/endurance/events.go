@@ -19,11 +19,12 @@ const (
 )
 
 // Each event returns when its effect is complete and the cluster has three healthy members.
-// The long outage must stay last.
+// The restore must stay first, and the long outage last.
 var events = []struct {
 	name string
 	run  func(context.Context, *lab, *rand.Rand) error
 }{
+	{"agent outage and restore", restoreFromOutage},
 	{"API server restart", restartAPIServer},
 	{"rollout", rollOut},
 	{"scaling", scale},
@@ -164,7 +165,7 @@ func outrunLog(ctx context.Context, l *lab, pod core.Pod) error {
 // renewCertificates requests a new name, and waits until every member serves a certificate for it.
 func renewCertificates(ctx context.Context, l *lab, random *rand.Rand) error {
 	name := fmt.Sprintf("kv-%d.test", random.Uint32())
-	config, err := l.clientTLS(ctx, name)
+	config, err := l.clientTLS(ctx, "kv", name)
 	if err = errors.Join(err, l.patchSpec(ctx, fmt.Sprintf(`{"tls":{"extraSANs":[%q]}}`, name))); err != nil {
 		return err
 	}

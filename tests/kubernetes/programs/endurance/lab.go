@@ -40,6 +40,7 @@ type lab struct {
 	lostVolume atomic.Value
 
 	host, guest      *kubernetes.Clientset
+	workload         *workload
 	quota            int64
 	evaluator, rules string
 }
@@ -53,6 +54,7 @@ type resource struct {
 		Conditions                            []meta.Condition
 		Members                               []struct{ Name, ID, Role, Phase string }
 		Incremental                           struct{ CoveredUntil meta.Time }
+		Windows                               []window
 	}
 }
 
@@ -88,8 +90,12 @@ func (l *lab) get(ctx context.Context, path string, into any) error {
 }
 
 func (l *lab) patchSpec(ctx context.Context, spec string) error {
+	return l.patch(ctx, clusterPath, spec)
+}
+
+func (l *lab) patch(ctx context.Context, path, spec string) error {
 	body := fmt.Appendf(nil, `{"spec":%s}`, spec)
-	return l.host.RESTClient().Patch(types.MergePatchType).AbsPath(resourcePath + clusterPath).Body(body).Do(ctx).Error()
+	return l.host.RESTClient().Patch(types.MergePatchType).AbsPath(resourcePath + path).Body(body).Do(ctx).Error()
 }
 
 // readyPods fails unless exactly count pods match selector, and all of them are ready.
@@ -111,8 +117,8 @@ func (l *lab) readyPods(ctx context.Context, selector string, count int) ([]core
 }
 
 // clientTLS returns the credentials in the cluster's Secret for clients.
-func (l *lab) clientTLS(ctx context.Context, serverName string) (*tls.Config, error) {
-	secret, err := l.host.CoreV1().Secrets(namespace).Get(ctx, "kv-client-tls", meta.GetOptions{})
+func (l *lab) clientTLS(ctx context.Context, cluster, serverName string) (*tls.Config, error) {
+	secret, err := l.host.CoreV1().Secrets(namespace).Get(ctx, cluster+"-client-tls", meta.GetOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -124,8 +130,9 @@ func (l *lab) clientTLS(ctx context.Context, serverName string) (*tls.Config, er
 
 // dialMember returns a client that uses only the member in pod.
 func (l *lab) dialMember(ctx context.Context, pod core.Pod) (*clientv3.Client, error) {
-	const name = "kv-client.demo.svc"
-	config, err := l.clientTLS(ctx, name)
+	cluster := pod.Labels["app.kubernetes.io/instance"]
+	name := cluster + "-client.demo.svc"
+	config, err := l.clientTLS(ctx, cluster, name)
 	if err != nil {
 		return nil, err
 	}

@@ -78,6 +78,7 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 	if err != nil {
 		return err
 	}
+	l.workload = w
 	m, err := startMonitor(ctx, l, w, found, samplesPath)
 	if err != nil {
 		return err
@@ -85,12 +86,14 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 	random, deadline := rand.New(rand.NewPCG(seed, 0)), time.Now().Add(duration)
 	var order []int
 	rounds := 0
-	// The shortest run still has every level and every event.
-	for ; rounds < max(len(levels), len(events)) || time.Now().Before(deadline); rounds++ {
+	// The shortest run still has every level, a restore and a long outage.
+	for ; rounds < len(levels) || time.Now().Before(deadline); rounds++ {
 		if rounds%len(events) == 0 {
 			order = random.Perm(len(events))
 		}
 		if rounds == 0 {
+			restore := slices.Index(order, 0)
+			order[0], order[restore] = order[restore], order[0]
 			// Every run stops a member of a full store, which only a replacement can repair.
 			outage, full := slices.Index(order, len(events)-1), slices.IndexFunc(levels, level.isFull)
 			order[outage], order[full] = order[full], order[outage]

@@ -127,6 +127,8 @@ func (m *monitor) isExpectedExit(pod core.Pod, exit *core.ContainerStateTerminat
 
 func roleOf(pod core.Pod) string {
 	switch {
+	case pod.Labels["app.kubernetes.io/instance"] == "past":
+		return "restored"
 	case pod.Labels["apps.kubernetes.io/pod-index"] != "":
 		return "member"
 	case pod.Labels["app.kubernetes.io/name"] == "quorate-operator":
@@ -208,7 +210,7 @@ func (m *monitor) maxBackupAge() time.Duration {
 func (m *monitor) sampleBackups(ctx context.Context) error {
 	var backups struct{ Items []resource }
 	var schedule resource
-	if err := errors.Join(m.get(ctx, "quoratebackups", &backups), m.get(ctx, "quoratebackupschedules/flowing", &schedule)); err != nil {
+	if err := errors.Join(m.get(ctx, "quoratebackups", &backups), m.get(ctx, schedulePath, &schedule)); err != nil {
 		return err
 	}
 	for _, backup := range backups.Items {
