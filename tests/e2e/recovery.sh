@@ -6,7 +6,7 @@
 
 has() { k get "$1" -o json | jq -e "$2"; }
 stalled_with() { resource '.status.conditions[]? | select(.type == "Stalled" and .status == "True") | .message' | grep -F -- "$1"; }
-serves_keys() { within 180 settled 1 && take_keys && within 30 is "$1" keys_held; }
+serves_keys() { within 180 is True condition Ready && take_keys && within 30 settled 1 && within 30 is "$1" keys_held; }
 delete_cluster() { k delete quoratecluster "$CLUSTER" && within 90 no_pods; }
 auto_cluster() { resource_of QuorateCluster "$CLUSTER" "{replicas: 1, bootstrap: {auto: {storeRef: {name: $1}}}}"; }
 
