@@ -45,7 +45,9 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let Some(backup) = api.get_opt(name).await? else { return Ok(DONE) };
     let backup = once::mark(&api, backup).await?;
     let saved = || serde_json::from_str(backup.annotations().get(RESULT).filter(|_| once::is_copy(&backup))?).ok();
-    let old: BackupStatus = backup.status.clone().or_else(saved).unwrap_or_default();
+    // The API server gives every new object a default status.
+    let old = backup.status.clone().unwrap_or_default();
+    let old: BackupStatus = if old.phase.is_none() { saved().unwrap_or(old) } else { old };
     let ended = Phase::of(&old.phase).is_some_and(Phase::is_final);
     if backup.metadata.deletion_timestamp.is_some() {
         return Ok(DONE);
