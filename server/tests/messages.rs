@@ -9,8 +9,14 @@ use std::path::Path;
 const CRATES: &[&str] = &["bench", "cli", "client", "core", "ctl", "http2", "insight", "kubectl", "operator", "proto", "server"];
 
 /// Help texts, tables and a shell's script, where blanks make columns.
-const COLUMNS: &[&str] =
-    &["cli/src/help.rs", "cli/src/completion.rs", "ctl/src/commands/top.rs", "kubectl/src/status.rs", "server/src/config/help.rs"];
+const COLUMNS: &[&str] = &[
+    "cli/src/help.rs",
+    "cli/src/completion.rs",
+    "ctl/src/commands/top.rs",
+    "kubectl/src/status.rs",
+    "operator/src/agent/catalog/summary.rs",
+    "server/src/config/help.rs",
+];
 
 /// The string literals of some code, as they are written, without doc comments.
 fn literals(code: TokenStream, found: &mut Vec<String>) {

@@ -18,7 +18,11 @@ fn assert_no_violation(sim: &Simulation) {
 #[test]
 fn retried_writes_are_applied_once_through_a_flapping_member() {
     let mut retries = 0;
-    for seed in 1..=8 {
+    for seed in 1..=64 {
+        // Few seeds cause a retry, so further ones run until one has.
+        if seed > 8 && retries > 0 {
+            break;
+        }
         let mut sim = cluster(seed, 3, 40);
         (0..3).for_each(|at| sim.start(at));
         sim.add_clients(40);
