@@ -18,8 +18,8 @@ const FIRST_ID: i64 = 1_000_000;
 
 struct HeldLease {
     renew_at: Time,
-    /// A leader has acknowledged a renewal, so the grant was applied.
-    is_granted: bool,
+    /// A leader has acknowledged a renewal, and no pause of the leader has excused an expiry since.
+    must_exist: bool,
 }
 
 /// The leases of the client.
@@ -27,8 +27,6 @@ struct HeldLease {
 pub struct LeaseHolder {
     leases: BTreeMap<i64, HeldLease>,
     grants: i64,
-    /// Until this time an expiry is legitimate, because etcd would expire the lease too.
-    excused_until: Time,
     pub renewals: u64,
 }
 
@@ -40,19 +38,22 @@ impl Simulation {
         }
         self.after(RETRY_INTERVAL, Event::HoldLeases);
         for at in 0..self.members.len() {
-            let member = &self.members[at];
-            if !member.running.as_ref().is_some_and(|running| running.node.handle().status().is_leader) {
-                continue;
-            }
-            match member.paused_until {
-                None => self.renew_held_leases(at),
-                // A leader that resumes without a successor counts its pause against the leases.
-                Some(end) if end <= self.now + 2 * RETRY_INTERVAL && self.leaders.values().next_back() == Some(&at) => {
-                    self.holder.excused_until = end + 2 * TTL;
-                }
-                Some(_) => {}
+            if self.considers_itself_leader(at) && self.members[at].paused_until.is_none() {
+                self.renew_held_leases(at);
             }
         }
+    }
+
+    /// A leader that resumes without a successor counts its pause against the leases, as etcd's does.
+    /// Each lease may then expire, until its next renewal is acknowledged.
+    pub fn excuse_expiry_after_pause(&mut self, at: usize) {
+        if self.considers_itself_leader(at) && self.leaders.values().next_back() == Some(&at) {
+            self.holder.leases.values_mut().for_each(|lease| lease.must_exist = false);
+        }
+    }
+
+    fn considers_itself_leader(&self, at: usize) -> bool {
+        self.members[at].running.as_ref().is_some_and(|running| running.node.handle().status().is_leader)
     }
 
     fn renew_held_leases(&mut self, at: usize) {
@@ -64,7 +65,7 @@ impl Simulation {
             if holder.leases.len() < LEASES {
                 let id = FIRST_ID + holder.grants;
                 holder.grants += 1;
-                holder.leases.insert(id, HeldLease { renew_at: now + TTL / 3, is_granted: false });
+                holder.leases.insert(id, HeldLease { renew_at: now + TTL / 3, must_exist: false });
                 let _ = node.propose(Command { op: Some(Op::LeaseGrant(LeaseGrant { id, ttl: TTL_SECONDS })) });
             }
             match (!due.is_empty()).then(|| node.handle().try_renew(&due)) {
@@ -78,10 +79,10 @@ impl Simulation {
             match renewal {
                 Renewal::Full(_) => {
                     holder.renewals += 1;
-                    holder.leases.insert(id, HeldLease { renew_at: now + TTL / 3, is_granted: true });
+                    holder.leases.insert(id, HeldLease { renew_at: now + TTL / 3, must_exist: true });
                 }
                 Renewal::Gone => {
-                    if holder.leases.remove(&id).is_some_and(|lease| lease.is_granted) && now > holder.excused_until {
+                    if holder.leases.remove(&id).is_some_and(|lease| lease.must_exist) {
                         self.violation(format!("lease {id} expired although its client kept renewing it"));
                     }
                 }

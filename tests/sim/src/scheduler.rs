@@ -245,6 +245,7 @@ impl Simulation {
         }
         self.note(&format!("member {at} goes on"));
         self.members[at].paused_until = None;
+        self.excuse_expiry_after_pause(at);
         for event in std::mem::take(&mut self.members[at].deferred) {
             self.after(0, event);
         }

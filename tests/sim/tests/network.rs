@@ -18,11 +18,7 @@ fn assert_no_violation(sim: &Simulation) {
 #[test]
 fn retried_writes_are_applied_once_through_a_flapping_member() {
     let mut retries = 0;
-    for seed in 1..=64 {
-        // Few seeds cause a retry, so further ones run until one has.
-        if seed > 8 && retries > 0 {
-            break;
-        }
+    for seed in 1..=8 {
         let mut sim = cluster(seed, 3, 40);
         (0..3).for_each(|at| sim.start(at));
         sim.add_clients(40);
@@ -30,12 +26,12 @@ fn retried_writes_are_applied_once_through_a_flapping_member() {
             sim.run_until(start * SECOND);
             sim.flap((sim.leader().unwrap() + 1) % 3);
         }
-        // Writes are withdrawn during a longer cut.
+        // Writes are withdrawn during a cut that outlasts an election timeout and the request timeout.
         sim.run_until(25 * SECOND);
         sim.set_inbound_cut((sim.leader().unwrap() + 1) % 3, true);
-        sim.run_until(35 * SECOND);
+        sim.run_until(45 * SECOND);
         sim.net.heal();
-        sim.run_until(50 * SECOND);
+        sim.run_until(60 * SECOND);
         assert_no_violation(&sim);
         retries += sim.retries;
     }
