@@ -8,6 +8,8 @@ use super::store::Store;
 use super::{Error, Source};
 use crate::crd::restore_plan::RestorePlan;
 
+const UNDATED_AUTH: &str = "incremental backups were interrupted at that point: the keys are exact, but the users and roles are those from before the interruption";
+
 /// A plan with all its files.
 pub(super) struct Planned {
     pub plan: RestorePlan,
@@ -129,10 +131,12 @@ impl<'a> Planner<'a> {
         }
         let mut reached = (full.manifest.time_ms, full.manifest.revision);
         let mut planned = Planned { segments, ..Planned::of_backup(&full.name, Some(full.manifest)) };
+        let mut may_lack_auth = false;
         if let [earlier @ .., last] = &planned.segments[..] {
             let start = earlier.last().map_or(reached, |file| (file.time_ms.max(reached.0), file.revision));
             let (file, _) = self.store.segment(&format!("{}{last}", planned.segment_directory())).await?;
             reached = stopping_point(start, &file.deltas, target).map_err(Error::Refuted)?;
+            may_lack_auth = may_lack_auth_changes(&file.deltas, target);
         }
         let plan = &mut planned.plan;
         (plan.time, plan.revision, plan.highest_revision) = (Some(format_time(reached.0)), Some(reached.1), self.highest_revision);
@@ -145,7 +149,7 @@ impl<'a> Planner<'a> {
         {
             return Err(Error::Refuted(failure.to_string()));
         }
-        plan.shortfall = self.shortfall(plan, target, ends_early_ms);
+        plan.shortfall = self.shortfall(plan, target, ends_early_ms).or(may_lack_auth.then(|| UNDATED_AUTH.into()));
         Ok(planned)
     }
 
@@ -178,6 +182,16 @@ impl<'a> Planner<'a> {
         self.failure.get_or_insert((plan, error));
         Ok(())
     }
+}
+
+/// Returns true if `target` is in a period whose changes to users and roles are recorded only at its end.
+fn may_lack_auth_changes(deltas: &[Delta], target: RestoreTarget) -> bool {
+    let first_skipped = deltas.iter().find(|delta| match target {
+        RestoreTarget::Time(wanted) => delta.time_ms > wanted,
+        RestoreTarget::Revision(wanted) => delta.revision > wanted,
+        RestoreTarget::Newest => false,
+    });
+    first_skipped.is_some_and(|delta| delta.has_undated_auth)
 }
 
 /// Returns the time and revision at which a replay of `deltas` stops, starting from `reached`.

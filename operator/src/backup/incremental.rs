@@ -87,7 +87,7 @@ pub async fn advance(
                     (false, Reason::Suspended, "the schedule is suspended, or the cluster is hibernated".to_string(), None)
                 }
                 true => match read(&context.client, &namespace, &name(&own), &selector(&own)).await? {
-                    Err(why) => (false, Reason::Unreachable, why, None),
+                    Err(why) => (false, Reason::Unreachable, why.to_string(), None),
                     Ok(report) => {
                         let directory = folder(&store, &cluster);
                         let chain = RunningChain { store: &schedule.spec.store_ref.name, directory: &directory, report: &report };

@@ -63,7 +63,7 @@ pub(super) fn plan<'a>(observed: &Observed<'a>, status: &mut ScheduleStatus) -> 
     if needs_full || starts_new_history(observed) {
         plan.create.get_or_insert_with(|| new_backup(schedule, now, backups));
     }
-    let newest = backups.iter().filter(|backup| succeeded(backup)).max_by_key(|backup| age(backup));
+    let newest = newest_successful(backups);
     if let Some((newest, result)) = newest.zip(newest.and_then(|newest| newest.status.clone())) {
         (status.last_success, status.last_success_at, status.windows) =
             (Some(newest.name_any()), result.finished_at, result.windows);
@@ -105,13 +105,13 @@ fn starts_new_history(&Observed { schedule, backups, cluster, now, .. }: &Observ
     if backups.iter().any(|backup| postpones_next(backup, now)) {
         return false;
     }
-    let last = backups
-        .iter()
-        .filter(|backup| succeeded(backup))
-        .max_by_key(|backup| age(backup))
-        .filter(|last| cluster.is_some_and(|cluster| is_of(last, cluster)));
+    let last = newest_successful(backups).filter(|last| cluster.is_some_and(|cluster| is_of(last, cluster)));
     let ids = last.and_then(|last| last.status.as_ref()?.cluster_id.as_ref().zip(cluster?.status.as_ref()?.cluster_id.as_ref()));
     !schedule.spec.suspend && schedule.spec.incremental().is_none() && ids.is_some_and(|(backed_up, live)| backed_up != live)
+}
+
+fn newest_successful(backups: &[QuorateBackup]) -> Option<&QuorateBackup> {
+    backups.iter().filter(|backup| succeeded(backup)).max_by_key(|backup| age(backup))
 }
 
 /// Orders backups from old to new. A recreated object has a new creation time.
@@ -217,7 +217,7 @@ fn summarize(status: &mut ScheduleStatus, missing: Option<&str>, generation: Opt
 /// When the first full backup after the newest one that is in the store was due, or is, seconds since 1970: in the past while one is
 /// missing, however often later ones are skipped or fail. None while nothing is to be made.
 fn wanting(schedule: &QuorateBackupSchedule, newest: Option<&QuorateBackup>) -> Option<f64> {
-    let since = newest.and_then(|newest| newest.creation_timestamp()).or_else(|| schedule.creation_timestamp())?.0;
+    let since = newest.and_then(age).or_else(|| schedule.creation_timestamp())?.0;
     // By a schedule that cannot be read none is ever made.
     let due =
         Cron::parse(&schedule.spec.schedule, schedule.spec.time_zone.as_deref()).map_or(Some(since), |cron| cron.next(since))?;
@@ -235,8 +235,7 @@ fn proof_due<'a>(
     let made = schedule.metadata.creation_timestamp.as_ref().map_or(now, |made| made.0);
     let from = status.last_verification_due_at().map_or(made, |last| last.0);
     let due = (!schedule.spec.suspend).then(|| last_due(cron, from, now)).flatten()?;
-    let newest = all.iter().filter(|backup| succeeded(backup)).max_by_key(|backup| age(backup))?;
-    Some((newest, due))
+    Some((newest_successful(all)?, due))
 }
 
 /// What came of the newest backup that was to be proved.

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use super::agent_job::deployment::{PORT, deployment, read};
+use super::agent_job::deployment::{NoReport, PORT, deployment, read};
 use super::agent_job::pod::AgentJob;
 use super::agent_job::references::ReferencedObjects;
 use super::import_state::source;
@@ -129,7 +129,7 @@ fn ending(source: &ImportSource, known: &ImportStatus, asked: Option<&PendingTas
 }
 
 /// The status after a failover, once the agent has said what became of the source.
-fn closed(known: ImportStatus, told: Result<ImportReport, String>) -> ImportStatus {
+fn closed(known: ImportStatus, told: Result<ImportReport, NoReport>) -> ImportStatus {
     match told {
         Ok(ImportReport { source_open: Some(0), lost_revisions, .. }) => {
             ImportStatus { source_open: Some(false), lost_revisions, ..known }
@@ -139,11 +139,11 @@ fn closed(known: ImportStatus, told: Result<ImportReport, String>) -> ImportStat
 }
 
 /// The status after the agent's page was read, or could not be. `asked`: it was told to hand over.
-fn next(known: &ImportStatus, told: Result<ImportReport, String>, asked: bool, now: Seconds) -> ImportStatus {
+fn next(known: &ImportStatus, told: Result<ImportReport, NoReport>, asked: bool, now: Seconds) -> ImportStatus {
     let report = match told {
         Ok(report) => report,
         // A pod that only starts is nothing to worry about; one that is held up is.
-        Err(why) => return ImportStatus { error: Some(why).filter(|why| why.contains("does not run:")), ..known.clone() },
+        Err(why) => return ImportStatus { error: matches!(why, NoReport::Blocked(_)).then(|| why.to_string()), ..known.clone() },
     };
     let at = Some(super::status::time(now));
     let phase = match ImportPhase::parse(&report.phase) {

@@ -19,7 +19,7 @@ use super::{
     context::{CountingSender, LearnerPolicy},
     stream::GeneratorStream,
 };
-use crate::state::time_marks;
+use crate::state::time_marks::{self, is_auth_row};
 use crate::types::Revision;
 
 /// How often a member looks for something new.
@@ -94,8 +94,9 @@ async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingS
     }
     let mut next = Revision::new(from, 0);
     let copier = Arc::new(ctx.context.store.side_copier());
-    let mut compacted = 0;
+    let (mut compacted, mut was_delayed) = (0, false);
     loop {
+        let began = tokio::time::Instant::now();
         let (applied, upto) = (ctx.context.shared.applied_index(), ctx.context.store.revision());
         // Read after the revision, so that it is not older than that.
         let time_ms = ctx.context.shared.time_ms();
@@ -109,7 +110,8 @@ async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingS
         let time_ms = later.first().map_or(time_ms, |later| later.until_ms.min(time_ms));
         let side: Vec<_> = side.into_iter().map(side_row).collect();
         let mut leases = GrantedLeases::of(&side);
-        let mut message = pb::Delta { revision: upto, time_ms, compacted, cluster, ..pb::Delta::default() };
+        let has_undated_auth = (whole || was_delayed) && side.iter().any(|row| is_auth_row(&row.key));
+        let mut message = pb::Delta { revision: upto, time_ms, compacted, cluster, has_undated_auth, ..pb::Delta::default() };
         while next.main <= upto {
             let page = ctx.read(false, move |store| store.history(next, upto, PAGE)).await?.ok_or_else(|| gap(next.main))?;
             let Some(last) = page.rows.last().map(|row| row.revision) else { break };
@@ -144,6 +146,7 @@ async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingS
         if news {
             out.send(message).await;
         }
+        was_delayed = began.elapsed() >= HEARTBEAT;
         let mut silent = Duration::ZERO;
         loop {
             tokio::time::sleep(PACE).await;

@@ -58,7 +58,7 @@ pub async fn read<T: DeserializeOwned>(
     namespace: &str,
     name: &str,
     selector: &str,
-) -> kube::Result<Result<T, String>> {
+) -> kube::Result<Result<T, NoReport>> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let pods = pods.list(&ListParams::default().labels(selector)).await?;
     let alive = pods.items.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
@@ -71,13 +71,28 @@ pub async fn read<T: DeserializeOwned>(
             Some(refused) => Some(format!("its pod is rejected: {refused}")),
             None => held::why(client, &made.metadata, &pods.items, Timestamp::now()).await,
         };
-        return Ok(Err(why.map_or("the agent's pod is not running yet".into(), |why| format!("the agent does not run: {why}"))));
+        return Ok(Err(why.map_or(NoReport::Starting, NoReport::Blocked)));
     };
-    Ok(match tokio::time::timeout(PATIENCE, page(&address)).await {
+    let report = match tokio::time::timeout(PATIENCE, page(&address)).await {
         Err(_) => Err("the agent does not answer".into()),
         Ok(Err(error)) => Err(format!("cannot reach the agent: {error}")),
         Ok(Ok(page)) => parse(&page),
-    })
+    };
+    Ok(report.map_err(NoReport::Unreachable))
+}
+
+/// Why an agent's status page was not read.
+#[derive(Debug, thiserror::Error)]
+pub enum NoReport {
+    /// The pod is expected to start by itself.
+    #[error("the agent's pod is not running yet")]
+    Starting,
+    /// The pod cannot start for this reason.
+    #[error("the agent does not run: {0}")]
+    Blocked(String),
+    /// The pod runs, but the request failed.
+    #[error("{0}")]
+    Unreachable(String),
 }
 
 /// One question by HTTP/1.0, whose answer ends with the connection.

@@ -10,7 +10,7 @@ fn cluster(import: Value) -> ValidatedCluster {
     validate(&object, Some("q:1")).unwrap()
 }
 
-fn report(phase: &str, revision: i64, behind: i64) -> Result<ImportReport, String> {
+fn report(phase: &str, revision: i64, behind: i64) -> Result<ImportReport, NoReport> {
     Ok(ImportReport { phase: phase.into(), revision: Some(revision), behind: Some(behind), ..ImportReport::default() })
 }
 
@@ -66,7 +66,7 @@ fn a_source_that_was_gone() {
     let done = next(&following, report(1), true, 1000);
     assert!(!is_open(Some(&done)) && closes(&done, 1000) && !closes(&done, 1000 + CLOSES_WITHIN));
     assert_eq!(ending(&ImportSource::default(), &done, None), Some("--failover"));
-    assert_eq!(closed(done.clone(), Err("the agent's pod is not running yet".into())), done);
+    assert_eq!(closed(done.clone(), Err(NoReport::Starting)), done);
     assert_eq!(closed(done.clone(), report(1)), done);
     let told = ImportReport { lost_revisions: Some(3), ..report(0).unwrap() };
     let after = closed(done, Ok(told));
@@ -82,8 +82,8 @@ fn the_status() {
     assert_eq!(next(&first, report("Following", 6, 2), false, 1010).revision, Some(6));
     let asked = next(&first, report("Following", 7, 0), true, 1001);
     assert_eq!(asked.phase, "CuttingOver");
-    assert_eq!(next(&asked, Err("the agent's pod is not running yet".into()), true, 1002), asked);
-    let held = next(&asked, Err("the agent does not run: no node takes its pod".into()), true, 1002);
+    assert_eq!(next(&asked, Err(NoReport::Starting), true, 1002), asked);
+    let held = next(&asked, Err(NoReport::Blocked("no node takes its pod".into())), true, 1002);
     assert!(held.error.unwrap().contains("no node takes its pod"));
     let failed = ImportReport { error: Some("no leader is among the endpoints".into()), ..ImportReport::default() };
     let failed = next(&first, Ok(failed), false, 1003);

@@ -7,13 +7,20 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_client::proto::etcdserverpb as pb;
 use serde_json::Value;
-use system_tests::backup::{Follower, Place, Server, operator, server};
+use system_tests::backup::{Bucket, Follower, Place, Server, operator, server};
 
 const DIRECTORY: &str = "ns/kv/uid/";
 
 /// Runs `quorate-operator backups`, and returns its JSON output or its error.
 fn backups(place: &Place, arguments: &[&str]) -> Result<Value, String> {
-    let output = Command::new(operator()).arg("backups").args(arguments).args(&place.flags).arg("-ojson").output().unwrap();
+    let output = Command::new(operator())
+        .envs(place.environment.clone())
+        .arg("backups")
+        .args(arguments)
+        .args(&place.flags)
+        .arg("-ojson")
+        .output()
+        .unwrap();
     match output.status.success() {
         true => Ok(serde_json::from_slice(&output.stdout).unwrap()),
         false => Err(String::from_utf8_lossy(&output.stderr).into()),
@@ -46,10 +53,20 @@ async fn quiet_moment() -> Timestamp {
 #[tokio::test(flavor = "multi_thread")]
 async fn time_selects_the_state_across_an_agent_outage_a_restart_and_a_restore() {
     let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path();
+    restore_to_times(&Place::folder(&dir.path().join("store")), dir.path()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs S3_SERVER, which tests/harness/s3/build.sh builds"]
+async fn time_selects_the_state_in_an_s3_bucket() {
+    let dir = tempfile::tempdir().unwrap();
+    let bucket = Bucket::s3(dir.path()).await;
+    restore_to_times(&bucket.place, dir.path()).await;
+}
+
+async fn restore_to_times(store: &Place, dir: &Path) {
     std::fs::write(dir.join("backup.key"), format!("\u{feff}{}\r\n", "ab".repeat(32))).unwrap();
-    let (place, mut source) =
-        (Place::folder(&dir.join("store")).sealed(&dir.join("backup.key")), Server::start(&dir.join("first")).await);
+    let (place, mut source) = (store.sealed(&dir.join("backup.key")), Server::start(&dir.join("first")).await);
     catch_up(&place, &source, dir).await;
     back_up(&place, &source, "1");
     let lease = source.client.lease_grant(pb::LeaseGrantRequest { ttl: 5000, id: 0 }).await.unwrap().id;
@@ -94,6 +111,25 @@ async fn time_selects_the_state_across_an_agent_outage_a_restart_and_a_restore()
     let windows = catalog["histories"].as_array().unwrap().iter().map(|history| history["windows"].as_array().unwrap().len());
     assert_eq!(windows.collect::<Vec<_>>(), [1, 1], "{catalog}");
     assert_eq!(backups(&place, &["verify", "ns/kv"]).unwrap()["keys"], 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_into_an_agent_outage_reports_that_roles_may_be_missing() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    catch_up(&place, &source, dir).await;
+    back_up(&place, &source, "1");
+    source.client.role_add(pb::AuthRoleAddRequest { name: "reader".into() }).await.unwrap();
+    let in_outage = quiet_moment().await;
+    source.put("a", "1").await;
+    let after_last_write = quiet_moment().await;
+    catch_up(&place, &source, dir).await;
+    let shortfall = |time, name| restore(&place, time, &dir.join(name)).unwrap()["plan"]["shortfall"].take();
+    assert!(shortfall(in_outage, "early").as_str().unwrap().contains("users and roles"));
+    assert_eq!(shortfall(after_last_write, "late"), Value::Null);
+    let restored = Server::start(&dir.join("late")).await;
+    assert_eq!(restored.client.role_list(pb::AuthRoleListRequest {}).await.unwrap().roles, ["reader"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
