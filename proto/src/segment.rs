@@ -12,7 +12,7 @@
 use prost::Message;
 use sha2::{Digest, Sha256};
 
-use crate::backup::{Delta, Segment};
+use crate::backup::{Delta, Segment, SideRow};
 
 /// The precision of the times in incremental files.
 pub const TIME_RESOLUTION_MS: i64 = 250;
@@ -90,6 +90,12 @@ pub fn hides_time(delta: &Delta, previous_ms: i64, wanted_ms: i64) -> bool {
     let is_backlog = delta.side_whole || last.main > delta.revision;
     let earliest_ms = delta.earliest_ms.unwrap_or(if is_backlog { 0 } else { delta.time_ms });
     wanted_ms.saturating_sub(earliest_ms.max(previous_ms)) >= TIME_RESOLUTION_MS
+}
+
+/// Returns true if `side` holds a user, a role or the authentication state.
+pub fn has_auth_rows(side: &[SideRow]) -> bool {
+    const AUTH_TAG: u8 = 0x40;
+    side.iter().any(|row| row.key.first() == Some(&AUTH_TAG))
 }
 
 /// Whether what a segment says of itself holds.

@@ -132,6 +132,7 @@ struct ReplayWriter<'a> {
     store: &'a Store,
     cluster: u64,
     full: i64,
+    full_time_ms: i64,
     until: ReplayTarget,
     reached: ReplayResult,
     /// The end of the file before, and its hash.
@@ -155,6 +156,7 @@ impl<'a> ReplayWriter<'a> {
             store,
             cluster,
             full: full.revision,
+            full_time_ms: full.time_ms,
             until,
             reached: full,
             last: None,
@@ -202,12 +204,14 @@ impl<'a> ReplayWriter<'a> {
             }
             self.rows(path, &delta, delta.revision)?;
             let has_side = delta.side_whole || !delta.side.is_empty();
-            if delta.revision < self.full {
+            // Users, roles and leases change without a new revision, so the time counts too.
+            if (delta.revision, delta.time_ms) < (self.full, self.full_time_ms) {
                 if has_side {
                     self.early = Some(delta);
                 }
             } else {
-                if let Some(early) = self.early.take() {
+                // In a backlog, the delta that would correct outdated rows may lie beyond the target.
+                if let Some(early) = self.early.take().filter(|_| !delta.has_undated_auth) {
                     self.side(path, &early)?;
                 }
                 self.side(path, &delta)?;

@@ -70,11 +70,6 @@ pub fn lease_granted_ms(key: &[u8], value: &[u8]) -> Option<i64> {
     key.starts_with(&[sys::LEASE]).then(|| LeaseRow::decode(value).ok()).flatten().map(|lease| lease.granted_at_ms)
 }
 
-/// Returns true if `key` is the `sys` row of a user, a role or the authentication state.
-pub fn is_auth_row(key: &[u8]) -> bool {
-    key.first() == Some(&sys::AUTH)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

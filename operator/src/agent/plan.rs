@@ -1,14 +1,15 @@
 //! Turns a restore's source into a plan, and a plan back into its files.
 
 use quorate_client::proto::backup::Delta;
-use quorate_client::proto::segment::hides_time;
+use quorate_client::proto::segment::{has_auth_rows, hides_time};
 
 use super::catalog::{self, Catalog, Manifest, RestoreTarget, Segment, Selection, format_time};
 use super::store::Store;
 use super::{Error, Source};
 use crate::crd::restore_plan::RestorePlan;
 
-const UNDATED_AUTH: &str = "incremental backups were interrupted at that point: the keys are exact, but the users and roles are those from before the interruption";
+const UNDATED_AUTH: &str =
+    "no incremental backup was running at that point: the keys are exact, but recent changes to users and roles may be missing";
 
 /// A plan with all its files.
 pub(super) struct Planned {
@@ -116,13 +117,14 @@ impl<'a> Planner<'a> {
         let Some(target) = self.source.target() else {
             return Ok(Planned::of_backup(&self.source.object, self.store.manifest(&self.source.object).await?));
         };
-        let Selection { full, segments, ends_early_ms } = self.catalog.resolve(target).map_err(|why| match &self.failure {
-            Some((_, first)) => Error::Refuted(format!("{first}; and without it: {why}")),
-            None if self.catalog.histories.is_empty() => {
-                Error::Refuted(format!("{}: {why}; list the backups to find the location", self.source.object))
-            }
-            None => Error::Refuted(why),
-        })?;
+        let Selection { full, segments, ends_early_ms, mut may_lack_auth } =
+            self.catalog.resolve(target).map_err(|why| match &self.failure {
+                Some((_, first)) => Error::Refuted(format!("{first}; and without it: {why}")),
+                None if self.catalog.histories.is_empty() => {
+                    Error::Refuted(format!("{}: {why}; list the backups to find the location", self.source.object))
+                }
+                None => Error::Refuted(why),
+            })?;
         let is_implicit = self.source.cluster_id.is_none() && (target == RestoreTarget::Newest || ends_early_ms.is_some());
         let has_later_writes = segments.last().is_some_and(|file| file.revision > full.manifest.revision);
         if is_implicit && full.manifest.safety && !has_later_writes && full.name != self.source.object {
@@ -131,12 +133,11 @@ impl<'a> Planner<'a> {
         }
         let mut reached = (full.manifest.time_ms, full.manifest.revision);
         let mut planned = Planned { segments, ..Planned::of_backup(&full.name, Some(full.manifest)) };
-        let mut may_lack_auth = false;
         if let [earlier @ .., last] = &planned.segments[..] {
             let start = earlier.last().map_or(reached, |file| (file.time_ms.max(reached.0), file.revision));
             let (file, _) = self.store.segment(&format!("{}{last}", planned.segment_directory())).await?;
             reached = stopping_point(start, &file.deltas, target).map_err(Error::Refuted)?;
-            may_lack_auth = may_lack_auth_changes(&file.deltas, target);
+            may_lack_auth |= may_lack_auth_changes(&file.deltas, target);
         }
         let plan = &mut planned.plan;
         (plan.time, plan.revision, plan.highest_revision) = (Some(format_time(reached.0)), Some(reached.1), self.highest_revision);
@@ -191,7 +192,11 @@ fn may_lack_auth_changes(deltas: &[Delta], target: RestoreTarget) -> bool {
         RestoreTarget::Revision(wanted) => delta.revision > wanted,
         RestoreTarget::Newest => false,
     });
-    first_skipped.is_some_and(|delta| delta.has_undated_auth)
+    match first_skipped {
+        // Older files mark only the first delta after a reconnection.
+        Some(delta) => delta.has_undated_auth || (delta.side_whole && has_auth_rows(&delta.side)),
+        None => deltas.last().is_some_and(|delta| delta.has_undated_auth && !has_auth_rows(&delta.side)),
+    }
 }
 
 /// Returns the time and revision at which a replay of `deltas` stops, starting from `reached`.

@@ -19,7 +19,7 @@ use super::{
     context::{CountingSender, LearnerPolicy},
     stream::GeneratorStream,
 };
-use crate::state::time_marks::{self, is_auth_row};
+use crate::state::time_marks;
 use crate::types::Revision;
 
 /// How often a member looks for something new.
@@ -110,7 +110,7 @@ async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingS
         let time_ms = later.first().map_or(time_ms, |later| later.until_ms.min(time_ms));
         let side: Vec<_> = side.into_iter().map(side_row).collect();
         let mut leases = GrantedLeases::of(&side);
-        let has_undated_auth = (whole || was_delayed) && side.iter().any(|row| is_auth_row(&row.key));
+        let has_undated_auth = (whole || was_delayed) && quorate_proto::segment::has_auth_rows(&side);
         let mut message = pb::Delta { revision: upto, time_ms, compacted, cluster, has_undated_auth, ..pb::Delta::default() };
         while next.main <= upto {
             let page = ctx.read(false, move |store| store.history(next, upto, PAGE)).await?.ok_or_else(|| gap(next.main))?;

@@ -30,6 +30,8 @@ pub(super) struct Span<'a> {
     pub last_write_ms: i64,
     /// The last state is known to have lasted until this time.
     pub until_ms: i64,
+    /// The same for users and roles, which change without a new revision.
+    pub auth_until_ms: i64,
 }
 
 impl History {
@@ -43,12 +45,14 @@ impl History {
             let last_write_ms = last_file.map_or(0, |file| file.time_ms).max(full.manifest.time_ms);
             // A later backup of the same revision proves that no key changed in between.
             let later = self.fulls[index..].iter().map(|later| &later.manifest).take_while(|later| later.revision <= last_revision);
-            let idle = later.filter(|later| later.revision == last_revision).map(|later| later.time_ms.max(later.covered_ms));
+            let idle = later.filter(|later| later.revision == last_revision);
             let coverage = self.coverage.iter().filter(|coverage| {
                 Segment::parse(&coverage.file).is_some_and(|file| file.revision == last_revision && file.time_ms <= last_write_ms)
             });
-            let until_ms = idle.chain(coverage.map(|coverage| coverage.covered_ms)).fold(last_write_ms, i64::max);
-            Span { history: self, full, last_file, last_revision, last_write_ms, until_ms }
+            let unchanged = idle.clone().filter(|later| later.time_ms <= last_write_ms).map(|later| later.covered_ms);
+            let auth_until_ms = unchanged.chain(coverage.map(|coverage| coverage.covered_ms)).fold(last_write_ms, i64::max);
+            let until_ms = idle.map(|later| later.time_ms.max(later.covered_ms)).fold(auth_until_ms, i64::max);
+            Span { history: self, full, last_file, last_revision, last_write_ms, until_ms, auth_until_ms }
         })
     }
 

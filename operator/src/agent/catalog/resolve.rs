@@ -24,6 +24,8 @@ pub struct Selection {
     pub segments: Vec<Segment>,
     /// Set if the target is later than all backups: the time at which they end.
     pub ends_early_ms: Option<i64>,
+    /// Users and roles may have changed between the last file and the target.
+    pub may_lack_auth: bool,
 }
 
 impl Catalog {
@@ -46,7 +48,8 @@ impl Catalog {
             RestoreTarget::Time(time_ms) => (at_time(&spans, time_ms)?, None),
         };
         self.check_unique(span, if ends_early_ms.is_some() { RestoreTarget::Newest } else { target })?;
-        Ok(Selection { full: span.full.clone(), segments: files_until(span, target), ends_early_ms })
+        let may_lack_auth = matches!(target, RestoreTarget::Time(time_ms) if time_ms > span.auth_until_ms);
+        Ok(Selection { full: span.full.clone(), segments: files_until(span, target), ends_early_ms, may_lack_auth })
     }
 
     /// Fails if the store has later writes that no full backup leads to.

@@ -57,7 +57,7 @@ impl Bucket {
     fn check(&self, location: &str, target: RestoreTarget, expected: &str) {
         let mut catalog = self.catalog();
         let found = match catalog.retain_cluster(location).and_then(|()| catalog.resolve(target)) {
-            Ok(Selection { full, segments, ends_early_ms }) => {
+            Ok(Selection { full, segments, ends_early_ms, .. }) => {
                 let revisions: Vec<_> = segments.iter().map(|file| file.revision).collect();
                 format!("{} {revisions:?} {ends_early_ms:?}", full.name.trim_end_matches(".snapshot"))
             }

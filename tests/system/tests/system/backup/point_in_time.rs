@@ -133,6 +133,26 @@ async fn restore_into_an_agent_outage_reports_that_roles_may_be_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn full_backup_keeps_its_roles_despite_older_files_of_the_same_revision() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    source.client.role_add(pb::AuthRoleAddRequest { name: "old".into() }).await.unwrap();
+    catch_up(&place, &source, dir).await;
+    back_up(&place, &source, "1");
+    source.client.role_delete(pb::AuthRoleDeleteRequest { role: "old".into() }).await.unwrap();
+    let between = quiet_moment().await;
+    source.client.role_add(pb::AuthRoleAddRequest { name: "new".into() }).await.unwrap();
+    back_up(&place, &source, "2");
+    assert!(
+        restore(&place, between, &dir.join("early")).unwrap()["plan"]["shortfall"].as_str().unwrap().contains("users and roles")
+    );
+    restore(&place, quiet_moment().await, &dir.join("late")).unwrap();
+    let restored = Server::start(&dir.join("late")).await;
+    assert_eq!(restored.client.role_list(pb::AuthRoleListRequest {}).await.unwrap().roles, ["new"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn restore_executes_the_preflights_plan_despite_newer_backups() {
     let dir = tempfile::tempdir().unwrap();
     let (place, source) = (Place::folder(&dir.path().join("store")), Server::start(&dir.path().join("source")).await);
