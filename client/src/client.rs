@@ -28,6 +28,8 @@ use crate::members::{Limits, MemberEndpoint, Shared, Trouble};
 const KEEP_ALIVE_FLOOR: Duration = Duration::from_secs(10);
 /// Pause between attempts, give or take a tenth.
 const BACKOFF: Duration = Duration::from_millis(25);
+/// A write fails after this many rejections by members that cannot serve, as in clientv3.
+const MAX_REJECTIONS: u32 = 100;
 /// How often one call may be refused for an identity that went stale: users and roles may be changing all the time.
 pub(crate) const STALE: u32 = 20;
 
@@ -204,6 +206,9 @@ impl Client {
         if self.raft_roles {
             metadata.insert("quorate-raft-roles", MetadataValue::from_static("true"));
         }
+        if self.chosen.len() > 1 {
+            metadata.insert(quorate_proto::FAILOVER_HEADER, MetadataValue::from_static("true"));
+        }
         if self.require_leader {
             metadata.insert("hasleader", MetadataValue::from_static("true"));
         }
@@ -217,7 +222,7 @@ impl Client {
         R: Future<Output = Result<A, Status>>,
     {
         self.sign_in_first().await?;
-        let mut stale = STALE;
+        let (mut stale, mut rejections) = (STALE, 0);
         loop {
             let mut pick = self.pick();
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
@@ -241,7 +246,12 @@ impl Client {
             if error.is_transient() {
                 pick.line.pass_over();
             }
-            let again = matches!(error, Error::Connect(_)) || (retry == Retry::Reads && error.went_away());
+            let is_rejected =
+                error.code() == Some(Code::Unavailable) && error.message() == Some(quorate_proto::NOT_SERVING_MESSAGE);
+            rejections += u32::from(is_rejected);
+            let again = matches!(error, Error::Connect(_))
+                || (is_rejected && rejections < MAX_REJECTIONS)
+                || (retry == Retry::Reads && error.went_away());
             if !again {
                 return Err(error);
             }

@@ -209,7 +209,7 @@ impl<'a> Fields<'a> {
         }
         if self.call.is_some() {
             match &name[..] {
-                b"te" | b"user-agent" | b"grpc-accept-encoding" => return Ok(()),
+                b"te" | b"grpc-accept-encoding" => return Ok(()),
                 b"content-type" if self.is_grpc => return Ok(()),
                 // Not gRPC after all: the router's.
                 b"content-type" => self.call = None,

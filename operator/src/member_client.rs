@@ -95,6 +95,15 @@ impl ClusterProbe {
             .is_some_and(|status| status.errors.iter().any(|error| error.starts_with(quorate_client::proto::DISK_FULL)))
     }
 
+    /// Returns why the member in `slot` sends its clients to other members.
+    pub fn outage(&self, slot: Ordinal) -> Option<&str> {
+        self.answers
+            .get(&slot)?
+            .errors
+            .iter()
+            .find_map(|error| error.strip_prefix(quorate_client::proto::NOT_SERVING)?.strip_prefix(": "))
+    }
+
     /// Settles which store is spoken of.
     fn choose(&mut self, known: Option<u64>) {
         let id = |answer: &pb::StatusResponse| answer.header.as_ref().map(|header| header.cluster_id).filter(|id| *id != 0);

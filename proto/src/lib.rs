@@ -21,6 +21,15 @@ pub const SNAPSHOT_DOES_NOT_FIT: &str = "SnapshotDoesNotFit";
 /// Starts the entry in `StatusResponse.errors` of a member that cannot write because its disk is full.
 pub const DISK_FULL: &str = "DiskFull";
 
+/// Starts the entry in `StatusResponse.errors` of a member that sends its clients to other members.
+pub const NOT_SERVING: &str = "NotServing";
+
+/// The message of the `Unavailable` status with which such a member rejects a call that it has not executed.
+pub const NOT_SERVING_MESSAGE: &str = "there is no connection available";
+
+/// The metadata key by which a client announces that it retries such calls on another member.
+pub const FAILOVER_HEADER: &str = "quorate-failover";
+
 /// etcd's client services: KV, Watch, Lease, Cluster, Maintenance, Auth.
 #[allow(clippy::all, missing_docs, rustdoc::all)]
 pub mod etcdserverpb {

@@ -205,6 +205,10 @@ pub trait Engine: Send + Sync + 'static {
     fn is_in_memory(&self) -> bool {
         false
     }
+    /// Returns true if a read has found a file of this database corrupt or missing.
+    fn has_corrupt_block(&self) -> bool {
+        false
+    }
     /// Returns true if a read has recently waited for the disk.
     fn has_slow_reads(&self) -> bool {
         false

@@ -67,6 +67,7 @@ struct Database {
     rocks: DB,
     views: view::Views,
     slow_reads: SlowReads,
+    has_corrupt_block: AtomicBool,
     reclaimer: Mutex<reclaim::Reclaimer>,
     // After the database: a folder is removed only when it is closed.
     folder: Folder,
@@ -77,7 +78,24 @@ impl Database {
     fn new(rocks: DB, dir: &Path, _preview: Option<ManifestPreview>) -> Arc<Self> {
         let folder = Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) };
         let (views, slow_reads) = (view::Views::default(), SlowReads::new());
-        Arc::new(Self { rocks, views, slow_reads, reclaimer: Mutex::default(), folder, _preview })
+        Arc::new(Self {
+            rocks,
+            views,
+            slow_reads,
+            has_corrupt_block: AtomicBool::new(false),
+            reclaimer: Mutex::default(),
+            folder,
+            _preview,
+        })
+    }
+
+    /// Converts the error of a read, and records a corruption.
+    fn read_error(&self, error: rocksdb::Error) -> EngineError {
+        let error = fail(error);
+        if matches!(error, EngineError::Corrupt(_)) && !self.has_corrupt_block.swap(true, Ordering::Relaxed) {
+            tracing::error!(%error, "read a corrupt block of the database");
+        }
+        error
     }
 }
 
@@ -353,7 +371,7 @@ impl RocksEngine {
         self.use_snapshot(&mut read);
         let mut it = self.db.raw_iterator_cf_opt(self.cf(family), read);
         self.db.slow_reads.observe(|| it.seek(lower));
-        let cursor = RocksCursor { it };
+        let cursor = RocksCursor { it, db: &self.db };
         cursor.check()?;
         Ok(Box::new(cursor))
     }
@@ -365,11 +383,12 @@ impl RocksEngine {
 
 struct RocksCursor<'a> {
     it: DBRawIteratorWithThreadMode<'a, DB>,
+    db: &'a Database,
 }
 
 impl RocksCursor<'_> {
     fn check(&self) -> Result<(), EngineError> {
-        self.it.status().map_err(fail)
+        self.it.status().map_err(|e| self.db.read_error(e))
     }
 }
 
@@ -401,7 +420,11 @@ impl Engine for RocksEngine {
         scheduling::give_way_between_rows();
         let mut read = ReadOptions::default();
         self.use_snapshot(&mut read);
-        let found = self.db.slow_reads.observe(|| self.db.get_pinned_cf_opt(self.cf(family), key, &read)).map_err(fail)?;
+        let found = self
+            .db
+            .slow_reads
+            .observe(|| self.db.get_pinned_cf_opt(self.cf(family), key, &read))
+            .map_err(|e| self.db.read_error(e))?;
         Ok(found.map(|v| Bytes::copy_from_slice(&v)))
     }
 
@@ -422,7 +445,7 @@ impl Engine for RocksEngine {
             let wanted = places.iter().map(|place| &keys[*place]);
             let found = self.db.slow_reads.observe(|| self.db.batched_multi_get_cf_opt(self.cf(family), wanted, true, &read));
             for (place, row) in places.iter().zip(found) {
-                let Some(row) = row.map_err(fail)? else { continue };
+                let Some(row) = row.map_err(|e| self.db.read_error(e))? else { continue };
                 bytes += row.len();
                 if bytes > max_bytes {
                     return Ok(None);
@@ -503,6 +526,10 @@ impl Engine for RocksEngine {
 
     fn view(&self) -> Arc<dyn Engine> {
         Arc::new(view::View::of(self))
+    }
+
+    fn has_corrupt_block(&self) -> bool {
+        self.db.has_corrupt_block.load(Ordering::Relaxed)
     }
 
     fn has_slow_reads(&self) -> bool {

@@ -84,11 +84,29 @@ pub enum Mutation {
     SweepIgnoresReaders = 41,
     /// A write is reported as withdrawn if no leader is known at its arrival and at its timeout.
     SentWriteRetried = 42,
+    /// An origin does not look for its proposals in the committed entries.
+    CommittedWriteResent = 43,
+    /// A member accepts a forwarded batch although it does not lead in the batch's term.
+    BatchTermIgnored = 44,
+    /// The leader accepts a batch again after a reconnection.
+    BatchAcceptedTwice = 45,
+    /// A deposed leader passes the batches that it accepted to its successor.
+    DeposedLeaderForwards = 46,
+    /// An origin submits a proposal again although a snapshot may contain it.
+    ResentAfterSnapshot = 47,
+    /// Followers replace a leader that refuses connections while it may still serve leases.
+    VoteWhileLeaderConfirmed = 48,
+    /// A leader whose entries reach no follower keeps its leadership.
+    BlockedLeaderStays = 49,
+    /// Leaders keep resigning at the same rate when no link carries entries.
+    ResignWithoutBackoff = 50,
+    /// A follower behind the same faulty links as a resigned leader campaigns.
+    ResignedZoneCampaigns = 51,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 39] = [
+    pub const ALL: [Mutation; 48] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -128,6 +146,15 @@ impl Mutation {
         Mutation::CompactionCancelsWatch,
         Mutation::SweepIgnoresReaders,
         Mutation::SentWriteRetried,
+        Mutation::CommittedWriteResent,
+        Mutation::BatchTermIgnored,
+        Mutation::BatchAcceptedTwice,
+        Mutation::DeposedLeaderForwards,
+        Mutation::ResentAfterSnapshot,
+        Mutation::VoteWhileLeaderConfirmed,
+        Mutation::BlockedLeaderStays,
+        Mutation::ResignWithoutBackoff,
+        Mutation::ResignedZoneCampaigns,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

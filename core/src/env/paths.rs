@@ -25,6 +25,12 @@ paths! {
     AppliedOnRaftThread,
     /// The requesting voter completed the quorum for its own ReadIndex request.
     ReadIndexWithoutRound,
+    /// A follower sent a batch again after a reconnection.
+    BatchResent,
+    /// A proposal was lost with its leader, and queued again.
+    ProposalResubmitted,
+    /// A follower's catch-up used up a turn's WAL reads.
+    CatchUpDeferred,
     WalSegmentRecycled,
     DeletionInParts,
     LargeTransaction,

@@ -229,6 +229,11 @@ impl Store {
         self.rows.load().live_keys()
     }
 
+    /// Returns true if a read has found the database corrupt. Installing a snapshot resets this.
+    pub fn has_corrupt_block(&self) -> bool {
+        self.rows.load().base.has_corrupt_block()
+    }
+
     /// Returns true while reads wait for the disk. An event loop must then read on another thread.
     pub fn has_slow_reads(&self) -> bool {
         self.rows.load().base.has_slow_reads()

@@ -14,6 +14,7 @@ use super::digest_report::{DigestReport, HistoryHash};
 use super::driver::RaftDriver;
 use super::handle::Inner;
 use super::leader_priority::{LeaderPlacement, Preference};
+use super::peer_reports::PeerReports;
 use super::slow_disk::StallDetector;
 use crate::env::mutation::{self, Mutation};
 use crate::state::FENCE_LEVEL;
@@ -135,7 +136,7 @@ impl CorruptionMonitor {
     }
 
     /// What is due at a tick: the commands to propose, which count only while this member leads.
-    pub fn tick(&mut self, driver: &mut RaftDriver, inner: &Inner, now: Duration) -> Vec<Op> {
+    pub fn tick(&mut self, driver: &mut RaftDriver, inner: &Inner, peers: &PeerReports, now: Duration) -> Vec<Op> {
         self.mend(driver, inner, now);
         if !driver.is_leader() {
             if std::mem::take(&mut self.leading) {
@@ -156,6 +157,7 @@ impl CorruptionMonitor {
         let mut ops = if driver.voters().is_empty() { Vec::new() } else { self.hash_when_due(now) };
         self.judge(driver, inner, now, &mut ops);
         self.take_back(driver, inner, now, &mut ops);
+        ops.extend(self.fence_corrupt_follower(driver, inner, peers, now));
         if !may_fence(inner) {
             ops.retain(|op| matches!(op, Op::Alarm(_)));
         }
@@ -218,6 +220,19 @@ impl CorruptionMonitor {
         }
     }
 
+    /// Fences a follower that has read a corrupt block. It takes no entries while it waits for its
+    /// snapshot, so the other voters must form a quorum, and only one member is fenced at a time.
+    fn fence_corrupt_follower(&mut self, driver: &RaftDriver, inner: &Inner, peers: &PeerReports, now: Duration) -> Option<Op> {
+        let (member, _) = peers.recent(self.election).find(|(_, report)| report.has_corrupt_block)?;
+        let can_rebuild = !inner.store.has_corrupt_block()
+            && inner.shared.fences().values().all(|fence| fence.lifted)
+            && driver.is_quorum(|id| id == inner.member_id || (id != member && !peers.is_silent(id, self.election)));
+        (can_rebuild && self.may_propose(EVERYBODY, now)).then(|| {
+            tracing::error!(member_id = format!("{member:016x}"), "a member has read a corrupt block; isolating and rebuilding it");
+            fence(FenceAction::Raise, member, 0)
+        })
+    }
+
     /// Looks after the members that are fenced.
     fn take_back(&mut self, driver: &RaftDriver, inner: &Inner, now: Duration, ops: &mut Vec<Op>) {
         let voters = driver.conf_state().voters;
@@ -235,6 +250,10 @@ impl CorruptionMonitor {
             let due = self.asked_hash.is_none_or(|at| now.saturating_sub(at) >= self.election * AGAIN);
             let member_id = format!("{member:016x}");
             match recovery {
+                // Only reports from after the fence count, so an idle cluster needs one more entry. This one changes nothing.
+                Recovery::Damaged if driver.last().0 == fence_of.index && self.may_propose(*member, now) => {
+                    ops.push(fence(FenceAction::Lift, *member, 0));
+                }
                 Recovery::Unhashed if late && self.may_propose(*member, now) => {
                     tracing::warn!(
                         member_id,
@@ -270,7 +289,7 @@ impl CorruptionMonitor {
 
     fn leave_slow_disk(&mut self, driver: &mut RaftDriver, inner: &Inner, now: Duration) {
         let sound = sound_voters(driver, inner);
-        let to = self.slow.tick(now, driver.owed(), sound.into_iter());
+        let to = self.slow.tick(now, driver.owed(), driver.committed(), sound.into_iter());
         if let Some(to) = to.filter(|_| !driver.transferring()) {
             let member_id = format!("{to:016x}");
             tracing::warn!(to = member_id, "log disk stalled; transferring leadership");

@@ -3,7 +3,6 @@
 use super::start::tests::settings;
 use super::*;
 use crate::env::files::{DataFile, FileLock, Files, OpenMode, RealFiles};
-use crate::types::MemberId;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use quorate_proto::state::Member;
@@ -126,8 +125,6 @@ impl PeerSink for Leader {
         }
         self.changed.notify_all();
     }
-
-    fn forward(&self, _: MemberId, _: Vec<Bytes>) {}
 }
 
 impl Leader {

@@ -186,9 +186,24 @@ impl RaftDriver {
         }
     }
 
-    /// A lone voter need not wait for its election timeout.
+    /// Lets a follower vote before its election timeout has passed.
+    pub fn forget_leader(&mut self) {
+        if !self.is_leader() {
+            self.raw.raft.leader_id = raft::INVALID_ID;
+        }
+    }
+
+    /// Gives up leadership, and drops the unsent heartbeats.
+    pub fn step_down(&mut self) {
+        let term = self.term();
+        self.raw.raft.msgs.retain(|message| message.get_msg_type() != MessageType::MsgHeartbeat);
+        self.raw.raft.become_follower(term, raft::INVALID_ID);
+        self.draw_timeout();
+    }
+
+    /// Starts an election without waiting for the election timeout.
     pub fn campaign(&mut self) {
-        if self.writing.is_empty() {
+        if self.writing.is_empty() && self.taking_up.is_none() {
             let _ = self.raw.campaign();
             self.draw_timeout();
         }
@@ -467,6 +482,10 @@ impl RaftDriver {
                 let speaks_of_term =
                     |m: &mut Message| matches!(m.get_msg_type(), MessageType::MsgHeartbeatResponse | MessageType::MsgReadIndex);
                 out.send.extend(after.extract_if(.., speaks_of_term));
+            }
+            // Each deferred message takes a group. On a stalled disk they would fill the log's queue and block the loop.
+            if self.writing.len() >= MAX_UNWRITTEN_GROUPS && !ready.must_sync() {
+                after.clear();
             }
             let settles = changes_members && (hard_state.is_some() || self.unwritten.is_some());
             let must_sync = ready.must_sync() || mark.is_some() || settles;

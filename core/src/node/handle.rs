@@ -1,10 +1,12 @@
 //! What the API layer and the peers hold: propose, wait for a fresh read, ask how things stand.
 
 mod leases;
+mod outages;
 
 use super::digest_report::LocalDigests;
 use super::inbox::{CheckedChange, ECHO, LoopEvent, PROPOSAL, READ, READ_REQUEST};
 use super::observer::NodeObserver;
+use super::outage::Outage;
 use super::proposal_claim::{self, WithdrawClaim};
 use super::timeline::{Phase, Timeline};
 use super::wait::{PendingResponse, WaitError, WaitTable};
@@ -22,6 +24,7 @@ use crossbeam_channel::TrySendError;
 use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_proto::entry::{Command, Proposal, command::Op};
+use quorate_proto::peer::BatchId;
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::{Message, MessageType};
 use std::collections::BTreeSet;
@@ -141,6 +144,9 @@ pub(super) struct Gauges {
     pub leader_changes: Arc<AtomicU64>,
     /// Times that old log could not be read for a follower.
     pub log_read_failures: AtomicU64,
+    /// Spares calls the lock of [`Inner::outage`].
+    pub has_outage: AtomicBool,
+    pub hides_outages: AtomicBool,
 }
 
 /// Bounds and durations of requests.
@@ -181,12 +187,17 @@ pub(super) struct Inner {
     pub standing: LocalDigests,
     /// This member is set aside: it serves nobody.
     pub fenced: watch::Sender<bool>,
+    pub outage: watch::Sender<Option<Outage>>,
     /// The least index of the snapshot that is to replace this member's rows; 0 when none is awaited.
     pub rows_wanted: AtomicU64,
     pub timeline: Timeline,
 }
 
 impl Inner {
+    pub fn waits_for_space(&self) -> bool {
+        self.gauges.log_full.load(Ordering::Acquire) || self.store.is_disk_full()
+    }
+
     /// The feature level that an entry made here carries.
     pub fn entry_level(&self) -> u32 {
         self.shared.feature_level().max(self.gauges.raise_level.load(Ordering::Acquire))
@@ -261,6 +272,7 @@ impl NodeHandle {
         }
         match answer {
             Ok(Reply::Applied(answer)) => Ok(answer),
+            Ok(Reply::NotProposed(e)) => Err(e),
             Ok(_) | Err(WaitError::Stopped) => Err(ProposeError::Stopped),
             Err(WaitError::Late) => Err(self.expire_proposal(claim)),
         }
@@ -460,8 +472,11 @@ impl NodeHandle {
     }
 
     /// Proposals that clients of the follower `from` made, each an encoded `Proposal`; what is none is dropped.
-    pub fn forwarded(&self, from: MemberId, proposals: Vec<Bytes>) -> Result<(), ProposeError> {
-        if !self.status().is_leader {
+    ///
+    /// # Errors
+    /// If none was taken. `NotLeader` is returned only without an `id`, because an earlier copy of that batch may have been taken.
+    pub fn forwarded(&self, from: MemberId, id: Option<BatchId>, mut proposals: Vec<Bytes>) -> Result<(), ProposeError> {
+        if id.is_none() && !self.status().is_leader {
             return Err(ProposeError::NotLeader);
         }
         // In an entry, one that no member can read or carry out would stop them all, at every start.
@@ -476,8 +491,8 @@ impl NodeHandle {
                 false
             }
         };
-        let mut sound = proposals.into_iter().filter(is_sound);
-        sound.try_for_each(|p| self.0.inbox.try_send_as(LoopEvent::Forwarded(from, p), PROPOSAL).map_err(refused))
+        proposals.retain(is_sound);
+        self.0.inbox.try_send_as(LoopEvent::Forwarded(from, id, proposals), PROPOSAL).map_err(refused)
     }
 
     /// Proposals of this member's clients that the leader we sent them to did not take: they wait for the next leader.
@@ -496,7 +511,7 @@ impl NodeHandle {
 
     /// True while what this member is to write waits for space on its disk.
     pub fn waits_for_space(&self) -> bool {
-        self.0.gauges.log_full.load(Ordering::Acquire) || self.0.store.is_disk_full()
+        self.0.waits_for_space()
     }
 
     /// Whether the loop's thread has time for other work beside: no other member waits for it, nor does it wait for its disk.

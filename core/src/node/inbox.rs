@@ -7,6 +7,7 @@ use crate::snapshot::{PinnedSnapshot, SnapshotError};
 use crate::state::AppliedPosition;
 use crate::types::MemberId;
 use bytes::Bytes;
+use quorate_proto::peer::BatchId;
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::{ConfChangeV2, ConfState, Entry, Message, Snapshot};
 use std::collections::BTreeSet;
@@ -33,8 +34,8 @@ pub(super) struct CheckedChange {
 pub(super) enum LoopEvent {
     /// An encoded proposal, with a claim if its request can still withdraw it.
     Propose(Bytes, Option<SendClaim>),
-    /// One that a client of this follower made.
-    Forwarded(MemberId, Bytes),
+    /// Proposals of this follower's clients.
+    Forwarded(MemberId, Option<BatchId>, Vec<Bytes>),
     ChangeMembers(CheckedChange),
     /// A reader waits under this sequence.
     Read(u64),

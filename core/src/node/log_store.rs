@@ -24,9 +24,14 @@ pub(super) struct LogStore {
     reader: Option<WalReader>,
     unreadable: Cell<u64>,
     failures: Cell<u64>,
+    /// The reads of old entries for followers in this turn of the Raft loop.
+    catch_up_reads: Cell<u32>,
     /// What a lagging follower is told a snapshot would hold; made by the checkpointer when raft asks.
     snapshot: RefCell<SnapshotState>,
 }
+
+/// The WAL reads of up to 1 MiB in one turn. They run on the thread that sends heartbeats.
+const MAX_CATCH_UP_READS: u32 = 2;
 
 #[derive(Default)]
 pub(super) struct SnapshotState {
@@ -81,8 +86,13 @@ impl LogStore {
             reader: None,
             unreadable: Cell::new(0),
             failures: Cell::new(0),
+            catch_up_reads: Cell::new(0),
             snapshot: RefCell::default(),
         }
+    }
+
+    pub fn begin_turn(&mut self) {
+        self.catch_up_reads.set(0);
     }
 
     pub fn set_reader(&mut self, reader: WalReader) {
@@ -208,7 +218,7 @@ impl Storage for LogStore {
         Ok(RaftState { hard_state: self.hard_state.clone(), conf_state: self.conf_state.clone() })
     }
 
-    fn entries(&self, low: u64, high: u64, max: impl Into<Option<u64>>, _: GetEntriesContext) -> Result<Vec<Entry>> {
+    fn entries(&self, low: u64, high: u64, max: impl Into<Option<u64>>, context: GetEntriesContext) -> Result<Vec<Entry>> {
         let max = max.into().unwrap_or(u64::MAX);
         if low <= self.before.0 {
             return Err(Error::Store(StorageError::Compacted));
@@ -218,6 +228,11 @@ impl Storage for LogStore {
         }
         let cached = self.cached_first();
         if low < cached {
+            // Raft tries again at the follower's next response.
+            if context.can_async() && self.catch_up_reads.replace(self.catch_up_reads.get() + 1) >= MAX_CATCH_UP_READS {
+                crate::env::paths::hit(crate::env::paths::Path::CatchUpDeferred);
+                return Err(Error::Store(StorageError::LogTemporarilyUnavailable));
+            }
             return self.read_disk(low, high.min(cached), max);
         }
         let mut out = Vec::new();

@@ -5,6 +5,9 @@
 //! own callback, after the sync that covers them.
 //! What the loop does for snapshots, proposals and reads has a file each below this one.
 
+mod failover;
+mod forward;
+mod health;
 mod leadership;
 mod leases;
 mod log;
@@ -18,6 +21,7 @@ use self::timer::LoopTimer;
 use super::apply::ApplyTasks;
 use super::corruption::CorruptionMonitor;
 use super::driver::{DriverEffects, RaftDriver};
+use super::forwarding::{AcceptedBatches, InFlight};
 use super::handle::{Inner, ProposeError, Reply};
 use super::inbox::{ApplyTask, CheckedChange, LoopEvent, PERSISTED, PROPOSAL, READ, READ_REQUEST, SnapshotConsumer};
 use super::log_store::conf_state;
@@ -35,6 +39,7 @@ use proposals::{EntryPace, Proposals};
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use quorate_proto::entry::{self, Command, Proposal, command::Op};
+use quorate_proto::peer::BatchId;
 use quorate_proto::state::{MemberChange, MemberChangeKind};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Entry, Message, MessageType, Snapshot};
 use reads::{LocalReadState, ReadIndexRequest};
@@ -52,11 +57,29 @@ pub struct PeerMessage {
     pub message: Message,
 }
 
+/// The state of the connections to one peer.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PeerLink {
+    /// Identifies the open connection for proposals. While it lasts, no forwarded proposal is lost.
+    pub session: Option<u64>,
+    /// False for a peer of an older release.
+    pub accepts_batch_ids: bool,
+    /// The size of the proposals that wait for that connection.
+    pub queued_bytes: usize,
+    /// The last attempt to connect was refused, so the peer's process has probably ended.
+    pub is_refused: bool,
+    /// Increases while a large message from the peer is arriving.
+    pub partial_reads: u64,
+}
+
 /// The way to the peers. Calls never block: what cannot be queued is dropped and reported as unreachable.
 pub trait PeerSink: Send + Sync {
     fn send(&self, messages: Vec<Message>);
-    /// Hands encoded proposals of our clients to the leader.
-    fn forward(&self, leader: MemberId, proposals: Vec<Bytes>);
+    /// Hands encoded proposals of our clients to the leader. Called only if its link has a session.
+    fn forward(&self, _leader: MemberId, _id: Option<BatchId>, _proposals: Vec<Bytes>) {}
+    fn link(&self, _peer: MemberId) -> PeerLink {
+        PeerLink::default()
+    }
     /// Where the peers' connections live: the loop runs beside them, so that no message changes threads. `None` gives it a thread of its own.
     fn home(&self) -> Option<Handle> {
         None
@@ -66,11 +89,8 @@ pub trait PeerSink: Send + Sync {
 /// A lone member has nobody to talk to.
 impl PeerSink for () {
     fn send(&self, _: Vec<Message>) {}
-    fn forward(&self, _: MemberId, _: Vec<Bytes>) {}
 }
 
-/// Groups the log may be writing before further proposals wait to share an entry: with one, what came during a sync shares the next.
-const MAX_WRITING: usize = 1;
 /// Time between two ticks of a leader without followers while no lease is about to end: less than any lease lives.
 const LONE_TICK: Duration = Duration::from_millis(500);
 /// Inputs taken at once.
@@ -88,6 +108,12 @@ pub(super) struct RaftLoop {
     pub catch_up_entries: u64,
     pub no_sync: bool,
     waiting: Proposals,
+    in_flight: InFlight,
+    accepted: AcceptedBatches,
+    /// Lost proposals were queued again after this turn's proposals.
+    has_requeued: bool,
+    health: health::Health,
+    failover: failover::Failover,
     pace_of_entries: EntryPace,
     /// Followers whose clients made some of those that wait.
     forwarders: Vec<MemberId>,
@@ -161,6 +187,11 @@ impl RaftLoop {
         let next_context = u64::from(life) << 32;
         let durable = driver.applied_index();
         Self {
+            in_flight: InFlight::new(inner.member_id, life),
+            accepted: AcceptedBatches::default(),
+            has_requeued: false,
+            health: health::Health::new(inner.limits),
+            failover: failover::Failover::default(),
             driver,
             inner,
             inbox,
@@ -268,7 +299,7 @@ impl RaftLoop {
             return classes;
         }
         // While the log writes all that it may, more proposals would only be put aside: they can wait for it too.
-        let proposals = !self.driver.is_leader() || self.driver.writing() < MAX_WRITING;
+        let proposals = !self.driver.is_leader() || !self.driver.is_replicating();
         let waits = !self.waiting.is_empty() || !self.own.is_empty();
         classes.and(PROPOSAL, proposals).and(PERSISTED, waits).and_both(PROPOSAL, PERSISTED)
     }
@@ -283,13 +314,14 @@ impl RaftLoop {
     /// One tick of raft's clock, and all that waits for time to pass.
     pub fn tick(&mut self, now: Duration) {
         self.driver.set_time(now);
-        self.driver.tick();
+        self.tick_raft(now);
+        self.check_health();
         self.forget_the_late(now);
         self.retry_reads(now);
         self.tick_leases(now);
         self.drop_old_view(now);
         self.enfranchise();
-        for op in self.integrity.tick(&mut self.driver, &self.inner, now) {
+        for op in self.integrity.tick(&mut self.driver, &self.inner, &self.health.peers, now) {
             self.propose_own(op);
         }
     }
@@ -299,18 +331,14 @@ impl RaftLoop {
     fn forget_the_late(&mut self, now: Duration) {
         let timeout = self.inner.limits.timeout;
         self.waiting.forget(now, timeout);
+        self.in_flight.expire(now, timeout);
         self.readers.retain(|(came, _)| now.saturating_sub(*came) < timeout);
     }
 
     pub fn take(&mut self, input: LoopEvent) {
         match input {
-            LoopEvent::Propose(bytes, claim) => self.waiting.push_with_claim(self.driver.time(), bytes, claim),
-            LoopEvent::Forwarded(from, bytes) => {
-                if !self.forwarders.contains(&from) {
-                    self.forwarders.push(from);
-                }
-                self.waiting.push(self.driver.time(), bytes);
-            }
+            LoopEvent::Propose(bytes, claim) => self.enqueue(self.driver.time(), bytes, claim),
+            LoopEvent::Forwarded(from, id, proposals) => self.accept_forwarded(from, id, proposals),
             LoopEvent::ChangeMembers(change) => self.take_change(change),
             LoopEvent::Read(sequence) => self.readers.push((self.driver.time(), sequence)),
             LoopEvent::ClearLeaseRecords => self.clear_lease_records(),
@@ -321,7 +349,7 @@ impl RaftLoop {
                     self.integrity.hear(&mut message, &self.inner);
                     // A snapshot counts only with its rows, and those come another way.
                     if message.get_msg_type() != MessageType::MsgSnapshot {
-                        self.driver.step(message);
+                        self.step_message(message);
                     }
                 }
             }
@@ -363,12 +391,13 @@ impl RaftLoop {
 
     /// Moves everything that can move.
     pub fn work(&mut self) {
+        self.driver.store().begin_turn();
         loop {
             self.advance();
             // What was carried out may call for more at once: a write that is done already, the round after one that was answered.
             match self.written.take() {
                 Some(number) => self.persisted(number),
-                None if self.driver.has_ready() => {}
+                None if std::mem::take(&mut self.has_requeued) || self.driver.has_ready() => {}
                 None => break,
             }
         }
@@ -431,6 +460,7 @@ impl RaftLoop {
             // Before the word that hands leadership over is on its way.
             self.inner.gauges.sure_until.store(0, Ordering::Release);
         }
+        self.requeue_lost(&effects);
         if let Some(snapshot) = effects.snapshot {
             let index = snapshot.get_metadata().index;
             let number = effects.log.iter().filter(|w| w.group.snapshot.is_some()).map(|w| w.group.number).max().unwrap_or(0);
@@ -445,6 +475,7 @@ impl RaftLoop {
         }
         if !effects.send.is_empty() {
             self.integrity.tell(&mut effects.send, &self.inner);
+            self.attach_reports(&mut effects.send);
             self.peers.send(effects.send);
         }
         if let Some(last) = effects.committed.last() {

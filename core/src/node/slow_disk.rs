@@ -1,10 +1,9 @@
-//! Slow disk: when a leader whose disk stands still steps aside, and for whom. Pure.
+//! Decides when a leader with a stalled or slow disk transfers leadership. This module performs no I/O.
 //!
-//! In, at each tick: the log's oldest write that waits for its sync, the entries it covers, and how far the voters' logs are durable. Out: the voter to hand leadership to, if any. Heartbeats do not wait for the disk, so nobody else would notice.
-//!
-//! Invariants: nothing is handed over while no voter has had all that the leader's disk owes for half an election timeout (when all
-//! disks are slow, none has), nor within some election timeouts of the last time this member took or gave leadership: leadership that
-//! moved for a slow disk stays for a while.
+//! Heartbeats do not wait for the disk, so the followers would not notice. A disk is *stalled* if one
+//! write has waited for an election timeout, and a voter has had its entries for half of that. It is
+//! *slow* if the followers keep committing entries at least a tick before it has synced them.
+//! Equally slow disks are neither. A leader makes no transfer soon after its election or its last one.
 
 use crate::types::MemberId;
 use std::collections::BTreeMap;
@@ -23,6 +22,7 @@ pub(super) struct PendingSync {
 }
 
 /// What is remembered between two ticks.
+#[derive(Default)]
 pub(super) struct StallDetector {
     election: Duration,
     /// When this member began to lead, or last tried to hand over.
@@ -31,18 +31,22 @@ pub(super) struct StallDetector {
     owed: (u64, Duration),
     /// When each voter was first seen to have what is owed.
     has: BTreeMap<MemberId, Duration>,
+    /// The followers had committed the entries of `owed` at the last tick.
+    is_overtaken: bool,
+    /// The time for which the followers were ahead, minus half of the other time.
+    deficit: Duration,
+    last_tick: Duration,
 }
 
 impl StallDetector {
     /// `election` is the election timeout.
     pub fn new(election: Duration) -> Self {
-        Self { election, changed: None, owed: (0, Duration::ZERO), has: BTreeMap::new() }
+        Self { election, ..Self::default() }
     }
 
     /// This member does not lead.
     pub fn follows(&mut self) {
-        self.changed = None;
-        self.has.clear();
+        *self = Self::new(self.election);
     }
 
     /// Whom to hand leadership to now. `voters` are the other voters, each with the last entry that is durable there.
@@ -50,9 +54,16 @@ impl StallDetector {
         &mut self,
         now: Duration,
         owed: Option<PendingSync>,
+        committed: u64,
         voters: impl Iterator<Item = (MemberId, u64)>,
     ) -> Option<MemberId> {
         let changed = *self.changed.get_or_insert(now);
+        let elapsed = now.saturating_sub(std::mem::replace(&mut self.last_tick, now));
+        let was_overtaken = std::mem::replace(&mut self.is_overtaken, owed.is_some_and(|owed| owed.index <= committed));
+        self.deficit = match was_overtaken && owed.is_some_and(|owed| owed.number == self.owed.0) {
+            true => self.deficit + elapsed,
+            false => self.deficit.min(self.election * 3).saturating_sub(elapsed / 2),
+        };
         let Some(owed) = owed else {
             self.has.clear();
             return None;
@@ -70,11 +81,12 @@ impl StallDetector {
         }
         let waits = now.saturating_sub(self.owed.1) >= self.election;
         let rested = now.saturating_sub(changed) >= self.election * REST;
-        if !waits || !rested {
+        let is_slow = self.deficit >= self.election * 2;
+        if !(waits || is_slow) || !rested {
             return None;
         }
         let long = |voter: &MemberId| self.has.get(voter).is_some_and(|seen| now.saturating_sub(*seen) >= self.election / 2);
-        best.retain(|(_, voter)| long(voter));
+        best.retain(|(_, voter)| is_slow || long(voter));
         let (_, to) = best.into_iter().max()?;
         self.changed = Some(now);
         Some(to)
@@ -102,7 +114,10 @@ mod tests {
         owed: impl Fn(u32) -> Option<PendingSync>,
         voters: impl Fn(u32) -> Vec<(u64, u64)>,
     ) -> Option<(u32, u64)> {
-        (from / 100..300).map(|n| n * 100).find_map(|at| disk.tick(at * MS, owed(at), voters(at).into_iter()).map(|to| (at, to)))
+        (from / 100..300).map(|n| n * 100).find_map(|at| {
+            let committed = voters(at).into_iter().map(|(_, matched)| matched).min().unwrap_or(0);
+            disk.tick(at * MS, owed(at), committed, voters(at).into_iter()).map(|to| (at, to))
+        })
     }
 
     /// A disk that stands still for an election timeout is noticed, and leadership goes to the voter that has most.
@@ -126,10 +141,11 @@ mod tests {
         assert_eq!(first(&mut disk(), 0, |_| owed(1), |_| vec![(2, 50)]), Some((3000, 2)), "it has led for a while by then");
     }
 
-    /// Writes that are slow but end are no reason to leave.
     #[test]
-    fn each_write_is_looked_at_by_itself() {
-        let slow = |at: u32| owed(at / 900);
-        assert_eq!(first(&mut disk(), 0, slow, |_| vec![(2, 50), (3, 50)]), None);
+    fn leadership_moves_only_if_the_followers_are_persistently_faster() {
+        let fast = |_| vec![(2, 50), (3, 50)];
+        assert_eq!(first(&mut disk(), 0, |at| owed(at / 900), fast), Some((3000, 3)));
+        assert_eq!(first(&mut disk(), 0, |at| owed(at / 3000).filter(|_| at % 3000 < 900), fast), None);
+        assert_eq!(first(&mut disk(), 0, owed, fast), None);
     }
 }

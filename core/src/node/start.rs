@@ -271,6 +271,7 @@ impl NodeBuilder {
             meter: settings.meter.clone(),
             standing,
             fenced: tokio::sync::watch::Sender::new(is_fenced),
+            outage: tokio::sync::watch::Sender::new(None),
             rows_wanted: AtomicU64::new(0),
             timeline: Timeline::default(),
         });

@@ -14,7 +14,11 @@ use crate::lease::LeaseTable;
 
 /// What a caller shows to prove who they are; nothing when they show nothing, or nobody asked. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Caller(Option<Arc<Credentials>>);
+pub struct Caller {
+    credentials: Option<Arc<Credentials>>,
+    /// The call is a read that its client retries after a rejection.
+    pub(super) retries_read: bool,
+}
 
 enum Credentials {
     Token(String),
@@ -30,11 +34,12 @@ impl Caller {
         if let Some(token) = token {
             let token = String::from_utf8_lossy(token.as_encoded_bytes());
             let token = token.strip_prefix("Bearer ").unwrap_or(&token).to_owned();
-            return Caller(Some(Arc::new(Credentials::Token(token))));
+            return Caller { credentials: Some(Arc::new(Credentials::Token(token))), retries_read: false };
         }
         let name = call.client.and_then(|client| client.common_name.clone());
         let is_unix = call.client.is_some_and(|client| matches!(client.remote, crate::net::Remote::Unix));
-        Caller(name.map(Credentials::CommonName).or(is_unix.then_some(Credentials::UnixSocket)).map(Arc::new))
+        let credentials = name.map(Credentials::CommonName).or(is_unix.then_some(Credentials::UnixSocket)).map(Arc::new);
+        Caller { credentials, retries_read: false }
     }
 }
 
@@ -78,7 +83,7 @@ impl ApiContext {
         if !realm.is_on() {
             return Ok(Identity::default());
         }
-        let token = match caller.0.as_deref() {
+        let token = match caller.credentials.as_deref() {
             Some(Credentials::Token(token)) => token,
             Some(Credentials::CommonName(name)) if sign_in.certificates => {
                 return Ok(Identity { user: name.as_str().into(), revision: realm.table().revision() });

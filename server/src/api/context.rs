@@ -27,6 +27,7 @@ use super::{
     counters::Method,
     decode,
     listeners::Listeners,
+    outage::{CallClass, LEADERLESS_TIMEOUTS, retries_rejections},
     status::{ApiError, apply_status, propose_status, read_status},
     stream::{GeneratorStream, Yielder, generate},
     trace::add_phases,
@@ -40,10 +41,6 @@ use crate::{
         trace::{Trace, within},
     },
 };
-
-/// How many election timeouts without a leader a stream survives that asked for one. etcd waits as long: a reconnecting stream costs far more
-/// than a refused request.
-const LEADERLESS_TIMEOUTS: u32 = 3;
 
 /// Ranges that may bring or walk over more keys than this are read on the blocking pool, so that they hold up no other connection of
 /// the thread.
@@ -123,7 +120,11 @@ impl ApiContext {
             Some(record) => record.await,
             None => None,
         };
-        let caller = match self.admit(method, metadata, learner, RpcKind::Unary) {
+        let available = match self.may_reject() {
+            true => Box::pin(self.check_outage(CallClass::of(method, metadata.as_ref(), learner == LearnerPolicy::Serves))).await,
+            false => Ok(()),
+        };
+        let mut caller = match available.and_then(|()| self.admit(method, metadata, learner, RpcKind::Unary)) {
             Ok(_) if self.context.shared.auth().is_on() => {
                 let caller = Caller::of(info);
                 self.judge(method, &caller).await.map(|()| caller)
@@ -131,6 +132,9 @@ impl ApiContext {
             Ok(_) => Ok(Caller::default()),
             Err(refusal) => Err(refusal.into()),
         };
+        if let Ok(caller) = &mut caller {
+            caller.retries_read = method == Method::Range && retries_rejections(metadata.as_ref());
+        }
         let result = match caller {
             Ok(caller) => match call.trace() {
                 None => work(message, caller).await,
@@ -175,7 +179,8 @@ impl ApiContext {
             Some(record) => record.await.map(Arc::from),
             None => None,
         };
-        let admitted = match self.admit(method, &metadata, learner, RpcKind::Stream) {
+        let class = CallClass::of(method, metadata.as_ref(), learner == LearnerPolicy::Serves);
+        let admitted = match self.check_outage(class).await.and_then(|()| self.admit(method, &metadata, learner, RpcKind::Stream)) {
             Ok(need_leader) => self.judge(method, &caller).await.map(|()| need_leader),
             Err(refusal) => Err(refusal.into()),
         };
@@ -201,6 +206,7 @@ impl ApiContext {
                 let result = tokio::select! {
                     result = work => result,
                     () = ctx.leader_lost(), if need_leader => Err(ApiError::NoLeader.into()),
+                    () = ctx.evicted(class) => Err(ApiError::NotServing.into()),
                     () = ctx.fenced(), if shows_data => Err(ApiError::Corrupt.into()),
                 };
                 // The block's half of the call is gone with the block, so this is the last one.
@@ -428,7 +434,7 @@ impl ApiContext {
         read: impl FnOnce(&Store, &entry::Range) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, Status> {
         if !query.serializable {
-            self.barrier().await?;
+            self.barrier_for(caller).await?;
         }
         let allowed = match self.context.shared.auth().is_on() {
             true => Some(self.allow_reads(caller, [(&query.key[..], &query.range_end[..])]).await?),

@@ -1,6 +1,4 @@
-//! `grpc.health.v1.Health` for the one service name etcd knows, the empty one: serving until the server drains.
-//!
-//! In: the serving flag of the context. Out: its value, or its changes.
+//! `grpc.health.v1.Health` for the one service name etcd knows, the empty one: serving except during an outage, and once the server drains.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -13,6 +11,7 @@ use super::{
     context::{CountingSender, LearnerPolicy},
     stream::GeneratorStream,
 };
+use crate::node::Outage;
 use pb::health_check_response::ServingStatus;
 
 /// The service.
@@ -20,6 +19,10 @@ pub struct Health(pub Arc<ApiContext>);
 
 fn refuses<M>(_: &M) -> LearnerPolicy {
     LearnerPolicy::Refuses
+}
+
+fn is_serving(ctx: &ApiContext) -> bool {
+    *ctx.context.serving.borrow() && !ctx.context.node.outage().is_some_and(Outage::is_reported)
 }
 
 fn response(serving: bool) -> pb::HealthCheckResponse {
@@ -35,7 +38,7 @@ impl pb::health_server::Health for Health {
                 if !request.service.is_empty() {
                     return Err(Status::not_found("unknown service"));
                 }
-                Ok(response(*self.0.context.serving.borrow()))
+                Ok(response(is_serving(&self.0)))
             })
             .await
     }
@@ -43,7 +46,7 @@ impl pb::health_server::Health for Health {
     async fn list(&self, request: Request<pb::HealthListRequest>) -> Result<Response<pb::HealthListResponse>, Status> {
         self.0
             .unary(Method::HealthList, request, refuses, |_, _| async move {
-                let statuses = HashMap::from([(String::new(), response(*self.0.context.serving.borrow()))]);
+                let statuses = HashMap::from([(String::new(), response(is_serving(&self.0)))]);
                 Ok(pb::HealthListResponse { statuses })
             })
             .await
@@ -70,10 +73,11 @@ async fn watch(
     }
     let mut serving = ctx.context.serving.clone();
     loop {
-        let now = *serving.borrow_and_update();
-        out.send(response(now)).await;
-        if serving.changed().await.is_err() {
-            return Ok(());
+        let (is_running, has_outage) = (*serving.borrow_and_update(), ctx.context.node.outage().is_some_and(Outage::is_reported));
+        out.send(response(is_running && !has_outage)).await;
+        tokio::select! {
+            changed = serving.changed() => if changed.is_err() { return Ok(()) },
+            _ = ctx.context.node.wait_for_outage(|outage| outage.is_some_and(Outage::is_reported) != has_outage), if is_running => {}
         }
     }
 }

@@ -157,6 +157,9 @@ pub fn status(ctx: &ApiContext) -> pb::StatusResponse {
             quorate_proto::SNAPSHOT_DOES_NOT_FIT
         ));
     }
+    if let Some(outage) = ctx.context.node.outage().filter(|outage| outage.is_confirmed() && node.leader != 0) {
+        errors.push(format!("{}: {}", quorate_proto::NOT_SERVING, outage.cause));
+    }
     pb::StatusResponse {
         header: Some(ctx.header_now()),
         version: ctx.limits.etcd_version.clone(),

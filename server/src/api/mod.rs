@@ -35,6 +35,7 @@ mod listeners;
 pub mod lock;
 pub mod maintenance;
 pub mod migration;
+mod outage;
 mod overlap;
 pub mod quota;
 pub mod snapshot;
@@ -92,6 +93,7 @@ use crate::{
     telemetry::{Metrics, audit_log::AuditLog, trace::Tracer},
     watch::WatchHub,
 };
+pub use outage::reject_retrying_clients;
 
 /// What the API layer needs of the other modules.
 #[derive(Clone)]

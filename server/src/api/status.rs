@@ -5,7 +5,7 @@
 //! Two rows leave with code `Unknown` although etcd documents another: etcd's own server sends them so, and its clients mend them by text.
 //! Errors etcd has no name for become `Unknown` with their own text, as they do there.
 //!
-//! clientv3 retries a write after `Canceled`, `DeadlineExceeded`, a learner's rejection and a stale
+//! clientv3 retries a write after `Canceled`, `DeadlineExceeded`, `NotServing`, a learner's rejection and a stale
 //! token. A write that may still be applied must get none of these.
 
 use tonic::{Code, Status};
@@ -98,6 +98,7 @@ refusals! {
     Canceled => Cancelled, "etcdserver: request canceled";
     DeadlineExceeded => DeadlineExceeded, "etcdserver: context deadline exceeded";
     Withdrawn => DeadlineExceeded, "context deadline exceeded";
+    NotServing => Unavailable, "there is no connection available";
 
     // Downgrade.
     DowngradeVersionFormat => InvalidArgument, "etcdserver: wrong downgrade target version format";

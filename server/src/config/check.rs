@@ -165,6 +165,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         features: feature_gates::settle(s.text("feature-gates"), warnings)?,
         unsafe_no_fsync,
         memory_limit_bytes: memory_limit(s)?,
+        reject_when_unavailable: s.bool("reject-when-unavailable")?,
         peer_compression: s.bool("peer-compression")?,
         bootstrap_config: s.path("bootstrap-config"),
         snapshot_rate_bytes_per_second: Some(s.bytes("snapshot-rate")?).filter(|rate| *rate > 0),

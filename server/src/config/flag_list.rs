@@ -147,6 +147,7 @@ pub(super) static FLAGS: &[Flag] = &[
     row("audit-log-max-size", Group::Own, Kind::Bytes, "100MiB", Effect::Honoured, "Size at which the audit log is rotated; 0 disables rotation"),
     row("audit-log-max-backups", Group::Own, Kind::Uint, "10", Effect::Honoured, "Number of rotated audit log files to keep; 0 keeps all"),
     row("audit-exclude-users", Group::Own, Kind::List, "", Effect::Honoured, "Users whose requests are not audited; if authentication is disabled, common names of client certificates"),
+    row("reject-when-unavailable", Group::Own, Kind::Bool, "true", Effect::Honoured, "Send clients to other members while this member is stalled, cut off, behind or corrupt"),
     row("peer-compression", Group::Own, Kind::Bool, "false", Effect::Honoured, "Compress the log entries that this member sends to its peers with zstd"),
     row("leader-priority", Group::Own, Kind::Int, "0", Effect::Honoured, "Leadership priority of this member, which may be negative; the leader transfers leadership to a healthy voter with a higher priority"),
     row("leader-priority-file", Group::Own, Kind::Text, "", Effect::Honoured, "Path to a file whose content overrides --leader-priority while the file exists; reloaded when it changes"),

@@ -126,6 +126,7 @@ pub struct Config {
     /// Bytes a second at which snapshots go to followers; `None` is no bound.
     pub snapshot_rate_bytes_per_second: Option<u64>,
     pub peer_compression: bool,
+    pub reject_when_unavailable: bool,
 }
 
 /// The settings of the audit log.

@@ -17,6 +17,8 @@ pub struct PeerCount {
     received_failures: AtomicU64,
     round_trips: Arc<Histogram>,
     disconnects: AtomicU64,
+    /// Reads that continued an incomplete message.
+    pub(super) partial_reads: Arc<AtomicU64>,
     /// Snapshots on their way to the peer.
     pub snapshots_sent: Transfers,
     /// Snapshots on their way from it.
@@ -85,6 +87,7 @@ impl Default for PeerCount {
             received_failures: AtomicU64::default(),
             round_trips: Arc::new(telemetry::round_trip()),
             disconnects: AtomicU64::default(),
+            partial_reads: Arc::default(),
             snapshots_sent: Transfers::default(),
             snapshots_received: Transfers::default(),
         }

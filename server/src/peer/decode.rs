@@ -22,7 +22,7 @@ pub(super) fn invalid(text: impl Into<Box<dyn std::error::Error + Send + Sync>>)
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
-/// Decodes a frame of a type without nested messages.
+/// Decodes a frame of a type whose nested messages have no repeated fields.
 pub(super) fn decode_frame<M: prost::Message + Default>(frame: Bytes) -> io::Result<M> {
     check_field_count(std::slice::from_ref(&frame), |_, _| 1)?;
     M::decode(frame).map_err(invalid)

@@ -19,6 +19,7 @@ use hyper_util::rt::TokioIo;
 use prost::Message;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -63,11 +64,22 @@ pub struct FramedStream {
     encoder: Option<FrameEncoder>,
     decoder: Option<FrameDecoder>,
     last_frame_bytes: usize,
+    /// Counts the reads that continued an incomplete message.
+    pub(super) partial_reads: Arc<AtomicU64>,
 }
 
 impl FramedStream {
     pub(super) fn new(stream: Box<dyn PeerStream>) -> Self {
-        Self { stream, read: BytesMut::new(), written: BytesMut::new(), limit: MAX_GREETING, encoder: None, decoder: None, last_frame_bytes: 0 }
+        Self {
+            stream,
+            read: BytesMut::new(),
+            written: BytesMut::new(),
+            limit: MAX_GREETING,
+            encoder: None,
+            decoder: None,
+            last_frame_bytes: 0,
+            partial_reads: Arc::default(),
+        }
     }
 
     /// Opens a line to the member at `url`; gives up after twice `silence`, at least two seconds.
@@ -166,7 +178,11 @@ impl FramedStream {
             // As much again as there is: a large message takes few steps, and nobody gets memory for what he only announces.
             self.read.reserve(ROOM.max(self.read.len()));
         }
-        Ok(self.stream.read_buf(&mut self.read).await? > 0)
+        let bytes = self.stream.read_buf(&mut self.read).await?;
+        if (1..self.read.len()).contains(&bytes) {
+            self.partial_reads.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(bytes > 0)
     }
 
     /// Sends what `encode` appends as one message. Returns its size after compression.

@@ -47,14 +47,14 @@ pub use service::Service;
 pub use unjoined::vacant;
 pub use usage::usage;
 
-use crate::node::{NodeHandle, PeerSink};
+use crate::node::{NodeHandle, PeerLink, PeerSink};
 use crate::types::MemberId;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_proto::peer::peer_client::PeerClient;
 use quorate_proto::peer::peer_server::PeerServer;
-use quorate_proto::peer::{ChangeResponse, MembersRequest, MembersResponse};
+use quorate_proto::peer::{BatchId, ChangeResponse, MembersRequest, MembersResponse};
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::Message;
 use refusal::Refusal;
@@ -280,9 +280,13 @@ impl PeerSink for Transport {
         }
     }
 
-    fn forward(&self, leader: MemberId, proposals: Vec<Bytes>) {
+    fn link(&self, peer: MemberId) -> PeerLink {
+        self.inner.links.load().get(&peer).map(|link| link.state()).unwrap_or_default()
+    }
+
+    fn forward(&self, leader: MemberId, id: Option<BatchId>, proposals: Vec<Bytes>) {
         match self.inner.links.load().get(&leader) {
-            Some(link) => link.forward(proposals),
+            Some(link) => link.forward(id, proposals),
             None => {
                 tracing::debug!(leader = format!("{leader:016x}"), "dropped proposals to a leader without a known address")
             }

@@ -10,13 +10,14 @@ use super::framed_stream::{ChannelKind, FramedStream};
 use super::outbox::{Outbox, Overflow};
 use super::refusal::{causes, status_of, text_of};
 use super::snapshot_sender::SnapshotTarget;
+use crate::node::PeerLink;
 use crate::types::MemberId;
 use arc_swap::ArcSwap;
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
-use quorate_proto::peer::{Ack, Envelope};
+use quorate_proto::peer::{Ack, BatchId, Envelope};
 use raft::eraftpb::{Message, MessageType};
 use std::collections::VecDeque;
 use std::io;
@@ -34,8 +35,6 @@ const CONTROL_BYTES: usize = 4 << 20;
 /// Entries that may wait: what raft itself lets be in flight to one follower, within the bytes.
 const APPEND_MESSAGES: usize = 4096;
 const APPEND_BYTES: usize = 64 << 20;
-/// Proposals that may wait to be forwarded.
-const FORWARD_BYTES: usize = 32 << 20;
 /// Raft messages put into one envelope, in bytes.
 const ENVELOPE: usize = 1 << 20;
 /// Pauses between attempts to connect, doubled from the first to the last.
@@ -48,6 +47,7 @@ const REPORT_GAP: Duration = Duration::from_millis(50);
 /// Numbers of an envelope's fields.
 const MESSAGES: u32 = 5;
 const PROPOSALS: u32 = 8;
+const BATCH: u32 = 9;
 /// One envelope may take as many silences to write: the peer's network may be slow, and its answers wait behind it.
 const STUCK: u32 = 10;
 const CLOSED: &str = "the peer closed the connection";
@@ -67,9 +67,15 @@ impl PeerChannel {
     }
 }
 
+/// The proposals of one envelope.
+type Batch = (Option<BatchId>, Vec<Bytes>);
+
 #[derive(Default)]
 struct Proposals {
-    queue: VecDeque<Bytes>,
+    /// Set once the peer has accepted the append lane's connection.
+    session: Option<u64>,
+    accepts_batch_ids: bool,
+    queue: VecDeque<Batch>,
     bytes: usize,
     /// The append lane's task, while it has none to send.
     waker: Option<Waker>,
@@ -91,8 +97,9 @@ pub(crate) struct RemotePeer {
     /// A snapshot is on its way.
     sending: AtomicBool,
     reported: Mutex<Option<Instant>>,
-    /// Since when the peer takes what the control channel brings.
-    connected: Mutex<Option<Instant>>,
+    /// Since when, and at which URL, the peer takes what the control channel brings.
+    connected: Mutex<Option<(Instant, String)>>,
+    is_refused: AtomicBool,
     pub count: Arc<PeerCount>,
     pub closed: CancellationToken,
 }
@@ -112,6 +119,7 @@ impl RemotePeer {
             sending: AtomicBool::new(false),
             reported: Mutex::default(),
             connected: Mutex::default(),
+            is_refused: AtomicBool::new(false),
             count: inner.counts.of(id),
             closed: inner.stop.child_token(),
             inner: inner.clone(),
@@ -157,7 +165,7 @@ impl RemotePeer {
 
     /// How long the peer has been connected without a break; `None` when it is not.
     pub fn connected_for(&self) -> Option<Duration> {
-        self.connected.lock().map(|since| since.elapsed())
+        self.connected.lock().as_ref().map(|(since, _)| since.elapsed())
     }
 
     /// Connects at once what waits to connect again: the peer has opened a stream of its own, so it is there, and our answers to it need one.
@@ -179,7 +187,9 @@ impl RemotePeer {
     /// Connects for calls of its own, at the first of the peer's addresses that answers; says why when none does.
     pub async fn connect(&self) -> Result<Channel, String> {
         let mut reason = "the peer has no address".to_string();
-        for url in self.urls().iter() {
+        // After a `MemberUpdate`, the peer listens at its old URL until it restarts.
+        let connected = self.connected.lock().as_ref().map(|(_, url)| url.clone());
+        for url in connected.iter().chain(self.urls().iter().filter(|url| Some(*url) != connected.as_ref())) {
             match connect(&self.inner.dial, url, self.inner.election).await {
                 Ok(channel) => return Ok(channel),
                 Err(e) => reason = causes(&e),
@@ -272,7 +282,11 @@ impl RemotePeer {
     /// One line from its opening to its end; says why it ended, and in `taken` when the peer took it, if it did.
     async fn session(self: &Arc<Self>, kind: ChannelKind, url: &str, taken: &mut Option<Instant>) -> String {
         let silence = self.inner.election.max(Duration::from_secs(1));
-        let mut line = match FramedStream::open(&self.inner.dial, url, kind, silence).await {
+        let opened = FramedStream::open(&self.inner.dial, url, kind, silence).await;
+        if kind == ChannelKind::Control {
+            self.is_refused.store(opened.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::ConnectionRefused), Ordering::Relaxed);
+        }
+        let mut line = match opened {
             Ok(line) => line,
             Err(e) => return causes(&e),
         };
@@ -299,6 +313,10 @@ impl RemotePeer {
                 if compresses && let Err(e) = line.compress() {
                     return causes(&e);
                 }
+                if kind == ChannelKind::Append {
+                    *self.proposals.lock() =
+                        Proposals { session: Some(session), accepts_batch_ids: ack.accepts_batch_ids, ..Proposals::default() };
+                }
             }
             Ok(Ok(Some(ack))) => {
                 let status = status_of(ack);
@@ -313,7 +331,7 @@ impl RemotePeer {
         *taken = Some(Instant::now());
         if kind == ChannelKind::Control {
             *self.calls.lock() = Some(connect_later(&self.inner.dial, url, silence));
-            *self.connected.lock() = *taken;
+            *self.connected.lock() = Some((Instant::now(), url.to_owned()));
         }
         tracing::debug!(peer = format!("{:016x}", self.id), url, channel = kind.name(), "connected to a peer");
         match self.talk(kind, session, line, silence).await {
@@ -372,14 +390,14 @@ impl RemotePeer {
     }
 
     /// Messages and proposals that wait for a lane's line; `None` when its session is over.
-    fn poll_work(&self, kind: ChannelKind, session: u64, cx: &mut Context<'_>) -> Poll<Option<(Vec<Message>, Vec<Bytes>)>> {
+    fn poll_work(&self, kind: ChannelKind, session: u64, cx: &mut Context<'_>) -> Poll<Option<(Vec<Message>, Batch)>> {
         let messages = match self.lane(kind).outbox.poll(session, ENVELOPE, cx) {
             Poll::Ready(None) => return Poll::Ready(None),
             Poll::Ready(Some(messages)) => messages,
             Poll::Pending => Vec::new(),
         };
-        let proposals = if kind == ChannelKind::Append { self.next_proposals(cx) } else { Vec::new() };
-        match messages.is_empty() && proposals.is_empty() {
+        let proposals = if kind == ChannelKind::Append { self.next_proposals(cx) } else { Batch::default() };
+        match messages.is_empty() && proposals.1.is_empty() {
             true => Poll::Pending,
             false => Poll::Ready(Some((messages, proposals))),
         }
@@ -408,45 +426,32 @@ impl RemotePeer {
 
     // === proposals ===
 
-    /// Queues proposals for a leader; what does not fit, or has nobody to go to, is dropped, and its clients are told that they timed out.
-    pub fn forward(&self, proposals: Vec<Bytes>) {
-        if !self.append.outbox.is_open() {
-            self.count.failed_send(proposals.len());
-            tracing::debug!(
-                peer = format!("{:016x}", self.id),
-                count = proposals.len(),
-                "dropped proposals to an unreachable leader"
-            );
-            return;
-        }
+    pub fn state(&self) -> PeerLink {
+        let Proposals { session, accepts_batch_ids, bytes: queued_bytes, .. } = *self.proposals.lock();
+        let (is_refused, partial_reads) =
+            (self.is_refused.load(Ordering::Relaxed), self.count.partial_reads.load(Ordering::Relaxed));
+        PeerLink { session, accepts_batch_ids, queued_bytes, is_refused, partial_reads }
+    }
+
+    /// Queues one envelope of proposals for the current session. The caller bounds the queue by [`PeerLink::queued_bytes`].
+    pub fn forward(&self, id: Option<BatchId>, proposals: Vec<Bytes>) {
         let mut queue = self.proposals.lock();
-        for proposal in proposals {
-            if queue.bytes + proposal.len() > FORWARD_BYTES && !queue.queue.is_empty() {
-                self.count.failed_send(1);
-                continue;
-            }
-            queue.bytes += proposal.len();
-            queue.queue.push_back(proposal);
+        if queue.session.is_none() || (id.is_some() && !queue.accepts_batch_ids) {
+            return self.count.failed_send(proposals.len());
         }
+        queue.bytes += proposals.iter().map(Bytes::len).sum::<usize>();
+        queue.queue.push_back((id, proposals));
         let waker = queue.waker.take();
         drop(queue);
         waker.into_iter().for_each(Waker::wake);
     }
 
-    fn next_proposals(&self, cx: &Context<'_>) -> Vec<Bytes> {
+    fn next_proposals(&self, cx: &Context<'_>) -> Batch {
         let mut queue = self.proposals.lock();
-        let mut out = Vec::new();
-        let mut bytes = 0;
-        while let Some(size) = queue.queue.front().map(Bytes::len) {
-            if !out.is_empty() && bytes + size > ENVELOPE {
-                break;
-            }
-            bytes += size;
-            out.extend(queue.queue.pop_front());
-        }
-        queue.bytes -= bytes;
-        queue.waker = out.is_empty().then(|| cx.waker().clone());
-        out
+        let batch = queue.queue.pop_front().unwrap_or_default();
+        queue.bytes -= batch.1.iter().map(Bytes::len).sum::<usize>();
+        queue.waker = batch.1.is_empty().then(|| cx.waker().clone());
+        batch
     }
 
     /// None was taken, so none can happen twice: the node finds the new leader, who may not be known yet.
@@ -509,7 +514,10 @@ impl ReconnectBackoff {
 }
 
 /// Appends an envelope with these messages and proposals, without copying them first.
-fn encode(messages: &[Message], proposals: &[Bytes], out: &mut BytesMut) {
+fn encode(messages: &[Message], (id, proposals): &Batch, out: &mut BytesMut) {
+    if let Some(id) = id {
+        prost::encoding::message::encode(BATCH, id, out);
+    }
     for message in messages {
         encode_key(MESSAGES, WireType::LengthDelimited, out);
         message.encode_length_delimited(out).expect("the buffer grows");

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use quorate_http2::ConnectionAccount;
 use quorate_proto::peer::peer_server::Peer;
 use quorate_proto::peer::{
-    Ack, ChangeRequest, ChangeResponse, Envelope, HashRequest, HashResponse, LeaseRenewRequest, LeaseRenewResponse,
+    Ack, BatchId, ChangeRequest, ChangeResponse, Envelope, HashRequest, HashResponse, LeaseRenewRequest, LeaseRenewResponse,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, MembersRequest, MembersResponse, SnapshotChunk, SnapshotReceipt,
 };
 use raft::eraftpb::MessageType;
@@ -177,7 +177,8 @@ struct Reader {
 impl Reader {
     /// Takes in what comes until the line is over.
     async fn run(self, mut line: FramedStream) -> io::Result<()> {
-        line.send(&Ack { received: 1, accepts_zstd: true, ..Default::default() }).await?;
+        line.partial_reads = self.count.partial_reads.clone();
+        line.send(&Ack { received: 1, accepts_zstd: true, accepts_batch_ids: true, ..Default::default() }).await?;
         let (mut received, mut told) = (1, None::<Instant>);
         while let Some(envelope) = line.next::<Envelope>().await? {
             received += 1;
@@ -187,7 +188,7 @@ impl Reader {
             if !envelope.messages.is_empty() && !self.deliver(envelope.messages) {
                 return Ok(());
             }
-            let returned = self.forwarded(envelope.proposals);
+            let returned = self.forwarded(envelope.batch, envelope.proposals).map_err(io::Error::other)?;
             if asks || !returned.is_empty() || told.is_none_or(|at| at.elapsed() >= ACK_PAUSE) {
                 told = Some(Instant::now());
                 line.send(&Ack { received, returned, ..Default::default() }).await?;
@@ -197,18 +198,13 @@ impl Reader {
     }
 
     /// Takes the proposals of the sender's clients, and gives back what another leader should have.
-    fn forwarded(&self, proposals: Vec<Bytes>) -> Vec<Bytes> {
+    /// An error must end the connection, so that the sender repeats the batch.
+    fn forwarded(&self, id: Option<BatchId>, proposals: Vec<Bytes>) -> Result<Vec<Bytes>, ProposeError> {
         if proposals.is_empty() {
-            return proposals;
+            return Ok(proposals);
         }
-        match self.node.forwarded(self.from, proposals.clone()) {
-            Ok(()) => Vec::new(),
-            Err(ProposeError::NotLeader) => proposals,
-            Err(e) => {
-                tracing::debug!(peer = format!("{:016x}", self.from), reason = %e, "rejected proposals of a peer");
-                Vec::new()
-            }
-        }
+        let returnable = id.is_none().then(|| proposals.clone());
+        self.node.forwarded(self.from, id, proposals).map(|()| Vec::new()).or_else(|error| returnable.ok_or(error))
     }
 
     /// Hands messages to the node; false when this line is over. The check and the hand-over are one step, so that nothing of an

@@ -14,5 +14,6 @@ pub async fn usage(node: &NodeHandle, data_dir: PathBuf) -> MemberUsage {
         disk_size: bytes.1,
         quota_usage: node.store().quota_usage(),
         disk_full: node.waits_for_space(),
+        outage: node.outage().filter(|outage| outage.is_reported()).map(|outage| outage.cause.to_string()).unwrap_or_default(),
     }
 }

@@ -8,7 +8,7 @@ use crate::config::Config;
 use crate::gateway;
 use crate::membership::removal;
 use crate::net::ListenerSet;
-use crate::node::NodeHandle;
+use crate::node::{NodeHandle, ProposeError};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub(super) async fn wait(
         if tokio::time::timeout(join::SILENT, &mut state).await.is_err() {
             // Alive is not the same as able to serve: probes are answered while a quorum, or this member's first state, is awaited.
             join::leave(waiting.take()).await;
-            waiting = Some(join::open_clients(clients, answers(node, services))?);
+            waiting = Some(join::open_clients(clients, answers(config, node, services))?);
             state.await;
         }
         Ok::<(), ExitError>(())
@@ -38,19 +38,22 @@ pub(super) async fn wait(
         // Its peers refuse it and no leader ever speaks to it: there is no state to wait for.
         () = removal::removed(node.clone(), member.peers.clone(), config.data_dir.clone()) => return Ok(false),
     }
-    sign_out(node);
     services.led.store(true, Ordering::Relaxed);
-    join::leave(waiting).await;
+    // Calls on these connections may now be proposed, so they must be allowed to finish.
+    if let Some(waiting) = waiting {
+        let timeout = config.request_timeout();
+        tokio::spawn(async move { waiting.close(timeout).await });
+    }
     Ok(true)
 }
 
 /// What is answered without a leader: a member that has a state shows it.
-fn answers(node: &NodeHandle, services: &Services) -> join::Answers {
+fn answers(config: &Config, node: &NodeHandle, services: &Services) -> join::Answers {
     if node.shared().applied_index() == 0 {
-        return join::Answers::refusing("no leader", Some(&services.status));
+        return join::Answers::refusing(config, "no leader", Some(&services.status));
     }
-    sign_out(node);
     if *node.leader_changes().borrow() == 0 {
+        sign_out(node);
         tracing::warn!(
             revision = node.store().revision(),
             "no leader: serving only serializable reads, status and snapshots; other members may have newer data"
@@ -65,7 +68,7 @@ fn sign_out(node: &NodeHandle) {
     node.shared().auth().tokens.forget(node.status().last_index);
 }
 
-/// Waits until the cluster has a leader, and a member that joins has its state: before that there is nothing to serve clients with.
+/// Waits until the cluster has a leader, and this member has caught up with it.
 /// Then it publishes the member, as etcd does before it is ready: scripts look a ready member up by its name.
 async fn state(node: &NodeHandle, config: &Config) {
     let mut leader = node.leader_changes();
@@ -73,5 +76,11 @@ async fn state(node: &NodeHandle, config: &Config) {
     while node.shared().applied_index() == 0 {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+    sign_out(node);
+    while node.read_barrier().await.is_err_and(|error| error != ProposeError::Stopped) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     announce::publish(node, config).await;
+    // The outage detector notices the catch-up at one of its next ticks.
+    let _ = tokio::time::timeout(config.election_timeout, node.wait_for_outage(|outage| outage.is_none())).await;
 }

@@ -95,7 +95,7 @@ pub(super) async fn founding(
     tokio::pin!(passed);
     let (clients, passed) = tokio::select! {
         passed = &mut passed => (None, passed),
-        () = tokio::time::sleep(SILENT) => (Some(open_clients(clients, Answers::refusing("not joined", None))?), passed.await),
+        () = tokio::time::sleep(SILENT) => (Some(open_clients(clients, Answers::refusing(config, "not joined", None))?), passed.await),
     };
     let founding = passed?;
     let how = if founding.joins { "joining the cluster" } else { "forming the cluster" };
@@ -155,9 +155,10 @@ pub(super) struct Answers {
 
 impl Answers {
     /// Calls are refused for the reason given. Probes are answered, by the member itself where there is one, which then shows its metrics, too.
-    pub fn refusing(reason: &'static str, site: Option<&StatusSources>) -> Self {
+    pub fn refusing(config: &Config, reason: &'static str, site: Option<&StatusSources>) -> Self {
+        let grpc = gateway::waiting_calls(reason);
         Self {
-            grpc: gateway::waiting_calls(reason),
+            grpc: if config.reject_when_unavailable { crate::api::reject_retrying_clients(grpc) } else { grpc },
             http: gateway::waiting_routes(reason, site),
             metrics: site.map_or_else(|| gateway::waiting_routes(reason, None), gateway::metrics_routes),
         }

@@ -11,12 +11,13 @@ pub(super) struct LeaseRpcAdapter {
     pub forwarder: LeaseForwarder,
     /// As [`api::Context::led`].
     pub led: Arc<AtomicBool>,
+    pub node: crate::node::NodeHandle,
 }
 
 impl LeaseRpcAdapter {
     /// Who to ask, once there has been a leader.
     fn forwarder(&self) -> Result<&LeaseForwarder, LeaseError> {
-        if self.led.load(Ordering::Relaxed) { Ok(&self.forwarder) } else { Err(LeaseError::NoLeader) }
+        if self.led.load(Ordering::Relaxed) || self.node.has_leader() { Ok(&self.forwarder) } else { Err(LeaseError::NoLeader) }
     }
 }
 

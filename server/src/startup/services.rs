@@ -52,6 +52,9 @@ impl Services {
         certificates: Certificates,
     ) -> Self {
         let node = member.node.handle();
+        if !config.reject_when_unavailable {
+            node.hide_outages();
+        }
         let (serving, is_serving) = tokio::sync::watch::channel(true);
         let counters = Arc::new(status_pages::counters(config, metrics));
         let led = Arc::new(AtomicBool::new(false));
@@ -60,7 +63,11 @@ impl Services {
             store: node.store().clone(),
             shared: node.shared().clone(),
             hub: member.hub.clone(),
-            leases: Arc::new(LeaseRpcAdapter { forwarder: member.peers.leases(config.request_timeout()), led: led.clone() }),
+            leases: Arc::new(LeaseRpcAdapter {
+                forwarder: member.peers.leases(config.request_timeout()),
+                led: led.clone(),
+                node: node.clone(),
+            }),
             led: led.clone(),
             membership: Arc::new(member.membership.clone()),
             snapshots: Arc::new(snapshots::Snapshots::new(node.clone(), config)),

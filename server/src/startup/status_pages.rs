@@ -48,7 +48,13 @@ impl HealthSource for HealthState {
     fn read(&self, linearizable: bool) -> ReadFuture<'_> {
         Box::pin(async move {
             if linearizable {
-                self.0.read_barrier().await.map_err(|e| format!("etcdserver: {e}"))?;
+                tokio::select! {
+                    biased;
+                    Some(outage) = self.0.wait_for_outage(|outage| outage.is_some_and(|outage| outage.is_reported())) => {
+                        return Err(format!("this member cannot serve: {}", outage.cause));
+                    }
+                    result = self.0.read_barrier() => result.map_err(|e| format!("etcdserver: {e}"))?,
+                }
             }
             let probe = entry::Range { key: bytes::Bytes::from_static(b"health"), limit: 1, ..Default::default() };
             let store = self.0.store().clone();

@@ -102,6 +102,10 @@ impl Simulation {
     /// What goes wrong between members.
     fn network_fault(&mut self, kind: u64, target: usize, lasts: u64) {
         match kind {
+            6 if self.chance.chance(30) => {
+                self.tell(format!("the links of member {target} carry no entries"));
+                self.net.without_appends.push(vec![target]);
+            }
             6 => {
                 self.tell(format!("member {target} is cut off"));
                 for other in 0..self.members.len() {

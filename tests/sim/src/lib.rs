@@ -15,6 +15,7 @@
 pub mod check;
 pub mod clients;
 pub mod damage;
+pub mod failover;
 pub mod faults;
 pub mod final_state;
 pub mod joining;
@@ -96,6 +97,8 @@ pub fn run(settings: Settings) -> Report {
     quorate::env::abort::unwind_here();
     let hits_before: Vec<_> = Path::ALL.iter().map(|path| paths::hits(*path)).collect();
     let mut sim = Simulation::new(settings);
+    sim.net.refuses_when_cut = sim.chance.chance(30);
+    sim.net.older_member = sim.chance.chance(30).then_some(0);
     for at in 0..settings.members {
         sim.start(at);
     }
@@ -119,6 +122,10 @@ pub fn run(settings: Settings) -> Report {
         } else {
             rest(&mut sim);
         }
+    }
+    if settings.members >= 3 && sim.chance.chance(25) {
+        let fault = sim.chance.pick(&failover::Fault::ALL);
+        sim.violations.extend(failover::run(settings, fault));
     }
     sim.report(Path::ALL.iter().zip(hits_before).map(|(path, before)| paths::hits(*path) - before).collect())
 }

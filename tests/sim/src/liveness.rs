@@ -37,7 +37,8 @@ impl Simulation {
         }
     }
 
-    fn probe(&mut self, client: usize, member: usize, writes: bool) -> usize {
+    /// Sends a write or a linearizable read to `member`, and returns its operation.
+    pub fn probe(&mut self, client: usize, member: usize, writes: bool) -> usize {
         let operation = self.operations.len();
         let key = format!("{QUIET}{member}").into();
         let op = match writes {

@@ -8,11 +8,12 @@ use parking_lot::Mutex;
 use quorate::env::clock::{Clock, ManualClock};
 use quorate::mvcc::{RevisionEvents, Store, Thresholds};
 use quorate::node::sim::{Incarnation, MemDisk, SteppedNode, SteppedSettings, Waiting};
-use quorate::node::{BootstrapPlan, EventSink, PeerSink, StartError};
+use quorate::node::{BootstrapPlan, EventSink, PeerLink, PeerSink, StartError};
 use quorate::peer::unlisted::UnlistedPeers;
 use quorate::types::{KeyRange, MemberId, Revision};
 use quorate::wal::Identity;
 use quorate::watch::WatchHub;
+use quorate_proto::peer::BatchId;
 use quorate_proto::state::Member as MemberRow;
 use raft::eraftpb::Message;
 use std::sync::Arc;
@@ -30,11 +31,15 @@ pub enum Part {
 
 pub const PARTS: [Part; 5] = [Part::Loop, Part::Apply, Part::Keeper, Part::Log, Part::Watch];
 
+/// Proposals that are forwarded together.
+pub type Batch = (Option<BatchId>, Vec<Bytes>);
+
 /// What a process wants sent.
 #[derive(Default)]
 pub struct Outgoing {
     pub messages: Mutex<Vec<Message>>,
-    pub forwards: Mutex<Vec<(MemberId, Vec<Bytes>)>>,
+    pub forwards: Mutex<Vec<(MemberId, Batch)>>,
+    pub links: Mutex<Vec<(MemberId, PeerLink)>>,
 }
 
 impl PeerSink for Outgoing {
@@ -42,8 +47,12 @@ impl PeerSink for Outgoing {
         self.messages.lock().extend(messages);
     }
 
-    fn forward(&self, leader: MemberId, proposals: Vec<Bytes>) {
-        self.forwards.lock().push((leader, proposals));
+    fn forward(&self, leader: MemberId, id: Option<BatchId>, proposals: Vec<Bytes>) {
+        self.forwards.lock().push((leader, (id, proposals)));
+    }
+
+    fn link(&self, peer: MemberId) -> PeerLink {
+        self.links.lock().iter().find(|(id, _)| *id == peer).map(|(_, link)| *link).unwrap_or_default()
     }
 }
 

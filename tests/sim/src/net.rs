@@ -79,6 +79,12 @@ pub struct Net {
     pub latency: Time,
     /// Messages in a thousand that are lost, doubled, swapped.
     pub rough: (u64, u64, u64),
+    /// A cut refuses connections, as a firewall can.
+    pub refuses_when_cut: bool,
+    /// Groups of members whose append channels to the other members carry nothing, as with a wrong MTU.
+    pub without_appends: Vec<Vec<usize>>,
+    /// The member that announces no batch IDs, as an older release does.
+    pub older_member: Option<usize>,
     /// A transfer of a snapshot is under way.
     pub sending: Vec<bool>,
     /// When a sender last reported a receiver as unreachable.
@@ -105,6 +111,9 @@ impl Net {
             slow: vec![0; pairs],
             latency: 0,
             rough: (0, 0, 0),
+            refuses_when_cut: false,
+            without_appends: Vec::new(),
+            older_member: None,
             sending: vec![false; pairs],
             reported: vec![0; pairs],
         }
@@ -171,6 +180,11 @@ impl Net {
         self.cut[self.pair(from, to)]
     }
 
+    pub fn is_blocked(&self, from: usize, to: usize, kind: Kind) -> bool {
+        self.is_cut(from, to)
+            || (kind == Kind::Append && self.without_appends.iter().any(|zone| zone.contains(&from) != zone.contains(&to)))
+    }
+
     pub fn set_cut(&mut self, from: usize, to: usize, cut: bool) {
         let at = self.pair(from, to);
         self.cut[at] = cut;
@@ -187,6 +201,7 @@ impl Net {
 
     pub fn heal(&mut self) {
         self.cut.fill(false);
+        self.without_appends.clear();
         self.slow.fill(0);
         self.rough = (0, 0, 0);
     }

@@ -87,6 +87,7 @@ impl Simulation {
         if self.members[at].life != life || self.members[at].running.is_none() {
             return;
         }
+        self.publish_links(at);
         let now = self.now;
         let done = self.guarded(at, |sim| {
             let member = &mut sim.members[at];

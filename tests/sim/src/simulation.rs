@@ -7,7 +7,7 @@ use crate::clients::Client;
 use crate::lease_holder::LeaseHolder;
 use crate::leases::Leases;
 use crate::liveness::Probe;
-use crate::member::{Member, Part};
+use crate::member::{Batch, Member, Part};
 use crate::migration::Migration;
 use crate::model::History;
 use crate::multiplexed_watches::MultiplexedWatcher;
@@ -82,7 +82,7 @@ pub enum Event {
         from: usize,
         to: usize,
         life: u32,
-        proposals: Vec<Bytes>,
+        proposals: Batch,
     },
     GiveBack {
         at: usize,

@@ -55,8 +55,10 @@ impl Simulation {
         if !handed && !alive(self, from, lives.0) {
             return self.sent(from, to);
         }
-        let reached =
-            alive(self, to, lives.1) && !self.refuses(to, from) && !self.net.is_cut(from, to) && !self.net.is_cut(to, from);
+        let reached = alive(self, to, lives.1)
+            && !self.refuses(to, from)
+            && !self.net.is_blocked(from, to, crate::net::Kind::Append)
+            && !self.net.is_cut(to, from);
         if !handed && reached && self.is_damaged(from) {
             self.lead_elsewhere(from, to);
         }

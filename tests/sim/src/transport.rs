@@ -1,9 +1,10 @@
 //! Messages between members: out of the real outboxes, over the channels of [`crate::net`], through the receiver's gate.
 
 use crate::Time;
+use crate::member::Batch;
 use crate::net::{InFlightMessage, Kind, kind_of};
 use crate::simulation::{Event, MS, SECOND, Simulation};
-use bytes::Bytes;
+use quorate::node::PeerLink;
 use raft::eraftpb::{Message, MessageType};
 use std::task::{Context, Poll, Waker};
 
@@ -90,7 +91,7 @@ impl Simulation {
     }
 
     pub fn arrive(&mut self, from: usize, to: usize, kind: Kind) {
-        let (now, cut) = (self.now, self.net.is_cut(from, to));
+        let (now, cut) = (self.now, self.net.is_blocked(from, to, kind));
         let boot = u64::from(self.members[from].life);
         let limit = 800 * MS + self.chance.below(2 * SECOND);
         let lane = self.net.lane(from, to, kind);
@@ -198,16 +199,32 @@ impl Simulation {
         self.meet(to, from);
     }
 
-    pub fn forward(&mut self, from: usize, to: usize, life: u32, proposals: Vec<Bytes>) {
-        if self.net.is_cut(from, to) || self.members[to].running.is_none() || self.refuses(to, from) {
+    /// Shows member `from` the current state of its connections.
+    pub fn publish_links(&mut self, from: usize) {
+        let Some(running) = &self.members[from].running else { return };
+        let mut links = running.outgoing.links.lock();
+        links.clear();
+        for (to, peer) in self.members.iter().enumerate().filter(|(_, peer)| peer.id != 0) {
+            let is_refused = peer.running.is_none() || (self.net.refuses_when_cut && self.net.is_cut(from, to));
+            let accepts_batch_ids = self.net.older_member != Some(to);
+            let lane = self.net.lane(from, to, Kind::Append);
+            let session = lane.outbox.is_open().then_some(lane.session);
+            links.push((peer.id, PeerLink { session, accepts_batch_ids, is_refused, ..PeerLink::default() }));
+        }
+    }
+
+    pub fn forward(&mut self, from: usize, to: usize, life: u32, (id, proposals): Batch) {
+        if self.net.is_blocked(from, to, Kind::Append) || self.members[to].running.is_none() || self.refuses(to, from) {
+            // A connection loses data only by breaking.
+            self.break_session(from, to, Kind::Append);
             return;
         }
         let mut refused = false;
         let mut again = proposals.clone();
         let (to_life, sender) = (self.members[to].life, self.members[from].id);
-        self.inside(to, to_life, |node| refused = node.handle().forwarded(sender, proposals).is_err());
+        self.inside(to, to_life, |node| refused = node.handle().forwarded(sender, id, proposals).is_err());
         // An answer that is lost leaves the sender with nothing to do.
-        if refused && !self.net.is_cut(to, from) {
+        if refused && id.is_none() && !self.net.is_cut(to, from) {
             let delay = self.delay(to, from) + 20 * MS;
             self.after(delay, Event::GiveBack { at: from, life, proposals: std::mem::take(&mut again) });
         }

@@ -69,3 +69,13 @@ fn every_member_serves_reads_and_writes_under_constant_high_latency() {
         }
     }
 }
+
+#[test]
+fn healthy_members_serve_every_write_through_each_single_fault() {
+    quorate::env::abort::unwind_here();
+    for fault in sim::failover::Fault::ALL {
+        for (seed, members) in [(1, 3), (2, 3), (3, 5)] {
+            assert_eq!(sim::failover::run(Settings { seed, members, seconds: 0, trace: false }, fault), [""; 0], "seed {seed}");
+        }
+    }
+}

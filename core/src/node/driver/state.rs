@@ -109,6 +109,21 @@ impl RaftDriver {
         peers.has_quorum(&have.collect())
     }
 
+    /// Returns true if the leader's last entry is neither synced here nor committed. Proposals then wait, to share the next entry.
+    pub fn is_replicating(&self) -> bool {
+        !self.writing.is_empty() && (self.committed() < self.raw.raft.raft_log.last_index() || self.alone())
+    }
+
+    /// Returns true if the voters that satisfy `counts` are a quorum.
+    pub fn is_quorum(&self, counts: impl Fn(u64) -> bool) -> bool {
+        let peers = self.raw.raft.prs();
+        peers.has_quorum(&peers.iter().map(|(id, _)| *id).filter(|id| counts(*id)).collect())
+    }
+
+    pub fn has_pre_vote(&self) -> bool {
+        self.raw.raft.pre_vote
+    }
+
     /// How many groups the log is still writing.
     pub fn writing(&self) -> usize {
         self.writing.len()

@@ -5,6 +5,7 @@
 //! which those of the next gather.
 
 use super::*;
+use crate::node::forwarding::sequence_of;
 use crate::node::proposal_claim::SendClaim;
 
 /// Proposal bytes put into one entry, but for a proposal that is larger by itself.
@@ -15,15 +16,23 @@ const MAX_CHANGES: usize = 64;
 const NEARLY_ALL: u64 = 100;
 /// The part of the leader's log that a learner must have before it may vote.
 const READY_PART: f64 = 0.9;
-/// Proposals that wait for a leader, or for the log to catch up, and their bytes; beyond either new ones are dropped and time out. The
-/// API layer refuses at fewer bytes, but counts only those whose clients still wait.
+/// Limits the proposals that wait for a leader or for the log. Further ones are rejected. The API layer has the
+/// same limit in bytes, but counts only the proposals whose clients still wait.
 const MAX_WAITING: usize = 65_536;
 const MAX_WAITING_BYTES: usize = 256 << 20;
 
-/// Encoded proposals that wait to be put into an entry or sent to the leader, each with the time it came, the oldest first.
+pub(super) struct Queued {
+    pub arrived: Duration,
+    pub bytes: Bytes,
+    claim: Option<SendClaim>,
+    /// It may be appended only in the current term.
+    is_for_term: bool,
+}
+
+/// Encoded proposals that wait to be put into an entry or sent to the leader.
 #[derive(Default)]
 pub(super) struct Proposals {
-    queue: VecDeque<(Duration, Bytes, Option<SendClaim>)>,
+    queue: VecDeque<Queued>,
     bytes: usize,
     has_claims: bool,
 }
@@ -33,30 +42,48 @@ impl Proposals {
         self.push_with_claim(now, proposal, None);
     }
 
-    pub(super) fn push_with_claim(&mut self, now: Duration, proposal: Bytes, claim: Option<SendClaim>) {
-        if self.queue.len() < MAX_WAITING && self.bytes + proposal.len() <= MAX_WAITING_BYTES {
-            self.bytes += proposal.len();
-            self.has_claims |= claim.is_some();
-            self.queue.push_back((now, proposal, claim));
+    /// Returns the proposal if the queue is full.
+    fn push_with_claim(&mut self, arrived: Duration, bytes: Bytes, claim: Option<SendClaim>) -> Option<Bytes> {
+        if self.queue.len() >= MAX_WAITING || self.bytes + bytes.len() > MAX_WAITING_BYTES {
+            return Some(bytes);
         }
+        self.bytes += bytes.len();
+        self.has_claims |= claim.is_some();
+        self.queue.push_back(Queued { arrived, bytes, claim, is_for_term: false });
+        None
+    }
+
+    /// Queues a proposal of an accepted batch even above the limits, because its origin bounds those.
+    pub(super) fn push_for_term(&mut self, arrived: Duration, bytes: Bytes) {
+        self.bytes += bytes.len();
+        self.queue.push_back(Queued { arrived, bytes, claim: None, is_for_term: true });
+    }
+
+    pub(super) fn end_term(&mut self) {
+        self.retain(|proposal| !proposal.is_for_term);
     }
 
     /// Drops the withdrawn proposals. The others cannot be withdrawn afterward, so they may be sent.
-    fn take_claims(&mut self) {
+    pub(super) fn take_claims(&mut self) {
         if std::mem::take(&mut self.has_claims) {
-            self.queue.retain_mut(|(.., claim)| claim.take().is_none_or(SendClaim::take));
-            self.bytes = self.iter().map(Bytes::len).sum();
+            self.retain(|proposal| proposal.claim.take().is_none_or(SendClaim::take));
         }
     }
 
     /// Drops those whose clients have been told by now that they timed out.
     pub(super) fn forget(&mut self, now: Duration, timeout: Duration) {
-        let late = self.queue.iter().take_while(|(came, ..)| now.saturating_sub(*came) >= timeout).count();
-        drop(self.take(late));
+        self.retain(|proposal| now.saturating_sub(proposal.arrived) < timeout);
     }
 
-    fn len(&self) -> usize {
-        self.queue.len()
+    fn retain(&mut self, is_kept: impl FnMut(&mut Queued) -> bool) {
+        self.queue.retain_mut(is_kept);
+        self.bytes = self.iter().map(Bytes::len).sum();
+    }
+
+    /// Returns how many of the first proposals fit into `max_bytes`, but at least 1.
+    pub(super) fn count_within(&self, max_bytes: usize) -> usize {
+        let fitting = self.iter().scan(max_bytes, |left, proposal| left.checked_sub(proposal.len()).map(|rest| *left = rest));
+        fitting.count().max(1)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -64,13 +91,13 @@ impl Proposals {
     }
 
     fn iter(&self) -> impl Iterator<Item = &Bytes> {
-        self.queue.iter().map(|(_, proposal, _)| proposal)
+        self.queue.iter().map(|proposal| &proposal.bytes)
     }
 
-    /// The oldest `count`, which leave.
-    fn take(&mut self, count: usize) -> impl Iterator<Item = Bytes> {
+    /// Removes the first `count` proposals.
+    pub(super) fn take(&mut self, count: usize) -> impl Iterator<Item = Queued> {
         self.bytes -= self.iter().take(count).map(Bytes::len).sum::<usize>();
-        self.queue.drain(..count).map(|(_, proposal, _)| proposal)
+        self.queue.drain(..count)
     }
 }
 
@@ -100,6 +127,14 @@ impl EntryPace {
 }
 
 impl RaftLoop {
+    /// Queues a proposal of this member's clients, or rejects it if the queue is full.
+    pub(super) fn enqueue(&mut self, arrived: Duration, proposal: Bytes, claim: Option<SendClaim>) {
+        let rejected = self.waiting.push_with_claim(arrived, proposal, claim);
+        if let Some(sequence) = rejected.and_then(|proposal| sequence_of(&proposal, self.inner.member_id)) {
+            self.inner.ports.answer([(sequence, Reply::NotProposed(ProposeError::TooManyRequests))]);
+        }
+    }
+
     pub(super) fn propose(&mut self) {
         while let Some(change) = self.changes.pop_front() {
             if !self.propose_change(&change) {
@@ -114,20 +149,15 @@ impl RaftLoop {
                 own.into_iter().for_each(|p| self.waiting.push(self.driver.time(), p));
             }
         }
-        if self.driver.leader() == 0 {
-            return;
+        self.drop_batches_of_other_terms();
+        if !self.driver.is_leader() {
+            return self.forward();
         }
         self.waiting.take_claims();
         while !self.own.is_empty() || !self.waiting.is_empty() {
-            if !self.driver.is_leader() {
-                let leader = self.driver.leader();
-                let all = self.waiting.len();
-                self.peers.forward(leader, self.waiting.take(all).collect());
-                return;
-            }
             let bytes: usize = self.waiting.iter().map(Bytes::len).take(MAX_INPUTS).sum();
             let now = self.driver.time();
-            let waits_for_more = self.driver.writing() >= MAX_WRITING || self.pace_of_entries.gathers(now).is_some();
+            let waits_for_more = self.driver.is_replicating() || self.pace_of_entries.gathers(now).is_some();
             if self.driver.transferring() || self.driver.is_behind() || (waits_for_more && bytes < MAX_ENTRY) {
                 return;
             }
@@ -139,7 +169,9 @@ impl RaftLoop {
             self.pace_of_entries.made(now, count, !self.driver.alone());
             let own = count.min(self.own.len());
             self.own.drain(..own);
-            drop(self.waiting.take(count - own));
+            for proposal in self.waiting.take(count - own).filter(|_| !self.driver.alone()) {
+                self.in_flight.add(proposal.arrived, proposal.bytes, self.driver.term(), None);
+            }
             for from in &self.forwarders {
                 self.driver.is_awaited(*from);
             }
@@ -313,14 +345,14 @@ mod tests {
         for _ in 0..300 {
             waiting.push(Duration::ZERO, proposal.clone());
         }
-        assert_eq!(waiting.len(), 256);
+        assert_eq!(waiting.queue.len(), 256);
         assert_eq!(waiting.take(6).count(), 6);
         for _ in 0..10 {
             waiting.push(Duration::from_secs(1), proposal.clone());
         }
-        assert_eq!(waiting.len(), 256);
+        assert_eq!(waiting.queue.len(), 256);
         waiting.forget(Duration::from_secs(7), Duration::from_secs(7));
-        assert_eq!((waiting.len(), waiting.bytes), (6, 6 << 20));
+        assert_eq!((waiting.queue.len(), waiting.bytes), (6, 6 << 20));
     }
 
     #[test]

@@ -86,12 +86,18 @@ impl RaftLoop {
         self.start_round();
     }
 
-    /// A quorum confirmed this member as the leader after `asked`. It votes for nobody else within an election timeout of that, unless
-    /// leadership is handed over. Voters count that time in ticks, whose first may come at once, and another at once after one that was
-    /// late; and a timeout that is no whole number of ticks is cut. So three are left out.
+    /// Returns for how long after a heartbeat a follower votes for no other member, except in a transfer.
+    ///
+    /// Raft counts the election timeout in ticks. The first tick may come at once, a late one is followed
+    /// by another at once, and a fraction of a tick is dropped. Three ticks are therefore subtracted.
+    pub(super) fn confirmation_period(&self) -> Duration {
+        self.inner.limits.election.saturating_sub(self.tick * 3)
+    }
+
+    /// Records that a quorum confirmed this member as the leader after `asked`.
     pub(super) fn led(&mut self, asked: Duration) {
         if self.driver.is_leader() && !self.driver.transferring() {
-            let until = asked + self.inner.limits.election.saturating_sub(self.tick * 3);
+            let until = asked + self.confirmation_period();
             self.inner.gauges.sure_until.store(u64::try_from(until.as_nanos()).unwrap_or(0), Ordering::Release);
         }
     }

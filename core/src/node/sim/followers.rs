@@ -15,8 +15,6 @@ impl PeerSink for Sent {
     fn send(&self, messages: Vec<Message>) {
         self.0.lock().extend(messages);
     }
-
-    fn forward(&self, _: MemberId, _: Vec<bytes::Bytes>) {}
 }
 
 /// The leader, 7, and what it sent.
@@ -298,8 +296,6 @@ fn the_loop_hears_of_a_sync_before_anybody_else() {
             let waiting = self.node.get().map_or(0, |node| node.0.inbox.len());
             self.sent.lock().extend(messages.into_iter().map(|m| (m, waiting)));
         }
-
-        fn forward(&self, _: MemberId, _: Vec<bytes::Bytes>) {}
     }
 
     let disk = MemDisk::new(1);
@@ -345,7 +341,7 @@ fn what_is_no_proposal_is_not_forwarded_into_an_entry() {
         quorate_proto::entry::Proposal { origin: 8, command: Some(Command { op: Some(Op::Put(put)) }), ..Default::default() };
     let unknown = quorate_proto::entry::Proposal { origin: 8, command: Some(Command::default()), ..Default::default() };
     let proposals = [b"\xff\xff".to_vec(), unknown.encode_to_vec(), Vec::new(), sound.encode_to_vec()];
-    world.node.handle().forwarded(2, proposals.map(Into::into).to_vec()).expect("the leader takes them");
+    world.node.handle().forwarded(2, None, proposals.map(Into::into).to_vec()).expect("the leader takes them");
     world.step(true);
     assert_eq!(world.node.handle().store().revision(), before + 1);
 }

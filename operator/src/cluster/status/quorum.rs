@@ -30,10 +30,19 @@ pub(super) fn record(status: &mut ClusterStatus, observed: &ClusterView) {
 
 /// Voters that are known not to be healthy.
 pub(super) fn unhealthy(seen: &StatusInput<'_>) -> Vec<String> {
-    let ill = seen.observed.members.iter().flatten().filter(|member| !member.learner && !member.healthy);
-    let name = |slot: u32| match seen.observed.pod(slot).is_some_and(|pod| pod.node_off.is_some()) {
-        true => format!("{} (its node is not reporting)", seen.cluster.pod(slot)),
-        false => seen.cluster.pod(slot),
+    let has_outage = |slot| seen.survey.outage(slot).is_some();
+    let ill = seen
+        .observed
+        .members
+        .iter()
+        .flatten()
+        .filter(|member| !member.learner && (!member.healthy || member.slot.is_some_and(has_outage)));
+    let name = |slot: u32| {
+        let node_off = seen.observed.pod(slot).and_then(|pod| pod.node_off).map(|_| "its node is not reporting");
+        match node_off.or(seen.survey.outage(slot)) {
+            Some(cause) => format!("{} ({cause})", seen.cluster.pod(slot)),
+            None => seen.cluster.pod(slot),
+        }
     };
     ill.map(|member| member.slot.map_or_else(|| "a member without a pod".into(), name)).collect()
 }

@@ -171,7 +171,14 @@ fn of_member(view: &ClusterView, member: &MemberView) -> Vec<Finding> {
             format!("Run `quoratectl member promote {:x}` to make it a voting member.", member.id),
         ));
     }
-    let Some(usage) = answer.usage else { return found };
+    let Some(usage) = &answer.usage else { return found };
+    if !usage.outage.is_empty() {
+        found.push(finding(
+            Severity::Warning,
+            format!("The member {title} cannot serve clients: {}.", usage.outage),
+            "Check its log, disk and peer connections. Clients that list the other members use those.",
+        ));
+    }
     if usage.disk_full {
         found.push(finding(
             Severity::Critical,

@@ -84,7 +84,7 @@ pub struct MemberAnswer {
 }
 
 /// How full a member is, in bytes.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Usage {
     pub disk_free: u64,
     /// 0 when that is not known.
@@ -92,6 +92,8 @@ pub struct Usage {
     pub quota_usage: u64,
     /// Its writes wait for space.
     pub disk_full: bool,
+    /// Why it cannot serve clients; empty if it can.
+    pub outage: String,
 }
 
 impl MemberView {
@@ -100,8 +102,8 @@ impl MemberView {
         if self.name.is_empty() { format!("{:x}", self.id) } else { self.name.clone() }
     }
 
-    fn usage(&self) -> Option<Usage> {
-        self.answer.as_ref().ok().and_then(|answer| answer.usage)
+    fn usage(&self) -> Option<&Usage> {
+        self.answer.as_ref().ok().and_then(|answer| answer.usage.as_ref())
     }
 }
 

@@ -8,7 +8,7 @@ fn at(text: &str) -> Timestamp {
 }
 
 fn member(id: u64) -> MemberView {
-    let usage = Usage { disk_free: 80 << 30, disk_size: 100 << 30, quota_usage: 1 << 20, disk_full: false };
+    let usage = Usage { disk_free: 80 << 30, disk_size: 100 << 30, quota_usage: 1 << 20, ..Usage::default() };
     MemberView {
         id,
         name: format!("m{id}"),
@@ -57,7 +57,7 @@ fn silent(view: &mut ClusterView, ids: &[u64]) {
 fn what_is_found() {
     use Severity::{Critical, Notice, Warning};
     assert_eq!(after(|_| {}), []);
-    let cases: [(&str, Severity, &str, Vec<Finding>); 18] = [
+    let cases: [(&str, Severity, &str, Vec<Finding>); 19] = [
         (
             "a lost quorum",
             Critical,
@@ -82,6 +82,7 @@ fn what_is_found() {
         ("no space", Critical, "rejects writes", after(|v| v.alarms = vec![(Alarm::NoSpace, 1)])),
         ("one differs", Warning, "The data of m2 differs", after(|v| v.alarms = vec![(Alarm::Corrupt, 2)])),
         ("nobody agrees", Critical, "rejects client requests", after(|v| v.alarms = vec![(Alarm::Corrupt, 0)])),
+        ("an outage", Warning, "m2 cannot serve clients: why", after(|v| usage(&mut v.members[1]).outage = "why".into())),
         ("a full disk", Critical, "The disk of m2 is full", after(|v| usage(&mut v.members[1]).disk_full = true)),
         ("a disk that fills", Warning, "has only 5.4 GB of 107 GB left", after(|v| usage(&mut v.members[1]).disk_free = 5 << 30)),
         ("a failed reclaim", Warning, "cannot free the disk space", after(|v| v.space.reclaim_error = Some("no room".into()))),

@@ -28,7 +28,7 @@ async fn who_cannot_be_reached_was_not_asked() {
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").and_then(|l| l.local_addr()).expect("a port");
     let url = format!("http://{nobody}");
     *link.calls.lock() = Some(connect_later(&link.inner.dial, &url, Duration::from_secs(1)));
-    *link.connected.lock() = Some(Instant::now());
+    *link.connected.lock() = Some((Instant::now(), String::new()));
     let asked = peers.ask_change(8, Default::default(), true, Duration::from_secs(5)).await;
     assert_eq!(asked.expect_err("nobody is there"), super::super::NoAnswer::NotAsked);
 }
@@ -81,10 +81,11 @@ fn an_envelope_is_encoded_in_place() {
     let messages = [3, 70_000].map(|index| Message { index, ..Default::default() });
     let proposals = [Bytes::from_static(b"one"), Bytes::from(vec![1; 300])];
     let mut out = BytesMut::new();
-    encode(&messages, &proposals, &mut out);
+    let id = Some(BatchId { term: 1, life: 2, number: 4, floor: 3 });
+    encode(&messages, &(id, proposals.to_vec()), &mut out);
     let envelope = Envelope::decode(out.freeze()).expect("an envelope");
     let decoded: Vec<_> = envelope.messages.into_iter().map(|m| Message::decode(m).expect("a message").index).collect();
-    assert_eq!((decoded, envelope.proposals), (vec![3, 70_000], proposals.to_vec()));
+    assert_eq!((decoded, envelope.proposals, envelope.batch), (vec![3, 70_000], proposals.to_vec(), id));
 }
 
 /// People hear of each reason once until the connection holds again: a peer that was down at first may refuse us for good later.

@@ -200,6 +200,9 @@ impl Upstream {
         let mut charge = Charge::current();
         charge.set(message.len());
         let is_streamed = STREAMED.contains(&parts.uri.path());
+        if self.count() > 1 {
+            parts.headers.insert(quorate_proto::FAILOVER_HEADER, http::HeaderValue::from_static("true"));
+        }
         let window = self.stream_window() as usize;
         let max_response_bytes = self.memory_limit();
         // An endless call waits for other clients, so it must hold no permit and stay cancellable.
@@ -234,15 +237,22 @@ impl Upstream {
                 Ok(channel) => channel.call(attempt).await,
                 Err(e) => Err(e),
             };
+            let unavailable = answer
+                .as_ref()
+                .ok()
+                .and_then(|response| Status::from_header_map(response.headers()))
+                .filter(|status| status.code() == tonic::Code::Unavailable);
+            let is_rejected = unavailable.as_ref().is_some_and(|status| status.message() == quorate_proto::NOT_SERVING_MESSAGE);
             let elsewhere = match &answer {
-                Ok(response) => reads && response.headers().get("grpc-status").is_some_and(|code| code == "14"),
+                Ok(_) => is_rejected || (reads && unavailable.is_some()),
                 Err(e) => reads || unsent(e),
             };
             if elsewhere {
                 member.pass_over();
             }
             // Clients repeat reads by themselves, and no writes: those wait for a member, as long as none can have had one.
-            let waits = elsewhere && !reads && began.elapsed() < WAIT;
+            // A rejected read waits too, because all members can reject calls during an election.
+            let waits = elsewhere && (!reads || is_rejected) && began.elapsed() < WAIT;
             if waits && attempts == 0 {
                 attempts = 1;
                 tokio::time::sleep(PAUSE).await;

@@ -1,5 +1,6 @@
 //! Real members whose peer links flap, are slow, or carry no entries.
 
+mod outages;
 mod relay;
 
 use quorate_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient, lease_client::LeaseClient};
@@ -41,7 +42,8 @@ fn http(url: &str, request: &str, body: &str) -> String {
 #[test]
 fn timed_out_write_is_retryable_only_if_it_is_never_applied() {
     let (mut group, relays) = relayed(3, Duration::ZERO);
-    bootstrap(&mut group, &relays, &["--election-timeout=1000"]);
+    // The writes must wait in the isolated member, which would otherwise reject them.
+    bootstrap(&mut group, &relays, &["--election-timeout=1000", "--reject-when-unavailable=false"]);
     let at = (group.leader() + 1) % 3;
     let (url, relay) = (&group.places[at].client, &relays[at]);
     let (follower, healthy) = (Client::new(url), Client::new(&group.places[(at + 1) % 3].client));

@@ -1,0 +1,104 @@
+//! The health reports that members attach to heartbeats and their responses. This module performs no I/O.
+//!
+//! A report uses `index` and `reject_hint`, which Raft ignores in those messages. Older members send
+//! zeros, which cause no action.
+
+use crate::types::MemberId;
+use raft::eraftpb::{Message, MessageType};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Report {
+    pub applied: u64,
+    /// The sender serves clients, has disk space and has read no corrupt block.
+    pub is_healthy: bool,
+    /// The sender is neither receiving nor writing entries.
+    pub is_idle: bool,
+    pub has_corrupt_block: bool,
+    /// The sender gets no messages from the recipient.
+    pub is_recipient_silent: bool,
+    /// The sender has stopped leading in this term.
+    pub has_resigned: bool,
+    /// The recipient shares the resigned leader's faulty links, and must leave the election to the others.
+    pub must_abstain: bool,
+}
+
+pub(super) fn carries_report(message: &Message) -> bool {
+    matches!(message.get_msg_type(), MessageType::MsgHeartbeat | MessageType::MsgHeartbeatResponse)
+}
+
+impl Report {
+    pub fn attach(self, message: &mut Message) {
+        let flags =
+            [self.is_healthy, self.is_idle, self.has_corrupt_block, self.is_recipient_silent, self.has_resigned, self.must_abstain];
+        message.index = self.applied;
+        message.reject_hint = flags.into_iter().enumerate().map(|(bit, flag)| u64::from(flag) << bit).sum();
+    }
+
+    fn of(message: &Message) -> Self {
+        let [is_healthy, is_idle, has_corrupt_block, is_recipient_silent, has_resigned, must_abstain] =
+            std::array::from_fn(|bit| (message.reject_hint >> bit) & 1 == 1);
+        Self { applied: message.index, is_healthy, is_idle, has_corrupt_block, is_recipient_silent, has_resigned, must_abstain }
+    }
+}
+
+#[derive(Default)]
+struct Peer {
+    silence: Duration,
+    report: Report,
+    report_age: Duration,
+    /// Its last message belonged to an election.
+    is_electing: bool,
+}
+
+/// Recent messages by peer. Ages are sums of ticks, so a pause of this process ages nothing.
+#[derive(Default)]
+pub(super) struct PeerReports(BTreeMap<MemberId, Peer>);
+
+impl PeerReports {
+    pub fn record(&mut self, message: &Message) {
+        use MessageType::{MsgRequestPreVote, MsgRequestPreVoteResponse, MsgRequestVote, MsgRequestVoteResponse};
+        // A follower keeps sending these while it hears nothing from the leader.
+        if message.get_msg_type() == MessageType::MsgReadIndex {
+            return;
+        }
+        let peer = self.0.entry(message.from).or_default();
+        peer.silence = Duration::ZERO;
+        peer.is_electing = matches!(
+            message.get_msg_type(),
+            MsgRequestPreVote | MsgRequestPreVoteResponse | MsgRequestVote | MsgRequestVoteResponse
+        );
+        if carries_report(message) {
+            (peer.report, peer.report_age) = (Report::of(message), Duration::ZERO);
+        }
+    }
+
+    /// Forgets the reports and the peers that are older than `max_age`.
+    pub fn tick(&mut self, tick: Duration, max_age: Duration) {
+        self.0.retain(|_, peer| {
+            (peer.silence, peer.report_age) = (peer.silence + tick, peer.report_age + tick);
+            if peer.report_age > max_age {
+                peer.report = Report::default();
+            }
+            peer.silence <= max_age
+        });
+    }
+
+    pub fn is_silent(&self, id: MemberId, limit: Duration) -> bool {
+        self.0.get(&id).is_none_or(|peer| peer.silence > limit)
+    }
+
+    pub fn is_electing(&self, id: MemberId) -> bool {
+        self.0.get(&id).is_some_and(|peer| peer.is_electing)
+    }
+
+    /// Returns the last report of `id`, or an empty one if that is older than `max_age`.
+    pub fn get(&self, id: MemberId, max_age: Duration) -> Report {
+        self.0.get(&id).filter(|peer| peer.report_age <= max_age).map_or_else(Report::default, |peer| peer.report)
+    }
+
+    pub fn recent(&self, max_age: Duration) -> impl Iterator<Item = (MemberId, Report)> {
+        self.0.keys().map(move |id| (*id, self.get(*id, max_age)))
+    }
+}

@@ -1,0 +1,86 @@
+//! Sends proposals to the leader and accepts them there, by the rules of [`crate::node::forwarding`].
+
+use super::RaftLoop;
+use crate::env::mutation::{self, Mutation};
+use crate::env::paths::{self, Path};
+use crate::node::driver::DriverEffects;
+use crate::types::MemberId;
+use bytes::Bytes;
+use quorate_proto::peer::BatchId;
+
+/// Further proposals wait at their origin. This bounds a follower's share of the leader's queue.
+const MAX_FORWARDED_BYTES: usize = 32 << 20;
+/// A larger proposal is a batch by itself.
+const MAX_BATCH_BYTES: usize = 1 << 20;
+
+impl RaftLoop {
+    /// Sends the waiting proposals to the leader, as far as the connection takes them.
+    pub(super) fn forward(&mut self) {
+        if self.waiting.is_empty() && self.in_flight.bytes() == 0 {
+            return;
+        }
+        let (leader, term) = (self.driver.leader(), self.driver.term());
+        let link = self.peers.link(leader);
+        let Some(session) = link.session else { return };
+        if link.accepts_batch_ids {
+            for (id, proposals) in self.in_flight.reconnect(session, term, |sequence| self.inner.ports.is_awaited(sequence)) {
+                paths::hit(Path::BatchResent);
+                self.peers.forward(leader, Some(id), proposals);
+            }
+        }
+        self.waiting.take_claims();
+        let mut sent_bytes = self.in_flight.bytes().max(link.queued_bytes);
+        while !self.waiting.is_empty() && sent_bytes < MAX_FORWARDED_BYTES {
+            // An older leader may append a proposal in any term, so it is never sent again.
+            let id = link.accepts_batch_ids.then(|| self.in_flight.new_batch(term));
+            let mut proposals = Vec::new();
+            for proposal in self.waiting.take(self.waiting.count_within(MAX_BATCH_BYTES)) {
+                if let Some(id) = id {
+                    self.in_flight.add(proposal.arrived, proposal.bytes.clone(), term, Some(id.number));
+                }
+                sent_bytes += proposal.bytes.len();
+                proposals.push(proposal.bytes);
+            }
+            self.peers.forward(leader, id, proposals);
+        }
+    }
+
+    /// Queues the proposals of the follower `from`. An older follower sends no `id`.
+    pub(super) fn accept_forwarded(&mut self, from: MemberId, id: Option<BatchId>, proposals: Vec<Bytes>) {
+        self.drop_batches_of_other_terms();
+        if id.is_some_and(|id| !self.accepted.accept(from, id)) {
+            return;
+        }
+        if !self.forwarders.contains(&from) {
+            self.forwarders.push(from);
+        }
+        for proposal in proposals {
+            match id {
+                Some(_) => self.waiting.push_for_term(self.driver.time(), proposal),
+                None => self.waiting.push(self.driver.time(), proposal),
+            }
+        }
+    }
+
+    pub(super) fn drop_batches_of_other_terms(&mut self) {
+        if self.accepted.set_term(self.driver.is_leader().then(|| self.driver.term()))
+            && !mutation::is(Mutation::DeposedLeaderForwards)
+        {
+            self.waiting.end_term();
+        }
+    }
+
+    /// Queues the proposals again that the committed entries in `effects` prove to be lost.
+    pub(super) fn requeue_lost(&mut self, effects: &DriverEffects) {
+        if effects.snapshot.is_some() && !mutation::is(Mutation::ResentAfterSnapshot) {
+            self.in_flight.clear();
+        }
+        for (sequence, proposal) in self.in_flight.commit(&effects.committed) {
+            if self.inner.ports.is_awaited(sequence) {
+                paths::hit(Path::ProposalResubmitted);
+                self.enqueue(proposal.arrived, proposal.bytes, None);
+                self.has_requeued = true;
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Sends clients to another member while this one cannot serve.
+//!
+//! A call is rejected before it is proposed, with the one status after which clientv3 retries a write.
+//! Other clients may treat that status as a failure, so they get it only once the outage has
+//! outlasted the request timeout.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::middleware::{Next, from_fn};
+use http::HeaderMap;
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::status::ApiError;
+use super::{ApiContext, Method};
+use crate::node::{Outage, OutageCause, OutageStage};
+
+/// For how many election timeouts a stream that requires a leader survives without one, as in etcd.
+pub(super) const LEADERLESS_TIMEOUTS: u32 = 3;
+/// clientv3 gives up after this many attempts. Each rejection is delayed by that share of the request
+/// timeout, so that a client without another member keeps trying for at least as long.
+const CLIENTV3_ATTEMPTS: u32 = 100;
+/// Administrators need the other services to diagnose and repair a member.
+const REJECTED_SERVICES: [&str; 6] =
+    ["etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease", "etcdserverpb.Auth", "v3lockpb.Lock", "v3electionpb.Election"];
+
+/// Returns true if the client that sent `headers` retries a rejected call by itself.
+pub(super) fn retries_rejections(headers: &HeaderMap) -> bool {
+    let is_go =
+        headers.get(http::header::USER_AGENT).and_then(|agent| agent.to_str().ok()).is_some_and(|agent| agent.contains("grpc-go/"));
+    (is_go && headers.contains_key("client-api-version")) || headers.contains_key(quorate_proto::FAILOVER_HEADER)
+}
+
+/// Wraps the gRPC routes of a member that has no state yet.
+pub fn reject_retrying_clients(routes: Router) -> Router {
+    routes.layer(from_fn(|request: Request, next: Next| async {
+        let service = request.uri().path().split('/').nth(1).unwrap_or_default();
+        match REJECTED_SERVICES.contains(&service) && retries_rejections(request.headers()) {
+            true => Status::from(ApiError::NotServing).into_http(),
+            false => next.run(request).await,
+        }
+    }))
+}
+
+/// The properties of a call that decide whether an outage rejects it.
+#[derive(Clone, Copy)]
+pub(super) struct CallClass {
+    is_affected: bool,
+    is_serializable: bool,
+    is_retried: bool,
+    is_stream: bool,
+    is_keep_alive: bool,
+    has_token: bool,
+    needs_leader: bool,
+}
+
+impl CallClass {
+    pub fn of(method: Method, headers: &HeaderMap, is_serializable: bool) -> Self {
+        Self {
+            is_affected: REJECTED_SERVICES.contains(&method.labels().0),
+            is_serializable,
+            // Clients reopen only watches and keep-alives.
+            is_retried: retries_rejections(headers) && !matches!(method, Method::RangeStream | Method::Observe),
+            has_token: headers.contains_key("token") || headers.contains_key("authorization"),
+            is_keep_alive: method == Method::LeaseKeepAlive,
+            is_stream: matches!(method, Method::Watch | Method::LeaseKeepAlive),
+            needs_leader: headers.get("hasleader").is_some_and(|value| value == "true"),
+        }
+    }
+
+    fn is_rejected_by(self, outage: Outage) -> bool {
+        match outage.cause {
+            _ if !self.is_affected => false,
+            // Other clients get etcd's error for corrupt data.
+            OutageCause::Corrupt => self.is_retried,
+            // The leader renews leases, so a renewal needs only a connection to it.
+            cause if self.is_keep_alive && cause != OutageCause::PeersLost => false,
+            _ => !self.is_serializable && (self.is_retried || outage.stage == OutageStage::Prolonged),
+        }
+    }
+}
+
+impl ApiContext {
+    /// Returns false in the common case that [`Self::check_outage`] has nothing to do.
+    pub(super) fn may_reject(&self) -> bool {
+        self.context.node.outage().is_some() || !self.context.led.load(Ordering::Relaxed)
+    }
+
+    /// Rejects a new call, unless the outage ends within a short time.
+    pub(super) async fn check_outage(&self, class: CallClass) -> Result<(), ApiError> {
+        let node = &self.context.node;
+        // A member that is behind cannot check a token that was issued meanwhile.
+        let class = CallClass { is_keep_alive: class.is_keep_alive && !class.has_token, ..class };
+        if !self.rejects(class) {
+            // A starting member would fail this call, although it may catch up in time.
+            let deadline = Instant::now() + node.request_timeout();
+            let is_catching_up = || !self.context.led.load(Ordering::Relaxed) && node.has_leader();
+            while class.is_affected
+                && !class.is_serializable
+                && !class.is_keep_alive
+                && is_catching_up()
+                && Instant::now() < deadline
+            {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            return Ok(());
+        }
+        // The detector takes up to a third of an election timeout to notice the end of an outage.
+        let delay = if class.is_retried { node.request_timeout() / CLIENTV3_ATTEMPTS } else { self.limits.election_timeout / 2 };
+        let ended = node.wait_for_outage(|outage| outage.is_none() && self.context.led.load(Ordering::Relaxed));
+        if tokio::time::timeout(delay, ended).await.is_ok() { Ok(()) } else { Err(ApiError::NotServing) }
+    }
+
+    fn rejects(&self, class: CallClass) -> bool {
+        let node = &self.context.node;
+        // A call that requires a leader gets `no leader` instead. A stream first has some time to move.
+        let grace = if class.is_stream { self.limits.election_timeout * LEADERLESS_TIMEOUTS } else { Duration::ZERO };
+        if class.needs_leader && node.leaderless().is_some_and(|(duration, _)| duration >= grace) {
+            return false;
+        }
+        let cause = if node.has_leader() { OutageCause::Behind } else { OutageCause::PeersLost };
+        let starting = Outage { cause, stage: OutageStage::Suspected };
+        let outage =
+            if self.context.led.load(Ordering::Relaxed) { node.outage() } else { (!node.hides_outages()).then_some(starting) };
+        outage.is_some_and(|outage| class.is_rejected_by(outage))
+    }
+
+    /// Completes when a watch or keep-alive stream must move to another member.
+    pub(super) async fn evicted(&self, class: CallClass) {
+        if !class.is_stream {
+            return std::future::pending().await;
+        }
+        self.context
+            .node
+            .wait_for_outage(|outage| outage.is_some_and(|outage| outage.is_confirmed() && class.is_rejected_by(outage)))
+            .await;
+    }
+
+    /// Works like [`Self::barrier`] for a call that writes nothing. A confirmed outage ends the wait of a client that retries.
+    pub(super) async fn barrier_for(&self, caller: &super::authz::Caller) -> Result<(), ApiError> {
+        tokio::select! {
+            biased;
+            result = self.barrier() => result,
+            _ = self.context.node.wait_for_outage(|outage| outage.is_some_and(Outage::is_confirmed)), if caller.retries_read => {
+                Err(ApiError::NotServing)
+            }
+        }
+    }
+}

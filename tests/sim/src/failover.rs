@@ -1,0 +1,151 @@
+//! Runs one fault under steady writes, and checks what the random faults cannot bound.
+//!
+//! Every write through a healthy member succeeds, and none is applied twice. Leadership changes a
+//! bounded number of times. A deposed leader serves no lease request once its successor is elected.
+
+use crate::check::{self, Seen};
+use crate::clients::Client;
+use crate::net::Kind;
+use crate::ops::Response;
+use crate::simulation::{MS, SECOND, Simulation};
+use crate::{Settings, Time};
+use quorate::node::sim::SteppedNode;
+
+const STEP: Time = 50 * MS;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    LeaderKilled,
+    /// A firewall refuses all connections of the running leader.
+    LeaderFirewalled,
+    LeaderWithoutAppends,
+    /// The leader reaches only a minority with its entries.
+    ZoneWithoutAppends,
+    LeaderSlowDisk,
+    FollowerWithoutAppends,
+    /// A follower's writes commit without its knowledge. It then gets a snapshot from another leader.
+    FollowerNeedsSnapshot,
+    Transfers,
+    Reconnections,
+    AllDisksSlow,
+    NoLinkCarriesAppends,
+}
+
+impl Fault {
+    pub const ALL: [Self; 11] = [
+        Self::LeaderKilled,
+        Self::LeaderFirewalled,
+        Self::LeaderWithoutAppends,
+        Self::ZoneWithoutAppends,
+        Self::LeaderSlowDisk,
+        Self::FollowerWithoutAppends,
+        Self::FollowerNeedsSnapshot,
+        Self::Transfers,
+        Self::Reconnections,
+        Self::AllDisksSlow,
+        Self::NoLinkCarriesAppends,
+    ];
+}
+
+/// Returns the violations.
+pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
+    let mut sim = Simulation::new(Settings { seconds: 0, ..settings });
+    let size = settings.members;
+    (0..size).for_each(|at| sim.start(at));
+    sim.run_until(8 * SECOND);
+    let Some(leader) = sim.leader() else { return vec!["no leader after 8 s".into()] };
+    let (follower, elections) = ((leader + 1) % size, sim.leaders.len());
+    let (victims, leader_changes) = match fault {
+        Fault::FollowerWithoutAppends => (vec![follower], 0..=0),
+        Fault::FollowerNeedsSnapshot => (vec![follower], 1..=1),
+        Fault::ZoneWithoutAppends => (vec![leader, follower], 1..=1),
+        Fault::Transfers => (vec![], 1..=10),
+        Fault::Reconnections | Fault::AllDisksSlow => (vec![], 0..=0),
+        // Each member resigns after 2, 4, 8, 16 and 32 s.
+        Fault::NoLinkCarriesAppends => ((0..size).collect(), 0..=4 * size + 1),
+        _ => (vec![leader], 1..=2),
+    };
+    let mut healthy_writes = Vec::new();
+    for step in 0..140 {
+        for at in 0..size {
+            sim.clients.push(Client::at(at));
+            let operation = sim.probe(sim.clients.len() - 1, at, true);
+            healthy_writes.extend((!victims.contains(&at)).then_some(operation));
+        }
+        let offset = sim.chance.below(2 * MS);
+        sim.run_until(sim.now + offset);
+        inject(&mut sim, fault, step, leader, follower);
+        sim.run_until(sim.now + STEP);
+        check_lease_service(&mut sim);
+    }
+    for at in 0..size {
+        let is_cut_off = matches!(fault, Fault::LeaderWithoutAppends | Fault::FollowerWithoutAppends);
+        let is_confirmed = node(&sim, at).and_then(|node| node.handle().outage()).is_some_and(|outage| outage.is_confirmed());
+        if if victims.contains(&at) { is_cut_off && !is_confirmed } else { is_confirmed } {
+            sim.violation(format!("member {at} is wrong about its outage (confirmed: {is_confirmed})"));
+        }
+    }
+    sim.run_until(sim.now + if fault == Fault::NoLinkCarriesAppends { 100 * SECOND } else { 5 * SECOND });
+    let failed = healthy_writes.iter().filter(|operation| !matches!(sim.operations[**operation].told, Response::Answer(_))).count();
+    let changes = sim.leaders.len() - elections;
+    if failed > 0 || !leader_changes.contains(&changes) {
+        sim.violation(format!("{failed} writes through healthy members failed, and the leader changed {changes} times"));
+    }
+    let found = check::clients(&Seen { history: &sim.history, operations: &sim.operations, leases: &sim.leases.all });
+    sim.violations.iter().chain(&found).map(|violation| format!("{fault:?}: {violation}")).collect()
+}
+
+fn node(sim: &Simulation, at: usize) -> Option<&SteppedNode> {
+    sim.members[at].running.as_ref().map(|running| &running.node)
+}
+
+fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower: usize) {
+    let size = sim.members.len();
+    match (fault, step) {
+        (Fault::LeaderKilled, 5) => sim.kill(leader, false),
+        (Fault::LeaderFirewalled, 5) => {
+            sim.net.refuses_when_cut = true;
+            sim.set_inbound_cut(leader, true);
+            (0..size).for_each(|to| sim.net.set_cut(leader, to, true));
+        }
+        (Fault::LeaderWithoutAppends, 5) => sim.net.without_appends.push(vec![leader]),
+        (Fault::ZoneWithoutAppends, 5) => sim.net.without_appends.push([leader, follower][..size / 2].to_vec()),
+        (Fault::FollowerWithoutAppends, 5) => sim.net.without_appends.push(vec![follower]),
+        (Fault::NoLinkCarriesAppends, 5) => sim.net.without_appends.extend((0..size).map(|at| vec![at])),
+        (Fault::LeaderSlowDisk, 5) => sim.members[leader].slow_disk = 600,
+        (Fault::AllDisksSlow, 5) => sim.members.iter_mut().for_each(|member| member.slow_disk = 300),
+        (Fault::FollowerNeedsSnapshot, 5) => sim.set_inbound_cut(follower, true),
+        (Fault::FollowerNeedsSnapshot, 60) => transfer(sim, 2),
+        (Fault::FollowerNeedsSnapshot, 70) => sim.net.heal(),
+        (Fault::Transfers, _) if step.is_multiple_of(14) => transfer(sim, 1),
+        (Fault::Reconnections, _) if step.is_multiple_of(10) => {
+            // The follower reconnects before it learns of the commit.
+            sim.net.set_slow(leader, follower, 200 * MS);
+            sim.break_session(follower, leader, Kind::Append);
+        }
+        _ => {}
+    }
+}
+
+/// Transfers leadership to the member `offset` places after the leader.
+fn transfer(sim: &mut Simulation, offset: usize) {
+    let Some(leader) = sim.leader() else { return };
+    let to = sim.members[(leader + offset) % sim.members.len()].id;
+    sim.inside(leader, sim.members[leader].life, |node| drop(node.transfer(to)));
+}
+
+/// Also starts a ReadIndex round on each leader, as lease renewals do.
+fn check_lease_service(sim: &mut Simulation) {
+    for at in 0..sim.members.len() {
+        let mut serves_leases = false;
+        sim.inside(at, sim.members[at].life, |node| {
+            serves_leases = matches!(node.handle().try_renew(&[]), Ok(Some(_)));
+            if node.handle().status().is_leader {
+                drop(node.read());
+            }
+        });
+        if serves_leases && sim.leader() != Some(at) {
+            sim.violation(format!("member {at} serves lease requests after its successor was elected"));
+        }
+    }
+}
