@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # build.sh             builds once what the lab is made of and prints the folder that holds it:
 #                      kube (all Kubernetes programs), dns (CoreDNS), helm, and images/*.tar for the nodes
-# build.sh --objects|--endurance|--kstatus   builds that program of programs/ and prints its path
+# build.sh --objects|--endurance|--availability|--kstatus   builds that program of programs/ and prints its path
 # build.sh --snapshots prints the folder with the definitions of VolumeSnapshots, as their makers publish them
 #
 # programs/go.mod and go.sum pin Kubernetes, CoreDNS and Helm to one client-go, so that they share most of the compiling.
@@ -62,7 +62,7 @@ case ${1:-} in
   dir=$(once lab "$(key_of "$here"/programs/go.{mod,sum} "$here"/programs/{kube,dns,pause}/main.go "$here/image.sh" <(declare -f version_flags build_images build_lab))" build_lab)
   echo "$dir/bin"
   ;;
---objects | --endurance | --kstatus)
+--objects | --endurance | --availability | --kstatus)
   program=${1#--}
   dir=$(once "lab-$program" "$(key_of "$here"/programs/go.{mod,sum} "$here/programs/$program"/*.go <(declare -f build_program))" build_program)
   echo "$dir/$program"
@@ -71,5 +71,5 @@ case ${1:-} in
   module=$(cd "$here/snapshots" && go mod download -json github.com/kubernetes-csi/external-snapshotter/client/v8 | jq -er .Dir) || die "cannot get the definitions of VolumeSnapshots"
   echo "$module/config/crd"
   ;;
-*) die "usage: build.sh [--objects|--endurance|--kstatus|--snapshots]" ;;
+*) die "usage: build.sh [--objects|--endurance|--availability|--kstatus|--snapshots]" ;;
 esac
