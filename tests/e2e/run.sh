@@ -121,6 +121,7 @@ check "helm installs the operator" install_operator
 check "helm installs a cluster of three, with TLS" cluster_up
 check "a kube-apiserver comes up on it, by the Secret for clients" guest_up
 check "  kubectl works with that API server" guest_used
+check "  it connects to each member by name" within 30 guest_connects_to_each_member
 if [ "$failed" != 0 ]; then
   k get quorateclusters,statefulsets,pods,pvc -o wide; resource . | tail -n 80; operator_log 40
   pods -o name | while read -r pod; do echo "== $pod"; k logs "$pod" --tail=15; done

@@ -49,6 +49,17 @@ guest_used() {
   g create -f "$work/many.yaml" >/dev/null && is 200 guest_count many && g delete namespace work --wait=false &&
     g get --raw '/api/v1/configmaps?limit=10' | jq -e '.metadata.continue != ""'
 }
+# Checks that the API server has a direct connection to each member. A connection through the Service
+# shows the Service's address instead.
+guest_connects_to_each_member() {
+  local guest member i sockets
+  guest=$(k get pods -l app=guest -o 'jsonpath={.items[0].status.podIP}') || return 1
+  sockets=$(sockets_of_node 1)
+  for i in 0 1 2; do
+    member=$(k get pod "$CLUSTER-$i" -o 'jsonpath={.status.podIP}') || return 1
+    grep -qx "open $guest:[0-9]* $member:2379" <<<"$sockets" || { echo "no connection from $guest to $CLUSTER-$i at $member"; return 1; }
+  done
+}
 guest_count() { g get configmap -n work --chunk-size=50 -o name | grep -c "/$1-"; }
 guest_serves() { g get --raw /readyz && g create namespace "check-$(milliseconds)"; }
 

@@ -3,7 +3,7 @@
 #
 #   switch      one control plane: from etcd by a change of the image, and back
 #   lifecycle   init, join, upgrade and reset on the drop-in image
-#   migrate     three control planes: from etcd by a snapshot, kubeadm upgrade, and back
+#   migrate     three control planes: from etcd by a snapshot, API servers on all members, kubeadm upgrade, and back
 #   recover     two control planes: one is lost, the other recovers the quorum, and the lost one joins again
 #
 # The scenarios run the commands of docs/kubeadm.md, and print how long the API server could not read.
@@ -241,6 +241,24 @@ back_three() {
     has before && manual 1 "$one back" 4
 }
 all_run() { runs 1 "$1" && runs 2 "$1" && runs 3 "$1"; }
+connect_to_all_members() {
+  local section='Connect the API servers to all members'
+  manual 1 "$section" 1 && on_three "$section" 2
+}
+all_list_every_member() {
+  local i
+  for i in 1 2 3; do
+    grep -Fq -- --etcd-servers=https://10.90.0.11:2379,https://10.90.0.12:2379,https://10.90.0.13:2379 \
+      "node$i/etc/kubernetes/manifests/kube-apiserver.yaml" || return 1
+  done
+}
+# Stops the member on machine 1, writes through that machine's API server, and starts the member again.
+writes_without_local_member() {
+  local status=0
+  on 1 mv /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/ || return 1
+  within 120 on 1 sh -c '! pgrep -x etcd' && write without-local-member || status=1
+  on 1 mv /etc/kubernetes/etcd.yaml /etc/kubernetes/manifests/ && within 120 store endpoint health && return "$status"
+}
 migrate() {
   machines 1 2 3
   check "kubeadm init with etcd" init
@@ -251,9 +269,13 @@ migrate() {
   measured "three control planes: to Quorate by a snapshot" switch_three
   check "all pods run the drop-in image" within 300 all_run "$repository/etcd:$tag"
   check "Kubernetes writes" write after
+  check "the API servers are connected to all members" connect_to_all_members
+  check "an API server writes while its local member is down" writes_without_local_member
+  check "all pods run again" within 300 all_run "$repository/etcd:$tag"
   check "kubeadm upgrade" upgrade 3
   check "it kept the drop-in image" within 120 all_run "$repository/etcd:$tag"
   measured "three control planes: kubeadm upgrade to a newer Quorate" upgrade_to_next_tag 1 2 3
+  check "the upgrades kept the list of members" all_list_every_member
   measured "three control planes: back to etcd" back_three
   check "all pods run etcd" within 300 all_run "$etcd_image"
   check "no write is lost" has before after

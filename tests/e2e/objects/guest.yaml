@@ -19,7 +19,7 @@ spec:
           imagePullPolicy: Never
           command:
             - /kube-apiserver
-            - --etcd-servers=https://NAME-client.demo.svc:2379
+            - --etcd-servers=https://NAME-0.NAME-peer.demo.svc:2379,https://NAME-1.NAME-peer.demo.svc:2379,https://NAME-2.NAME-peer.demo.svc:2379,https://NAME-client.demo.svc:2379
             - --etcd-cafile=/store/ca.crt
             - --etcd-certfile=/store/tls.crt
             - --etcd-keyfile=/store/tls.key
