@@ -16,6 +16,7 @@ use tonic::Status;
 
 use super::status::ApiError;
 use super::{ApiContext, Method};
+use crate::auth::entry_of;
 use crate::node::{Outage, OutageCause, OutageStage};
 
 /// For how many election timeouts a stream that requires a leader survives without one, as in etcd.
@@ -53,18 +54,20 @@ pub(super) struct CallClass {
     is_retried: bool,
     is_stream: bool,
     is_keep_alive: bool,
-    has_token: bool,
+    /// The index of the entry that issued the call's token.
+    token_index: Option<u64>,
     needs_leader: bool,
 }
 
 impl CallClass {
     pub fn of(method: Method, headers: &HeaderMap, is_serializable: bool) -> Self {
+        let token = headers.get("token").or(headers.get("authorization"));
         Self {
             is_affected: REJECTED_SERVICES.contains(&method.labels().0),
             is_serializable,
             // Clients reopen only watches and keep-alives.
             is_retried: retries_rejections(headers) && !matches!(method, Method::RangeStream | Method::Observe),
-            has_token: headers.contains_key("token") || headers.contains_key("authorization"),
+            token_index: token.and_then(|token| entry_of(token.to_str().ok()?.trim_start_matches("Bearer "))),
             is_keep_alive: method == Method::LeaseKeepAlive,
             is_stream: matches!(method, Method::Watch | Method::LeaseKeepAlive),
             needs_leader: headers.get("hasleader").is_some_and(|value| value == "true"),
@@ -93,7 +96,8 @@ impl ApiContext {
     pub(super) async fn check_outage(&self, class: CallClass) -> Result<(), ApiError> {
         let node = &self.context.node;
         // A member that is behind cannot check a token that was issued meanwhile.
-        let class = CallClass { is_keep_alive: class.is_keep_alive && !class.has_token, ..class };
+        let is_token_ahead = class.token_index.is_some_and(|index| index > self.context.shared.applied_index());
+        let class = if is_token_ahead { CallClass { is_keep_alive: false, is_serializable: false, ..class } } else { class };
         if !self.rejects(class) {
             // A starting member would fail this call, although it may catch up in time.
             let deadline = Instant::now() + node.request_timeout();

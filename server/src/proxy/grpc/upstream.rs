@@ -229,6 +229,7 @@ impl Upstream {
         let reads = READS.contains(&parts.uri.path());
         // One more than there are members: a connection may have ended just before.
         let (mut attempts, began) = (self.count() + 1, Instant::now());
+        let mut was_rejected = false;
         loop {
             attempts -= 1;
             let member = self.pick();
@@ -252,7 +253,8 @@ impl Upstream {
             }
             // Clients repeat reads by themselves, and no writes: those wait for a member, as long as none can have had one.
             // A rejected read waits too, because all members can reject calls during an election.
-            let waits = elsewhere && (!reads || is_rejected) && began.elapsed() < WAIT;
+            was_rejected |= is_rejected;
+            let waits = elsewhere && (!reads || was_rejected) && began.elapsed() < WAIT;
             if waits && attempts == 0 {
                 attempts = 1;
                 tokio::time::sleep(PAUSE).await;
