@@ -19,12 +19,13 @@ const (
 )
 
 // Each event returns when its effect is complete and the cluster has three healthy members.
-// The restore must stay first, and the long outage last.
+// The restore must stay first, the member faults second, and the long outage last.
 var events = []struct {
 	name string
 	run  func(context.Context, *lab, *rand.Rand) error
 }{
 	{"agent outage and restore", restoreFromOutage},
+	{"member faults", injectMemberFaults},
 	{"API server restart", restartAPIServer},
 	{"rollout", rollOut},
 	{"scaling", scale},

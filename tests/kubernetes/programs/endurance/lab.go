@@ -38,6 +38,8 @@ const (
 type lab struct {
 	// The name of the pod whose volume was deleted in this round.
 	lostVolume atomic.Value
+	// The ID of the last container that the test killed.
+	killedContainer atomic.Value
 
 	host, guest      *kubernetes.Clientset
 	workload         *workload

@@ -86,14 +86,16 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 	random, deadline := rand.New(rand.NewPCG(seed, 0)), time.Now().Add(duration)
 	var order []int
 	rounds := 0
-	// The shortest run still has every level, a restore and a long outage.
+	// The shortest run still has every level, a restore, the member faults and a long outage.
 	for ; rounds < len(levels) || time.Now().Before(deadline); rounds++ {
 		if rounds%len(events) == 0 {
 			order = random.Perm(len(events))
 		}
 		if rounds == 0 {
-			restore := slices.Index(order, 0)
-			order[0], order[restore] = order[restore], order[0]
+			for event := range 2 {
+				at := slices.Index(order, event)
+				order[event], order[at] = order[at], order[event]
+			}
 			// Every run stops a member of a full store, which only a replacement can repair.
 			outage, full := slices.Index(order, len(events)-1), slices.IndexFunc(levels, level.isFull)
 			order[outage], order[full] = order[full], order[outage]

@@ -119,10 +119,10 @@ func (m *monitor) samplePods(ctx context.Context) error {
 	return nil
 }
 
-// isExpectedExit is true for a member that was removed, or that misses a volume that the test deleted.
+// isExpectedExit is true for a member that was removed or killed, or that misses a volume that the test deleted.
 func (m *monitor) isExpectedExit(pod core.Pod, exit *core.ContainerStateTerminated) bool {
 	missesVolume := m.lostVolume.Load() == pod.Name && exit.ExitCode == 4 && strings.Contains(exit.Message, "its data is missing")
-	return roleOf(pod) == "member" && (exit.ExitCode == 6 || missesVolume)
+	return roleOf(pod) == "member" && (exit.ExitCode == 6 || missesVolume || m.killedContainer.Load() == exit.ContainerID)
 }
 
 func roleOf(pod core.Pod) string {
