@@ -9,6 +9,7 @@
 //! does not stand for election until the machine has it; raft-rs may not batch appends: it puts entries of any index into a message
 //! that has none, and the follower then acknowledges entries it does not have; every read round has a context of its own.
 
+mod last_voter;
 mod reads;
 mod state;
 #[cfg(test)]
@@ -114,6 +115,8 @@ pub(super) struct RaftDriver {
     /// Requests of members whose word completes the quorum; only a crowd's pause holds them.
     confirmed: ReadIndexQueue,
     now: Duration,
+    /// Effects that wait until the log is durable. No later ones are produced meanwhile.
+    held: Option<DriverEffects>,
 }
 
 impl RaftDriver {
@@ -156,6 +159,7 @@ impl RaftDriver {
             rounds: ReadIndexQueue::default(),
             confirmed: ReadIndexQueue::default(),
             now: Duration::ZERO,
+            held: None,
         };
         driver.raw.skip_bcast_commit(true);
         driver.draw_timeout();
@@ -267,6 +271,7 @@ impl RaftDriver {
     pub fn step(&mut self, message: Message) {
         match message.get_msg_type() {
             MessageType::MsgPropose => {}
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote if self.is_from_leaving_voter(&message) => {}
             // Raft takes the one entry that holds the context for granted.
             MessageType::MsgReadIndex if message.entries.len() != 1 => {}
             MessageType::MsgReadIndex if self.is_leader() => self.read(message),
@@ -358,7 +363,7 @@ impl RaftDriver {
     /// When something is to be done that waits for nothing but time: read requests that may go, a commit index to be told.
     pub fn due(&self) -> Option<Duration> {
         let due = [self.rounds.due(self.confirms_reads()), self.confirmed.due(false), self.notice.due];
-        due.into_iter().flatten().min()
+        due.into_iter().flatten().min().filter(|_| self.held.is_none())
     }
 
     /// Asks the leader for a snapshot that takes the place of this member's rows, at or after the end of its log. Until it comes, or the
@@ -438,11 +443,14 @@ impl RaftDriver {
 
     /// True when [`RaftDriver::ready`] has something to give.
     pub fn has_ready(&self) -> bool {
-        self.raw.has_ready()
+        if self.held.is_some() { self.writing.is_empty() } else { self.raw.has_ready() }
     }
 
     /// Everything there is to do since the last call.
     pub fn ready(&mut self) -> DriverEffects {
+        if self.held.is_some() {
+            return self.held.take_if(|_| self.writing.is_empty()).unwrap_or_default();
+        }
         let mut out = DriverEffects::default();
         self.taken = 0;
         self.next_round();
@@ -517,7 +525,7 @@ impl RaftDriver {
         if let Some(last) = out.committed.last() {
             self.unapplied.add(last.index, out.committed.iter().map(weight).sum());
         }
-        out
+        self.hold_removal(out)
     }
 }
 

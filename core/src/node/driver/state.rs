@@ -99,7 +99,7 @@ impl RaftDriver {
             StateRole::Leader => self.lacks_own_disk_alone(),
             StateRole::Candidate | StateRole::PreCandidate => true,
         };
-        counts || self.committed() > self.given || self.taking_up.is_some() || self.sworn.0 > self.durable
+        self.held.is_some() || counts || self.committed() > self.given || self.taking_up.is_some() || self.sworn.0 > self.durable
     }
 
     /// True when the others that have something uncommitted on disk would be a quorum with this member.

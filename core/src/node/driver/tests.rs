@@ -267,3 +267,39 @@ fn no_election_before_a_snapshot_is_in_place() {
     driver.step(offer());
     assert_eq!(driver.term(), 3, "it stands now");
 }
+
+fn leader_removing_its_follower() -> RaftDriver {
+    let mut driver = leader_of_two();
+    let mut step = raft::eraftpb::ConfChangeSingle { node_id: 2, ..Default::default() };
+    step.set_change_type(ConfChangeType::RemoveNode);
+    assert!(driver.propose_change(&ConfChangeV2 { changes: vec![step], ..Default::default() }));
+    settle(&mut driver);
+    driver
+}
+
+#[test]
+fn last_voter_stores_the_commit_of_a_removal_before_it_takes_effect() {
+    let mut driver = leader_removing_its_follower();
+    let index = driver.last().0;
+    driver.step(Message { index, ..from_two(MessageType::MsgAppendResponse, &driver) });
+    let first = driver.ready();
+    driver.tick();
+    assert!([&first, &driver.ready()].iter().all(|effects| effects.send.is_empty() && effects.committed.is_empty()));
+    let group = &first.log[0].group;
+    assert!(group.must_sync && group.hard_state.unwrap().commit == index && !driver.has_ready() && driver.waits_for_log());
+    driver.persisted(group.number);
+    assert!(driver.has_ready());
+    assert_eq!(driver.ready().committed.last().unwrap().index, index);
+}
+
+#[test]
+fn last_voter_votes_for_the_leaving_one_only_if_that_has_a_longer_log() {
+    let mut driver = leader_removing_its_follower();
+    driver.step_down();
+    driver.raw.raft.pre_vote = true;
+    let (last, log_term) = driver.last();
+    for (index, vote) in [(last, 1), (last + 1, 2)] {
+        driver.step(Message { index, log_term, term: log_term + 1, ..from_two(MessageType::MsgRequestVote, &driver) });
+        assert_eq!(driver.raw.raft.vote, vote);
+    }
+}
