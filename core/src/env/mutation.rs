@@ -102,11 +102,17 @@ pub enum Mutation {
     ResignWithoutBackoff = 50,
     /// A follower behind the same faulty links as a resigned leader campaigns.
     ResignedZoneCampaigns = 51,
+    /// A leader whose links lose packets keeps leading.
+    LossyLeaderStays = 52,
+    /// A leader whose links lose packets does not resign after its transfer fails.
+    FailedTransferKeepsLeader = 53,
+    /// A leader does not test its links when a follower's proposals are lost.
+    LostProposalsIgnored = 54,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 48] = [
+    pub const ALL: [Mutation; 51] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -155,6 +161,9 @@ impl Mutation {
         Mutation::BlockedLeaderStays,
         Mutation::ResignWithoutBackoff,
         Mutation::ResignedZoneCampaigns,
+        Mutation::LossyLeaderStays,
+        Mutation::FailedTransferKeepsLeader,
+        Mutation::LostProposalsIgnored,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

@@ -219,6 +219,11 @@ impl RaftDriver {
         self.step_proposal(entry)
     }
 
+    /// Proposes an entry without data, which every release applies as a no-op.
+    pub fn propose_padding(&mut self, context: Bytes) {
+        self.step_proposal(Entry { context, ..Default::default() });
+    }
+
     /// True while a change of the configuration may be under way.
     pub fn is_changing(&self) -> bool {
         self.raw.raft.has_pending_conf()

@@ -69,6 +69,11 @@ impl InFlight {
         self.bytes
     }
 
+    /// Returns true if a proposal arrived before `time`.
+    pub fn has_older(&self, time: Duration) -> bool {
+        self.by_sequence.values().any(|proposal| proposal.arrived < time)
+    }
+
     pub fn new_batch(&mut self, term: u64) -> BatchId {
         self.next_batch += 1;
         self.batch_id(term, self.next_batch - 1)

@@ -30,6 +30,7 @@ mod identity;
 mod inbox;
 mod leader_priority;
 mod log_store;
+mod lossy_links;
 mod member_rows;
 mod neighbours;
 mod observer;

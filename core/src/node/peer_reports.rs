@@ -22,6 +22,8 @@ pub(super) struct Report {
     pub has_resigned: bool,
     /// The recipient shares the resigned leader's faulty links, and must leave the election to the others.
     pub must_abstain: bool,
+    /// The sender has forwarded proposals long ago, and has not seen them commit.
+    pub has_overdue_proposals: bool,
 }
 
 pub(super) fn carries_report(message: &Message) -> bool {
@@ -30,16 +32,32 @@ pub(super) fn carries_report(message: &Message) -> bool {
 
 impl Report {
     pub fn attach(self, message: &mut Message) {
-        let flags =
-            [self.is_healthy, self.is_idle, self.has_corrupt_block, self.is_recipient_silent, self.has_resigned, self.must_abstain];
+        let flags = [
+            self.is_healthy,
+            self.is_idle,
+            self.has_corrupt_block,
+            self.is_recipient_silent,
+            self.has_resigned,
+            self.must_abstain,
+            self.has_overdue_proposals,
+        ];
         message.index = self.applied;
         message.reject_hint = flags.into_iter().enumerate().map(|(bit, flag)| u64::from(flag) << bit).sum();
     }
 
     fn of(message: &Message) -> Self {
-        let [is_healthy, is_idle, has_corrupt_block, is_recipient_silent, has_resigned, must_abstain] =
+        let [is_healthy, is_idle, has_corrupt_block, is_recipient_silent, has_resigned, must_abstain, has_overdue_proposals] =
             std::array::from_fn(|bit| (message.reject_hint >> bit) & 1 == 1);
-        Self { applied: message.index, is_healthy, is_idle, has_corrupt_block, is_recipient_silent, has_resigned, must_abstain }
+        Self {
+            applied: message.index,
+            is_healthy,
+            is_idle,
+            has_corrupt_block,
+            is_recipient_silent,
+            has_resigned,
+            must_abstain,
+            has_overdue_proposals,
+        }
     }
 }
 

@@ -19,9 +19,13 @@ pub enum Fault {
     /// A firewall refuses all connections of the running leader.
     LeaderFirewalled,
     LeaderWithoutAppends,
+    /// The same, but no client uses the leader, so it has nothing to commit.
+    IdleLeaderWithoutAppends,
     /// The leader reaches only a minority with its entries.
     ZoneWithoutAppends,
     LeaderSlowDisk,
+    /// The links of the leader pause repeatedly, as TCP does after packet loss.
+    LeaderLossy,
     FollowerWithoutAppends,
     /// A follower's writes commit without its knowledge. It then gets a snapshot from another leader.
     FollowerNeedsSnapshot,
@@ -32,12 +36,14 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::LeaderKilled,
         Self::LeaderFirewalled,
         Self::LeaderWithoutAppends,
+        Self::IdleLeaderWithoutAppends,
         Self::ZoneWithoutAppends,
         Self::LeaderSlowDisk,
+        Self::LeaderLossy,
         Self::FollowerWithoutAppends,
         Self::FollowerNeedsSnapshot,
         Self::Transfers,
@@ -67,7 +73,7 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
     };
     let mut healthy_writes = Vec::new();
     for step in 0..140 {
-        for at in 0..size {
+        for at in (0..size).filter(|at| fault != Fault::IdleLeaderWithoutAppends || *at != leader) {
             sim.clients.push(Client::at(at));
             let operation = sim.probe(sim.clients.len() - 1, at, true);
             healthy_writes.extend((!victims.contains(&at)).then_some(operation));
@@ -108,11 +114,15 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
             sim.set_inbound_cut(leader, true);
             (0..size).for_each(|to| sim.net.set_cut(leader, to, true));
         }
-        (Fault::LeaderWithoutAppends, 5) => sim.net.without_appends.push(vec![leader]),
+        (Fault::LeaderWithoutAppends | Fault::IdleLeaderWithoutAppends, 5) => sim.net.without_appends.push(vec![leader]),
         (Fault::ZoneWithoutAppends, 5) => sim.net.without_appends.push([leader, follower][..size / 2].to_vec()),
         (Fault::FollowerWithoutAppends, 5) => sim.net.without_appends.push(vec![follower]),
         (Fault::NoLinkCarriesAppends, 5) => sim.net.without_appends.extend((0..size).map(|at| vec![at])),
         (Fault::LeaderSlowDisk, 5) => sim.members[leader].slow_disk = 600,
+        (Fault::LeaderLossy, 5) => sim.net.drops_transfers = sim.chance.chance(50),
+        (Fault::LeaderLossy, _) => {
+            (0..size).for_each(|to| sim.net.set_slow(leader, to, if step % 30 >= 27 { 750 * MS } else { 0 }))
+        }
         (Fault::AllDisksSlow, 5) => sim.members.iter_mut().for_each(|member| member.slow_disk = 300),
         (Fault::FollowerNeedsSnapshot, 5) => sim.set_inbound_cut(follower, true),
         (Fault::FollowerNeedsSnapshot, 60) => transfer(sim, 2),

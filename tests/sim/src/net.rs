@@ -81,6 +81,8 @@ pub struct Net {
     pub rough: (u64, u64, u64),
     /// A cut refuses connections, as a firewall can.
     pub refuses_when_cut: bool,
+    /// The last message of each leadership transfer is lost.
+    pub drops_transfers: bool,
     /// Groups of members whose append channels to the other members carry nothing, as with a wrong MTU.
     pub without_appends: Vec<Vec<usize>>,
     /// The member that announces no batch IDs, as an older release does.
@@ -112,6 +114,7 @@ impl Net {
             latency: 0,
             rough: (0, 0, 0),
             refuses_when_cut: false,
+            drops_transfers: false,
             without_appends: Vec::new(),
             older_member: None,
             sending: vec![false; pairs],
@@ -181,8 +184,11 @@ impl Net {
     }
 
     pub fn is_blocked(&self, from: usize, to: usize, kind: Kind) -> bool {
-        self.is_cut(from, to)
-            || (kind == Kind::Append && self.without_appends.iter().any(|zone| zone.contains(&from) != zone.contains(&to)))
+        self.is_cut(from, to) || (kind == Kind::Append && self.drops_appends(from, to))
+    }
+
+    pub fn drops_appends(&self, from: usize, to: usize) -> bool {
+        self.without_appends.iter().any(|zone| zone.contains(&from) != zone.contains(&to))
     }
 
     pub fn set_cut(&mut self, from: usize, to: usize, cut: bool) {

@@ -22,7 +22,7 @@ impl Simulation {
     pub fn send(&mut self, from: usize, life: u32, message: Message) {
         let Some(to) = self.index_of(message.to) else { return };
         // To one that is not on its list a member has no channel.
-        if !self.net.is_linked(from, to) {
+        if !self.net.is_linked(from, to) || (self.net.drops_transfers && message.get_msg_type() == MessageType::MsgTimeoutNow) {
             return;
         }
         if message.get_msg_type() == MessageType::MsgSnapshot {
@@ -123,6 +123,10 @@ impl Simulation {
 
     /// Hands a batch to its receiver, as the reader of a stream does: nothing of an older stream passes.
     pub fn deliver(&mut self, from: usize, to: usize, kind: Kind, boot: u64, generation: u64, messages: Vec<Message>) {
+        // The late messages of a broken connection are too large as well.
+        if kind == Kind::Append && self.net.drops_appends(from, to) {
+            return;
+        }
         if self.members[to].running.is_none() {
             return self.break_session(from, to, kind);
         }

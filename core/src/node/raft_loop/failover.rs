@@ -2,12 +2,14 @@
 
 use super::RaftLoop;
 use crate::env::mutation::{self, Mutation};
+use crate::node::lossy_links::LossyLinks;
 use crate::node::outage::OutageCause;
 use crate::node::peer_reports::Report;
 use crate::types::MemberId;
 use raft::eraftpb::{Message, MessageType};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// After this many election timeouts without a resignation, the backoff starts again.
 const BACKOFF_RESET: u32 = 300;
@@ -16,6 +18,8 @@ const MAX_BACKOFF_DOUBLINGS: u32 = 5;
 const ABSTENTION: u32 = 3;
 /// The election timeouts between two transfers by an unhealthy leader.
 const TRANSFER_INTERVAL: u32 = 10;
+/// More than a jumbo frame.
+const PROBE_BYTES: u64 = 10_000;
 
 /// Times are those of [`super::health::Health::now`], unless stated otherwise.
 #[derive(Default)]
@@ -27,7 +31,11 @@ pub(super) struct Failover {
     matched: Vec<(MemberId, u64)>,
     doublings: u32,
     abstains_until: Duration,
+    /// The term whose leader told this member to abstain.
+    resigned_term: Option<u64>,
     next_transfer: Duration,
+    next_probe: Duration,
+    lossy_links: LossyLinks,
 }
 
 impl Failover {
@@ -50,6 +58,10 @@ impl RaftLoop {
             self.failover.contact = (from, self.driver.term(), now);
             if is_heartbeat && self.health.report_of(from).must_abstain && !mutation::is(Mutation::ResignedZoneCampaigns) {
                 self.failover.abstains_until = self.health.now + self.health.timeout * ABSTENTION;
+                self.failover.resigned_term = Some(self.driver.term());
+            }
+            // The resigned leader's last entries can arrive after its notice.
+            if self.failover.resigned_term == Some(self.driver.term()) {
                 self.driver.forget_leader();
             }
         }
@@ -59,6 +71,7 @@ impl RaftLoop {
     pub(super) fn tick_raft(&mut self, now: Duration) {
         if !self.driver.is_leader() {
             self.failover.blocked_for = Duration::ZERO;
+            self.failover.lossy_links.clear();
             // The resigned leader and the followers that it reached have the longest logs, so they would win the election.
             if self.driver.leader() != 0 || !self.failover.is_abstaining(self.health.now) {
                 self.driver.tick();
@@ -67,12 +80,15 @@ impl RaftLoop {
             return;
         }
         self.driver.tick();
+        let stuck = self.find_stuck_voters();
         if !self.driver.is_leader() || self.is_quorum_silent(self.health.timeout * 3 / 2) {
             self.resign(|_| false);
-        } else if let Some(stuck) = self.find_blocked_quorum() {
+        } else if self.check_blocked(&stuck) {
             self.resign(|id| !stuck.contains(&id));
         } else {
+            self.probe_large_packets();
             self.transfer_if_unhealthy(now);
+            self.step_down_if_lossy(now, &stuck);
         }
     }
 
@@ -99,25 +115,47 @@ impl RaftLoop {
         }
     }
 
-    /// Returns the followers that have long received heartbeats but no entries, if they can elect a leader among themselves.
-    fn find_blocked_quorum(&mut self) -> Option<Vec<MemberId>> {
+    /// Returns the followers that are idle, although they lack entries and have acknowledged none since the last tick.
+    fn find_stuck_voters(&mut self) -> Vec<MemberId> {
         let (state, health, last) = (&mut self.failover, &self.health, self.driver.last().0);
         let before = std::mem::replace(&mut state.matched, self.driver.voters());
         let is_stuck = |voter: &&(MemberId, u64)| voter.1 < last && before.contains(voter) && health.report_of(voter.0).is_idle;
-        let stuck: Vec<_> = state.matched.iter().filter(is_stuck).map(|(id, _)| *id).collect();
+        state.matched.iter().filter(is_stuck).map(|(id, _)| *id).collect()
+    }
+
+    /// Returns true if this leader must resign, because a quorum of followers has long been `stuck`.
+    fn check_blocked(&mut self, stuck: &[MemberId]) -> bool {
+        let (state, health, last) = (&mut self.failover, &self.health, self.driver.last().0);
         let is_blocked = self.driver.committed() < last && self.driver.is_quorum(|id| stuck.contains(&id));
         state.blocked_for = if is_blocked { state.blocked_for + self.tick } else { Duration::ZERO };
         if health.now > state.abstains_until + health.timeout * BACKOFF_RESET || mutation::is(Mutation::ResignWithoutBackoff) {
             state.doublings = 0;
         }
         if state.blocked_for < health.timeout * (2 << state.doublings) || mutation::is(Mutation::BlockedLeaderStays) {
-            return None;
+            return false;
         }
         tracing::warn!(duration = ?state.blocked_for, "the followers receive heartbeats but acknowledge no entries; giving up leadership. Check the network's MTU");
         state.doublings = MAX_BACKOFF_DOUBLINGS.min(state.doublings + 1);
         state.abstains_until = health.now + health.timeout * ABSTENTION;
         self.integrity.placement.step_down(self.driver.time());
-        Some(stuck)
+        true
+    }
+
+    /// Appends a large entry without effect if a follower's proposals do not arrive. If large packets are
+    /// lost, the entry shows whether this leader or that follower is cut off.
+    fn probe_large_packets(&mut self) {
+        let (health, last) = (&self.health, self.driver.last().0);
+        if health.now >= self.failover.next_probe
+            && self.driver.writing() == 0
+            && self.driver.committed() == last
+            && health.peers.recent(health.timeout / 2).any(|(_, report)| report.is_idle && report.has_overdue_proposals)
+            && !mutation::is(Mutation::LostProposalsIgnored)
+        {
+            self.failover.next_probe = health.now + health.timeout * 2;
+            // Peer compression must not shrink the padding.
+            let word = |at: u64| xxh3_64_with_seed(&at.to_le_bytes(), last).to_le_bytes();
+            self.driver.propose_padding((0..PROBE_BYTES / 8).flat_map(word).collect());
+        }
     }
 
     fn resign(&mut self, must_abstain: impl Fn(MemberId) -> bool) {
@@ -131,6 +169,35 @@ impl RaftLoop {
             message
         };
         self.peers.send(self.driver.conf_state().voters.into_iter().filter(|id| *id != from).map(notice).collect());
+    }
+
+    /// Transfers leadership away from lossy links, and resigns if they make the transfer fail.
+    fn step_down_if_lossy(&mut self, now: Duration, stuck: &[MemberId]) {
+        let health = &self.health;
+        let is_responsive = |id| health.peers.get(id, self.tick) != Report::default() && !stuck.contains(&id);
+        self.failover.lossy_links.tick(health.now, health.timeout, self.driver.last().0, &self.failover.matched, is_responsive);
+        if self.driver.transferring() || mutation::is(Mutation::LossyLeaderStays) {
+            return;
+        }
+        let has_failed = self.failover.lossy_links.take_failed_transfer() && !mutation::is(Mutation::FailedTransferKeepsLeader);
+        let is_lossy = |id| self.failover.lossy_links.is_lossy(health.now, health.timeout, id);
+        let is_reachable = |id| !health.peers.is_silent(id, health.timeout) && !self.peers.link(id).is_refused;
+        if !self.driver.is_quorum(|id| (has_failed || is_lossy(id)) && is_reachable(id)) {
+            return;
+        }
+        if has_failed {
+            self.failover.abstains_until = health.now + health.timeout * ABSTENTION;
+            self.resign(|_| false);
+        } else if let Some(to) = self.transfer_candidates().into_iter().find(|id| is_lossy(*id) && health.report_of(*id).is_healthy)
+            && self.failover.lossy_links.begin_transfer(health.now, health.timeout)
+        {
+            tracing::warn!(
+                to = format!("{to:016x}"),
+                "the links to the followers keep pausing; transferring leadership. Check for packet loss"
+            );
+            self.integrity.placement.step_down(now);
+            self.driver.transfer(to);
+        }
     }
 
     fn transfer_if_unhealthy(&mut self, now: Duration) {

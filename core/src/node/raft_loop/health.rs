@@ -76,6 +76,7 @@ impl RaftLoop {
             is_healthy: outage.is_none() && !symptoms.is_disk_full && !has_corrupt_block,
             is_idle: !is_receiving && self.driver.writing() == 0 && !self.driver.is_behind(),
             has_corrupt_block,
+            has_overdue_proposals: self.in_flight.has_older(self.driver.time().saturating_sub(self.health.timeout / 2)),
             ..Report::default()
         };
         if outage != self.health.outage {
