@@ -47,7 +47,7 @@ restored() {
 reported() {
   cat skipped
   grep -q 'pods/shop/db-0 is left out: it is controlled by StatefulSet db' skipped && grep -q 'endpoints/shop/web is left out' skipped &&
-    [ "$(wc -l <skipped)" = 2 ]
+    grep -q 'Events are left out' skipped && [ "$(wc -l <skipped)" = 3 ]
 }
 from_history() {
   local revision

@@ -72,3 +72,10 @@ apiVersion: v1
 kind: Service
 metadata: {name: fixed, namespace: shop}
 spec: {clusterIP: 10.92.0.53, ports: [{port: 53}]}
+---
+# The API server sometimes records an Event of its own. With this one, the report always has the line.
+apiVersion: v1
+kind: Event
+metadata: {name: started, namespace: shop}
+involvedObject: {kind: Pod, name: db-0, namespace: shop}
+reason: Started
