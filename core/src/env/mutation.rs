@@ -108,11 +108,15 @@ pub enum Mutation {
     FailedTransferKeepsLeader = 53,
     /// A leader does not test its links when a follower's proposals are lost.
     LostProposalsIgnored = 54,
+    /// A leader does not repeat the last message of a transfer.
+    TransferSentOnce = 55,
+    /// A leader that cannot send accepts clients while the others elect its successor.
+    ElectionEndsOutage = 56,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 51] = [
+    pub const ALL: [Mutation; 53] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -164,6 +168,8 @@ impl Mutation {
         Mutation::LossyLeaderStays,
         Mutation::FailedTransferKeepsLeader,
         Mutation::LostProposalsIgnored,
+        Mutation::TransferSentOnce,
+        Mutation::ElectionEndsOutage,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

@@ -27,6 +27,8 @@ paths! {
     ReadIndexWithoutRound,
     /// A follower sent a batch again after a reconnection.
     BatchResent,
+    /// A leader started a transfer because one write had waited for its disk for an election timeout.
+    StalledLeaderTransfer,
     /// A proposal was lost with its leader, and queued again.
     ProposalResubmitted,
     /// A follower's catch-up used up a turn's WAL reads.

@@ -94,7 +94,7 @@ impl OutageDetector {
             (None, _) => {}
         }
         let (cause, began, _) = self.current?;
-        // A slow disk stalls again and again. Confirming each stall would starve clients that have no other member.
+        // A slow disk stalls repeatedly. Confirming each stall would starve clients that have no other member.
         let is_recurring = self.last_stall_ended.is_some_and(|ended| began - ended < self.election * 2);
         let stage = match now - began {
             age if age >= self.request_timeout => OutageStage::Prolonged,
@@ -102,6 +102,11 @@ impl OutageDetector {
             _ => OutageStage::Suspected,
         };
         Some(Outage { cause, stage })
+    }
+
+    /// Returns true if the tick at `now` found a cause. An outage briefly outlasts its cause.
+    pub fn has_cause_at(&self, now: Duration) -> bool {
+        self.current.is_some_and(|(_, _, observed)| observed == now)
     }
 
     fn find_cause(&mut self, now: Duration, symptoms: Symptoms, has_progressed: bool) -> Option<OutageCause> {

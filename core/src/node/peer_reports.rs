@@ -24,6 +24,8 @@ pub(super) struct Report {
     pub must_abstain: bool,
     /// The sender has forwarded proposals long ago, and has not seen them commit.
     pub has_overdue_proposals: bool,
+    /// The sender is about to propose the recipient's removal.
+    pub is_recipient_leaving: bool,
 }
 
 pub(super) fn carries_report(message: &Message) -> bool {
@@ -40,23 +42,24 @@ impl Report {
             self.has_resigned,
             self.must_abstain,
             self.has_overdue_proposals,
+            self.is_recipient_leaving,
         ];
         message.index = self.applied;
         message.reject_hint = flags.into_iter().enumerate().map(|(bit, flag)| u64::from(flag) << bit).sum();
     }
 
     fn of(message: &Message) -> Self {
-        let [is_healthy, is_idle, has_corrupt_block, is_recipient_silent, has_resigned, must_abstain, has_overdue_proposals] =
-            std::array::from_fn(|bit| (message.reject_hint >> bit) & 1 == 1);
+        let flag = |bit: u32| (message.reject_hint >> bit) & 1 == 1;
         Self {
             applied: message.index,
-            is_healthy,
-            is_idle,
-            has_corrupt_block,
-            is_recipient_silent,
-            has_resigned,
-            must_abstain,
-            has_overdue_proposals,
+            is_healthy: flag(0),
+            is_idle: flag(1),
+            has_corrupt_block: flag(2),
+            is_recipient_silent: flag(3),
+            has_resigned: flag(4),
+            must_abstain: flag(5),
+            has_overdue_proposals: flag(6),
+            is_recipient_leaving: flag(7),
         }
     }
 }
@@ -64,7 +67,7 @@ impl Report {
 #[derive(Default)]
 struct Peer {
     silence: Duration,
-    report: Report,
+    report: Option<Report>,
     report_age: Duration,
     /// Its last message belonged to an election.
     is_electing: bool,
@@ -88,7 +91,7 @@ impl PeerReports {
             MsgRequestPreVote | MsgRequestPreVoteResponse | MsgRequestVote | MsgRequestVoteResponse
         );
         if carries_report(message) {
-            (peer.report, peer.report_age) = (Report::of(message), Duration::ZERO);
+            (peer.report, peer.report_age) = (Some(Report::of(message)), Duration::ZERO);
         }
     }
 
@@ -97,7 +100,7 @@ impl PeerReports {
         self.0.retain(|_, peer| {
             (peer.silence, peer.report_age) = (peer.silence + tick, peer.report_age + tick);
             if peer.report_age > max_age {
-                peer.report = Report::default();
+                peer.report = None;
             }
             peer.silence <= max_age
         });
@@ -113,7 +116,16 @@ impl PeerReports {
 
     /// Returns the last report of `id`, or an empty one if that is older than `max_age`.
     pub fn get(&self, id: MemberId, max_age: Duration) -> Report {
-        self.0.get(&id).filter(|peer| peer.report_age <= max_age).map_or_else(Report::default, |peer| peer.report)
+        self.find(id, max_age).unwrap_or_default()
+    }
+
+    /// Returns true if `id` has recently shown that it receives this member's messages.
+    pub fn is_receiving(&self, id: MemberId, max_age: Duration) -> bool {
+        self.find(id, max_age).is_some_and(|report| !report.is_recipient_silent)
+    }
+
+    fn find(&self, id: MemberId, max_age: Duration) -> Option<Report> {
+        self.0.get(&id).filter(|peer| peer.report_age <= max_age)?.report
     }
 
     pub fn recent(&self, max_age: Duration) -> impl Iterator<Item = (MemberId, Report)> {

@@ -5,6 +5,7 @@
 //! *slow* if the followers keep committing entries at least a tick before it has synced them.
 //! Equally slow disks are neither. A leader makes no transfer soon after its election or its last one.
 
+use crate::env::paths::{self, Path};
 use crate::types::MemberId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -88,6 +89,9 @@ impl StallDetector {
         let long = |voter: &MemberId| self.has.get(voter).is_some_and(|seen| now.saturating_sub(*seen) >= self.election / 2);
         best.retain(|(_, voter)| is_slow || long(voter));
         let (_, to) = best.into_iter().max()?;
+        if waits {
+            paths::hit(Path::StalledLeaderTransfer);
+        }
         self.changed = Some(now);
         Some(to)
     }

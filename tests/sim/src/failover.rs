@@ -9,6 +9,7 @@ use crate::net::Kind;
 use crate::ops::Response;
 use crate::simulation::{MS, SECOND, Simulation};
 use crate::{Settings, Time};
+use quorate::env::paths::{self, Path};
 use quorate::node::sim::SteppedNode;
 
 const STEP: Time = 50 * MS;
@@ -18,6 +19,8 @@ pub enum Fault {
     LeaderKilled,
     /// A firewall refuses all connections of the running leader.
     LeaderFirewalled,
+    /// The leader receives messages, but its own are lost.
+    LeaderCannotSend,
     LeaderWithoutAppends,
     /// The same, but no client uses the leader, so it has nothing to commit.
     IdleLeaderWithoutAppends,
@@ -30,13 +33,15 @@ pub enum Fault {
     /// A follower's writes commit without its knowledge. It then gets a snapshot from another leader.
     FollowerNeedsSnapshot,
     Transfers,
+    /// The target of a transfer briefly receives no request to campaign.
+    TransferLost,
     Reconnections,
     AllDisksSlow,
     NoLinkCarriesAppends,
 }
 
 impl Fault {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::LeaderKilled,
         Self::LeaderFirewalled,
         Self::LeaderWithoutAppends,
@@ -47,6 +52,8 @@ impl Fault {
         Self::FollowerWithoutAppends,
         Self::FollowerNeedsSnapshot,
         Self::Transfers,
+        Self::TransferLost,
+        Self::LeaderCannotSend,
         Self::Reconnections,
         Self::AllDisksSlow,
         Self::NoLinkCarriesAppends,
@@ -65,24 +72,30 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
         Fault::FollowerWithoutAppends => (vec![follower], 0..=0),
         Fault::FollowerNeedsSnapshot => (vec![follower], 1..=1),
         Fault::ZoneWithoutAppends => (vec![leader, follower], 1..=1),
+        Fault::TransferLost => (vec![], 1..=1),
         Fault::Transfers => (vec![], 1..=10),
         Fault::Reconnections | Fault::AllDisksSlow => (vec![], 0..=0),
         // Each member resigns after 2, 4, 8, 16 and 32 s.
         Fault::NoLinkCarriesAppends => ((0..size).collect(), 0..=4 * size + 1),
         _ => (vec![leader], 1..=2),
     };
-    let mut healthy_writes = Vec::new();
+    let (mut healthy_writes, stalls) = (Vec::new(), paths::hits(Path::StalledLeaderTransfer));
     for step in 0..140 {
         for at in (0..size).filter(|at| fault != Fault::IdleLeaderWithoutAppends || *at != leader) {
             sim.clients.push(Client::at(at));
             let operation = sim.probe(sim.clients.len() - 1, at, true);
             healthy_writes.extend((!victims.contains(&at)).then_some(operation));
         }
-        let offset = sim.chance.below(2 * MS);
+        // An idle leader must have committed all entries when its fault begins.
+        let offset = if (fault, step) == (Fault::IdleLeaderWithoutAppends, 5) { STEP } else { sim.chance.below(2 * MS) };
         sim.run_until(sim.now + offset);
         inject(&mut sim, fault, step, leader, follower);
         sim.run_until(sim.now + STEP);
         check_lease_service(&mut sim);
+        if fault == Fault::LeaderCannotSend && step >= 20 && node(&sim, leader).is_some_and(|node| node.handle().outage().is_none())
+        {
+            sim.violation("the old leader accepts clients, although it cannot send".to_string());
+        }
     }
     for at in 0..size {
         let is_cut_off = matches!(fault, Fault::LeaderWithoutAppends | Fault::FollowerWithoutAppends);
@@ -94,7 +107,9 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
     sim.run_until(sim.now + if fault == Fault::NoLinkCarriesAppends { 100 * SECOND } else { 5 * SECOND });
     let failed = healthy_writes.iter().filter(|operation| !matches!(sim.operations[**operation].told, Response::Answer(_))).count();
     let changes = sim.leaders.len() - elections;
-    if failed > 0 || !leader_changes.contains(&changes) {
+    // On a slow disk, an entry can wait behind the syncs of log truncations for an election timeout.
+    let is_one_stall = fault == Fault::AllDisksSlow && changes == 1 && paths::hits(Path::StalledLeaderTransfer) > stalls;
+    if failed > 0 || !(leader_changes.contains(&changes) || is_one_stall) {
         sim.violation(format!("{failed} writes through healthy members failed, and the leader changed {changes} times"));
     }
     let found = check::clients(&Seen { history: &sim.history, operations: &sim.operations, leases: &sim.leases.all });
@@ -115,6 +130,12 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
             (0..size).for_each(|to| sim.net.set_cut(leader, to, true));
         }
         (Fault::LeaderWithoutAppends | Fault::IdleLeaderWithoutAppends, 5) => sim.net.without_appends.push(vec![leader]),
+        (Fault::LeaderCannotSend, 5) => (0..size).for_each(|to| sim.net.set_slow(leader, to, 60 * SECOND)),
+        (Fault::TransferLost, 5) => {
+            sim.net.drops_transfers = true;
+            transfer(sim, 1);
+        }
+        (Fault::TransferLost, 9) => sim.net.drops_transfers = false,
         (Fault::ZoneWithoutAppends, 5) => sim.net.without_appends.push([leader, follower][..size / 2].to_vec()),
         (Fault::FollowerWithoutAppends, 5) => sim.net.without_appends.push(vec![follower]),
         (Fault::NoLinkCarriesAppends, 5) => sim.net.without_appends.extend((0..size).map(|at| vec![at])),

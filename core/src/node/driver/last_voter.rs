@@ -1,6 +1,6 @@
 //! Keeps the last voter able to lead after the removal of the other one.
 //!
-//! A removed member stops for good. If the last voter does not know that the removal is committed, it
+//! A removed member stops permanently. If the last voter does not know that the removal is committed, it
 //! waits forever for that member's vote. It therefore commits the removal itself, and stores the
 //! commit index before anything depends on it.
 

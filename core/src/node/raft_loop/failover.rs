@@ -1,9 +1,10 @@
 //! Replaces a leader that Raft's own timers would keep, or would replace late.
 
 use super::RaftLoop;
+use super::health::Health;
 use crate::env::mutation::{self, Mutation};
 use crate::node::lossy_links::LossyLinks;
-use crate::node::outage::OutageCause;
+use crate::node::outage::{Outage, OutageCause};
 use crate::node::peer_reports::Report;
 use crate::types::MemberId;
 use raft::eraftpb::{Message, MessageType};
@@ -21,7 +22,7 @@ const TRANSFER_INTERVAL: u32 = 10;
 /// More than a jumbo frame.
 const PROBE_BYTES: u64 = 10_000;
 
-/// Times are those of [`super::health::Health::now`], unless stated otherwise.
+/// Times are those of [`Health::now`], unless stated otherwise.
 #[derive(Default)]
 pub(super) struct Failover {
     /// The leader and term of the last message from a leader, and its time by the member's clock.
@@ -39,6 +40,10 @@ pub(super) struct Failover {
 }
 
 impl Failover {
+    fn abstain(&mut self, health: &Health) {
+        self.abstains_until = health.now + health.timeout * ABSTENTION;
+    }
+
     pub fn is_abstaining(&self, now: Duration) -> bool {
         now < self.abstains_until
     }
@@ -57,7 +62,7 @@ impl RaftLoop {
         if from == self.driver.leader() {
             self.failover.contact = (from, self.driver.term(), now);
             if is_heartbeat && self.health.report_of(from).must_abstain && !mutation::is(Mutation::ResignedZoneCampaigns) {
-                self.failover.abstains_until = self.health.now + self.health.timeout * ABSTENTION;
+                self.failover.abstain(&self.health);
                 self.failover.resigned_term = Some(self.driver.term());
             }
             // The resigned leader's last entries can arrive after its notice.
@@ -87,7 +92,7 @@ impl RaftLoop {
             self.resign(|id| !stuck.contains(&id));
         } else {
             self.probe_large_packets();
-            self.transfer_if_unhealthy(now);
+            self.driver.repeat_transfer();
             self.step_down_if_lossy(now, &stuck);
         }
     }
@@ -136,7 +141,7 @@ impl RaftLoop {
         }
         tracing::warn!(duration = ?state.blocked_for, "the followers receive heartbeats but acknowledge no entries; giving up leadership. Check the network's MTU");
         state.doublings = MAX_BACKOFF_DOUBLINGS.min(state.doublings + 1);
-        state.abstains_until = health.now + health.timeout * ABSTENTION;
+        state.abstain(health);
         self.integrity.placement.step_down(self.driver.time());
         true
     }
@@ -186,7 +191,7 @@ impl RaftLoop {
             return;
         }
         if has_failed {
-            self.failover.abstains_until = health.now + health.timeout * ABSTENTION;
+            self.failover.abstain(health);
             self.resign(|_| false);
         } else if let Some(to) = self.transfer_candidates().into_iter().find(|id| is_lossy(*id) && health.report_of(*id).is_healthy)
             && self.failover.lossy_links.begin_transfer(health.now, health.timeout)
@@ -200,8 +205,7 @@ impl RaftLoop {
         }
     }
 
-    fn transfer_if_unhealthy(&mut self, now: Duration) {
-        let Some(outage) = self.health.outage else { return };
+    pub(super) fn transfer_if_unhealthy(&mut self, outage: Outage) {
         let is_healthy = |id| self.health.report_of(id).is_healthy;
         let should_transfer = match outage.cause {
             OutageCause::Corrupt => true,
@@ -215,7 +219,7 @@ impl RaftLoop {
         {
             tracing::warn!(to = format!("{to:016x}"), cause = %outage.cause, "the leader cannot serve; transferring leadership");
             self.failover.next_transfer = self.health.now + self.health.timeout * TRANSFER_INTERVAL;
-            self.integrity.placement.step_down(now);
+            self.integrity.placement.step_down(self.driver.time());
             self.driver.transfer(to);
         }
     }

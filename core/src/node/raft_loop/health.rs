@@ -1,6 +1,7 @@
 //! Collects the symptoms for [`OutageDetector`], publishes its result, and exchanges [`Report`]s.
 
 use super::RaftLoop;
+use crate::env::mutation::{self, Mutation};
 use crate::node::handle::RequestLimits;
 use crate::node::outage::{Outage, OutageDetector, Symptoms};
 use crate::node::peer_reports::{PeerReports, Report, carries_report};
@@ -9,10 +10,13 @@ use raft::eraftpb::Message;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+/// Covers the next heartbeat, the member's next tick, and the commit of its last writes.
+const DRAIN_TICKS: u32 = 4;
+
 pub(super) struct Health {
     /// The election timeout, but at least 1 s. Ordinary syncs would exceed a fraction of a shorter one.
     pub timeout: Duration,
-    /// The sum of all ticks. Unlike the member's clock, it stands still while the process is paused.
+    /// The sum of all ticks. Unlike the member's clock, it does not advance while the process is paused.
     pub now: Duration,
     pub peers: PeerReports,
     pub outage: Option<Outage>,
@@ -21,6 +25,10 @@ pub(super) struct Health {
     /// When this member last led, or had a connection for proposals to its leader.
     connected_at: Duration,
     partial_reads: u64,
+    /// This member lost its quorum as the leader, and has no evidence that its messages arrive again.
+    is_cut_off: bool,
+    /// The member whose removal this leader is about to propose, and since when.
+    leaving: Option<(MemberId, Duration)>,
 }
 
 impl Health {
@@ -35,6 +43,8 @@ impl Health {
             own: Report::default(),
             connected_at: Duration::ZERO,
             partial_reads: 0,
+            is_cut_off: false,
+            leaving: None,
         }
     }
 
@@ -48,7 +58,14 @@ impl RaftLoop {
     pub(super) fn attach_reports(&self, messages: &mut [Message]) {
         for message in messages.iter_mut().filter(|message| carries_report(message)) {
             let is_recipient_silent = self.health.peers.is_silent(message.to, self.health.timeout / 2);
-            Report { applied: self.inner.shared.applied_index(), is_recipient_silent, ..self.health.own }.attach(message);
+            let report = Report {
+                applied: self.inner.shared.applied_index(),
+                is_recipient_silent,
+                is_recipient_leaving: self.health.leaving.is_some_and(|(id, _)| id == message.to),
+                is_idle: self.health.own.is_idle && self.driver.writing() == 0,
+                ..self.health.own
+            };
+            report.attach(message);
         }
     }
 
@@ -58,6 +75,10 @@ impl RaftLoop {
         let link = self.peers.link(self.driver.leader());
         if self.driver.is_leader() || link.session.is_some() {
             self.health.connected_at = self.health.now;
+        }
+        self.health.is_cut_off = self.is_cut_off();
+        if !self.driver.is_leader() || (self.changes.is_empty() && !self.driver.is_changing()) {
+            self.health.leaving = None;
         }
         let is_receiving = std::mem::replace(&mut self.health.partial_reads, link.partial_reads) != link.partial_reads;
         let (applied, has_corrupt_block) = (self.inner.shared.applied_index(), self.inner.store.has_corrupt_block());
@@ -69,7 +90,8 @@ impl RaftLoop {
             has_backlog: self.driver.writing() > 0 || self.driver.committed() > applied,
             is_disk_full: self.inner.waits_for_space(),
             is_corrupt: self.inner.is_fenced() || (has_corrupt_block && has_healthy_voter() && self.can_others_serve()),
-            is_isolated: self.has_lost_peers() && self.can_others_serve(),
+            is_isolated: self.health.report_of(self.driver.leader()).is_recipient_leaving
+                || ((self.health.is_cut_off || self.has_lost_peers()) && self.can_others_serve()),
         };
         let outage = self.health.detector.tick(self.health.now, symptoms);
         self.health.own = Report {
@@ -82,12 +104,35 @@ impl RaftLoop {
         if outage != self.health.outage {
             self.publish_outage(outage);
         }
+        if let Some(outage) = outage.filter(|_| self.driver.is_leader() && self.health.detector.has_cause_at(self.health.now)) {
+            self.transfer_if_unhealthy(outage);
+        }
+    }
+
+    /// Asks `member` to send its clients away before its removal. Returns true once it has had the time.
+    ///
+    /// A removed member cannot learn the outcome of the writes that it has forwarded.
+    pub(super) fn drain_before_removal(&mut self, member: MemberId) -> bool {
+        let since = self.health.leaving.filter(|(id, _)| *id == member).map_or(self.health.now, |(_, since)| since);
+        self.health.leaving = Some((member, since));
+        self.health.now - since >= self.tick * DRAIN_TICKS || self.health.peers.is_silent(member, self.health.timeout / 2)
+    }
+
+    /// A leader that can only receive still sees the next election, which must not end its outage.
+    fn is_cut_off(&self) -> bool {
+        let limit = self.health.timeout / 2;
+        let is_receiving = |id| id == self.inner.member_id || self.health.peers.is_receiving(id, limit);
+        match (self.health.is_cut_off && !mutation::is(Mutation::ElectionEndsOutage), self.driver.is_leader()) {
+            (false, is_leader) => is_leader && self.is_quorum_silent(limit),
+            (true, true) => !self.driver.is_quorum(is_receiving),
+            (true, false) => !is_receiving(self.driver.leader()),
+        }
     }
 
     fn has_lost_peers(&self) -> bool {
         let (health, leader, limit) = (&self.health, self.driver.leader(), self.health.timeout / 2);
         if self.driver.is_leader() {
-            return self.is_quorum_silent(limit) || self.failover.blocked_for >= limit;
+            return self.failover.blocked_for >= limit;
         }
         // A leader transfer leaves a member briefly without a leader, which must not start an outage.
         let is_leader_silent = if leader == 0 { health.outage.is_some() } else { health.peers.is_silent(leader, limit) };
@@ -96,8 +141,13 @@ impl RaftLoop {
 
     /// Returns false if the other voters are known to lack a quorum or a leader, so that clients may as well wait here.
     fn can_others_serve(&self) -> bool {
-        // The voters that replace a resigned leader will serve without it.
-        let may_have_leader = self.failover.is_abstaining(self.health.now)
+        let leader = self.health.report_of(self.driver.leader());
+        if leader.is_healthy && leader.is_recipient_silent {
+            return true;
+        }
+        // The voters that replace a resigned or cut-off leader will serve without it.
+        let may_have_leader = self.health.is_cut_off
+            || self.failover.is_abstaining(self.health.now)
             || !self.health.peers.is_silent(self.driver.leader(), self.health.timeout / 2);
         let is_leaderless = |id| !may_have_leader && self.health.peers.is_electing(id);
         self.driver.is_quorum(|id| id != self.inner.member_id && !self.peers.link(id).is_refused && !is_leaderless(id))

@@ -19,6 +19,7 @@ impl RaftLoop {
     /// Returns the voters that could take over at once, by priority and then by match index.
     pub(super) fn transfer_candidates(&self) -> Vec<MemberId> {
         let mut candidates = self.driver.heirs();
+        candidates.retain(|id| !self.peers.link(*id).is_refused);
         candidates.sort_by_key(|id| std::cmp::Reverse(self.integrity.placement.priority_of(*id)));
         candidates
     }

@@ -221,7 +221,7 @@ impl RaftLoop {
         }
     }
 
-    /// Proposes a change; false when it must wait, since another one is under way.
+    /// Proposes a change. Returns false if it must wait for another change, or for a member to drain.
     pub(super) fn propose_change(&mut self, CheckedChange { change, voters }: &CheckedChange) -> bool {
         let is_check_stale =
             voters.as_ref().is_some_and(|voters| **voters != self.driver.conf_state().voters.into_iter().collect());
@@ -242,6 +242,9 @@ impl RaftLoop {
         if removes_leader && self.driver.conf_state().voters.len() <= 2 {
             self.refuse_change(change, ApplyError::Unhealthy);
             return true;
+        }
+        if change.kind() == MemberChangeKind::Remove && !self.drain_before_removal(id) {
+            return false;
         }
         let mut single = ConfChangeSingle { node_id: id, ..Default::default() };
         single.set_change_type(self.step_of(change.kind(), id));

@@ -127,6 +127,30 @@ fn every_member_responds_to_an_update_to_a_peer_url_that_is_not_listening() {
     }
 }
 
+#[test]
+fn removed_member_leaves_no_write_with_an_unknown_outcome() {
+    let (mut group, relays) = relayed(3, Duration::from_millis(10));
+    bootstrap(&mut group, &relays, &["--election-timeout=2500", "--heartbeat-interval=500", "--strict-reconfig-check=false"]);
+    let leader = group.leader();
+    let (url, id) = (&group.places[(leader + 1) % 3].client, member_id(&group, (leader + 1) % 3));
+    let admin = Client::new(&group.places[leader].client);
+    let write_until_rejected = || {
+        let client = Client::new(url);
+        let write = |_| {
+            let mut request = tonic::Request::new(put("key", vec![]));
+            request.metadata_mut().insert(quorate_proto::FAILOVER_HEADER, "1".parse().unwrap());
+            client.call(client.kv().put(request)).err()
+        };
+        (0..10_000).find_map(write).unwrap()
+    };
+    std::thread::scope(|scope| {
+        let writers = [(); 8].map(|()| scope.spawn(write_until_rejected));
+        until("the first writes", || (admin.status().unwrap().header.unwrap().revision > 30).then_some(()));
+        admin.call(ClusterClient::new(admin.channel.clone()).member_remove(pb::MemberRemoveRequest { id })).unwrap();
+        assert_eq!(writers.map(|writer| writer.join().unwrap().message().to_owned()), [NOT_SERVING_MESSAGE; 8]);
+    });
+}
+
 /// Restarts member `at`, and zeroes 512 bytes in the middle of its largest database file.
 fn corrupt_a_block(group: &mut Group, at: usize) {
     assert!(group.stop(at).success());
