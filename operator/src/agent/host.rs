@@ -98,7 +98,7 @@ fn directory(location: &str) -> String {
 
 /// Runs `command` and returns its output. Prints the progress to standard error.
 pub async fn run(command: &BackupsCommand) -> Result<String, Error> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let (BackupsCommand::List { common, .. } | BackupsCommand::Verify { common, .. } | BackupsCommand::Restore { common, .. }) =
         command;
     let store = Store::open(&common.store)?;

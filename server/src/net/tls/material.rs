@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use quorate_client::trust::TrustStore;
 use rustls::SupportedProtocolVersion;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
@@ -61,7 +61,7 @@ const FOREIGN_SUITES: [&str; 11] = [
 
 /// Ring's algorithms, cut to the suites asked for.
 pub(super) fn provider(suites: &[String]) -> Result<Arc<CryptoProvider>, TlsError> {
-    let mut provider = ring::default_provider();
+    let mut provider = aws_lc_rs::default_provider();
     if suites.is_empty() {
         return Ok(provider.into());
     }
