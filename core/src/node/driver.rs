@@ -387,16 +387,14 @@ impl RaftDriver {
         self.raw.raft.pending_request_snapshot = raft::INVALID_INDEX;
     }
 
-    /// Starts a leadership transfer, which replaces a running one.
     pub fn transfer(&mut self, to: u64) {
-        self.raw.raft.abort_leader_transfer();
         self.raw.transfer_leader(to);
     }
 
     /// Repeats the last message of a transfer. Raft sends it once and blocks writes until the transfer
     /// times out, but the target may have been disconnected or unable to campaign.
     ///
-    /// The repeats end early, so that none is in flight when the leader serves leases again.
+    /// The repeats end half an election timeout before the leader serves leases again.
     pub fn repeat_transfer(&mut self) {
         let raft = &mut self.raw.raft;
         if let Some(to) = raft.lead_transferee

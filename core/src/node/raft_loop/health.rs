@@ -12,6 +12,15 @@ use std::time::Duration;
 
 /// Covers the next heartbeat, the member's next tick, and the commit of its last writes.
 const DRAIN_TICKS: u32 = 4;
+/// A longer drain could outlast the client's timeout, so it is skipped.
+const MAX_DRAIN: Duration = Duration::from_secs(1);
+
+pub(super) enum Drain {
+    Pending,
+    Done,
+    /// Another voter has failed, so the removal must be checked again.
+    Interrupted,
+}
 
 pub(super) struct Health {
     /// The election timeout, but at least 1 s. Ordinary syncs would exceed a fraction of a shorter one.
@@ -28,7 +37,7 @@ pub(super) struct Health {
     /// This member lost its quorum as the leader, and has no evidence that its messages arrive again.
     is_cut_off: bool,
     /// The member whose removal this leader is about to propose, and since when.
-    leaving: Option<(MemberId, Duration)>,
+    pub leaving: Option<(MemberId, Duration)>,
 }
 
 impl Health {
@@ -95,7 +104,7 @@ impl RaftLoop {
         };
         let outage = self.health.detector.tick(self.health.now, symptoms);
         self.health.own = Report {
-            is_healthy: outage.is_none() && !symptoms.is_disk_full && !has_corrupt_block,
+            is_healthy: outage.is_none() && !symptoms.is_disk_full && !has_corrupt_block && !self.health.is_cut_off,
             is_idle: !is_receiving && self.driver.writing() == 0 && !self.driver.is_behind(),
             has_corrupt_block,
             has_overdue_proposals: self.in_flight.has_older(self.driver.time().saturating_sub(self.health.timeout / 2)),
@@ -109,13 +118,28 @@ impl RaftLoop {
         }
     }
 
-    /// Asks `member` to send its clients away before its removal. Returns true once it has had the time.
-    ///
-    /// A removed member cannot learn the outcome of the writes that it has forwarded.
-    pub(super) fn drain_before_removal(&mut self, member: MemberId) -> bool {
-        let since = self.health.leaving.filter(|(id, _)| *id == member).map_or(self.health.now, |(_, since)| since);
-        self.health.leaving = Some((member, since));
-        self.health.now - since >= self.tick * DRAIN_TICKS || self.health.peers.is_silent(member, self.health.timeout / 2)
+    /// Asks `member` to send its clients away before its removal. A removed member cannot learn the
+    /// outcome of the writes that it has forwarded.
+    pub(super) fn drain_before_removal(&mut self, member: MemberId) -> Drain {
+        if self.driver.is_changing() {
+            return Drain::Pending;
+        }
+        let is_up = |id| !self.peers.link(id).is_refused && !self.health.peers.is_silent(id, self.health.timeout / 2);
+        // The member may stop during the drain, so the removal must be able to commit without it.
+        let has_quorum = self.driver.is_quorum(|id| id != member && (id == self.inner.member_id || is_up(id)));
+        let duration = self.tick * DRAIN_TICKS;
+        match self.health.leaving.filter(|(id, _)| *id == member) {
+            None if has_quorum && duration <= MAX_DRAIN && is_up(member) => {
+                self.health.leaving = Some((member, self.health.now));
+                Drain::Pending
+            }
+            Some(_) if !has_quorum => {
+                self.health.leaving = None;
+                Drain::Interrupted
+            }
+            Some((_, since)) if self.health.now - since < duration => Drain::Pending,
+            _ => Drain::Done,
+        }
     }
 
     /// A leader that can only receive still sees the next election, which must not end its outage.

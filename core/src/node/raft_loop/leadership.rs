@@ -21,6 +21,7 @@ impl RaftLoop {
         let mut candidates = self.driver.heirs();
         candidates.retain(|id| !self.peers.link(*id).is_refused);
         candidates.sort_by_key(|id| std::cmp::Reverse(self.integrity.placement.priority_of(*id)));
+        candidates.sort_by_key(|id| self.health.leaving.is_some_and(|(leaving, _)| leaving == *id));
         candidates
     }
 

@@ -4,6 +4,7 @@
 //! An entry costs every member a message, a write and some wake-ups, whatever is in it. So one of many proposals is followed by a pause in
 //! which those of the next gather.
 
+use super::health::Drain;
 use super::*;
 use crate::node::forwarding::sequence_of;
 use crate::node::proposal_claim::SendClaim;
@@ -243,8 +244,13 @@ impl RaftLoop {
             self.refuse_change(change, ApplyError::Unhealthy);
             return true;
         }
-        if change.kind() == MemberChangeKind::Remove && !self.drain_before_removal(id) {
-            return false;
+        match (change.kind() == MemberChangeKind::Remove).then(|| self.drain_before_removal(id)) {
+            Some(Drain::Pending) => return false,
+            Some(Drain::Interrupted) => {
+                self.inner.ports.answer([(change.sequence, Reply::NotProposed(ProposeError::NotLeader))]);
+                return true;
+            }
+            Some(Drain::Done) | None => {}
         }
         let mut single = ConfChangeSingle { node_id: id, ..Default::default() };
         single.set_change_type(self.step_of(change.kind(), id));

@@ -130,7 +130,12 @@ fn every_member_responds_to_an_update_to_a_peer_url_that_is_not_listening() {
 #[test]
 fn removed_member_leaves_no_write_with_an_unknown_outcome() {
     let (mut group, relays) = relayed(3, Duration::from_millis(10));
-    bootstrap(&mut group, &relays, &["--election-timeout=2500", "--heartbeat-interval=500", "--strict-reconfig-check=false"]);
+    // A slow sync could outlast the drain.
+    bootstrap(
+        &mut group,
+        &relays,
+        &["--unsafe-no-fsync", "--election-timeout=2500", "--heartbeat-interval=250", "--strict-reconfig-check=false"],
+    );
     let leader = group.leader();
     let (url, id) = (&group.places[(leader + 1) % 3].client, member_id(&group, (leader + 1) % 3));
     let admin = Client::new(&group.places[leader].client);
