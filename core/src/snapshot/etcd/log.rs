@@ -114,6 +114,15 @@ pub fn requests_after(dir: &Path, index: u64) -> Result<Vec<Bytes>, SnapshotErro
 
 /// Reads the entries after `index`. Fails like [`requests_after`].
 pub(super) fn tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
+    read_tail(dir, index, true)
+}
+
+/// Works like [`tail`], but keeps only the data of membership changes.
+pub(super) fn membership_tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
+    read_tail(dir, index, false)
+}
+
+fn read_tail(dir: &Path, index: u64, keeps_requests: bool) -> Result<Tail, SnapshotError> {
     let files = files(dir).map_err(|error| SnapshotError::Io { path: dir.to_path_buf(), error })?;
     let damaged = |text: String| SnapshotError::Damaged(format!("{}: {text}", dir.display()));
     let next = index.saturating_add(1);
@@ -125,7 +134,10 @@ pub(super) fn tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
         records(path, n + 1 == files.len(), &mut crc, |kind, data| {
             match kind {
                 ENTRY => {
-                    let entry = Entry::decode(data)?;
+                    let mut entry = Entry::decode(data)?;
+                    if !keeps_requests && entry.kind == NORMAL {
+                        entry.data = Bytes::new();
+                    }
                     last = entry.index;
                     // An entry takes the place of all from its index on.
                     entries.split_off(&entry.index);

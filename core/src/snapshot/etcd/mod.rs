@@ -11,6 +11,7 @@ mod founding;
 mod import;
 mod log;
 mod member_state;
+mod membership;
 mod raft_snapshot;
 mod save;
 mod schema;
