@@ -26,7 +26,7 @@ mod threads;
 pub mod tls;
 mod tls_errors;
 
-pub use address::{Address, BindError, HostOrPath, Listener};
+pub use address::{Address, BindError, HostOrPath, Listener, bind_tcp};
 pub use byte_counter::{ByteCounts, Metered};
 pub use connection::{ConnInfo, Origin, Remote};
 pub use limit::ConnectionLimit;

@@ -192,7 +192,7 @@ fn share(set: &ListenerSet, listeners: &[Listener], settings: &ListenerConfig) -
 }
 
 /// A member that was made for somebody serves nobody else, and under no other name.
-fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), ExitError> {
+pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), ExitError> {
     let Some(path) = &config.bootstrap_config else { return Ok(()) };
     let refuse = |what: &str, is: &str, asked: &str| {
         let dir = config.data_dir.display();

@@ -84,6 +84,14 @@ impl Exchange {
         Ok((built?, kept.map_err(fail)?.unwrap_or_default()))
     }
 
+    /// Works like [`Self::replace`], but discards the converted member.
+    pub fn rehearse(&self, direction: Direction, build: impl FnOnce(&Path) -> Result<(), ExitError>) -> Result<(), ExitError> {
+        let staging = self.dir.join(direction.staging);
+        fs::create_dir(&staging).map_err(|e| disk_error(&self.dir, &e))?;
+        let built = check_exchange(&staging).and_then(|()| build(&staging));
+        built.and(self.clean_up(direction).map(drop).map_err(|e| disk_error(&self.dir, &e)))
+    }
+
     /// Removes the staging directory. If it holds the original, moves that out first and returns its path.
     fn clean_up(&self, direction: Direction) -> io::Result<Option<PathBuf>> {
         let (staging, mut kept) = (self.dir.join(direction.staging), None);

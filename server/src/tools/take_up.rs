@@ -27,6 +27,7 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
     if found.is_none() && !aside.exists() {
         return Ok(());
     }
+    super::layout::check(dir)?;
     std::fs::create_dir_all(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
     alone.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", aside.display()), code: 3 })?;
@@ -38,6 +39,17 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
         make_member(config, &aside, founding(&aside).ok_or_else(unreadable)?)?;
     }
     std::fs::remove_dir_all(&aside).map_err(|e| fail(&aside, e))
+}
+
+/// Works like [`take_up`], but discards the member. Returns the other members' peer URLs.
+pub(super) fn rehearse(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
+    let dir = &config.data_dir;
+    let Some(found) = founding(dir) else { return Ok(None) };
+    super::layout::check(dir)?;
+    let peer_urls = found.members.iter().filter(|(id, _)| *id != found.member).flat_map(|(_, urls)| urls.clone()).collect();
+    let scratch = tempfile::tempdir_in(dir).map_err(|e| ExitError { text: format!("{}: {e}", dir.display()), code: 5 })?;
+    make_member(&Config { data_dir: scratch.path().into(), wal_dir: None, ..config.clone() }, dir, found)?;
+    Ok(Some(peer_urls))
 }
 
 fn make_member(config: &Config, from: &Path, founding: Founding) -> Result<(), ExitError> {

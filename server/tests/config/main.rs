@@ -201,7 +201,7 @@ fn flags_are_written_as_go_reads_them() {
 
 #[test]
 fn every_flag_of_the_catalogue_takes_its_own_default() {
-    for flag in flags().iter().filter(|f| !f.file_only && f.name != "version" && f.name != "config-file") {
+    for flag in flags().iter().filter(|f| f.name != "version" && f.name != "config-file") {
         if matches!(flag.kind, Kind::Choices(_)) || flag.name == "listen-client-urls" {
             continue;
         }
@@ -596,7 +596,7 @@ fn help_and_version_come_from_the_catalogue() {
     assert_eq!(labels, ["etcd Version", "Git SHA", "Rust Version", "Rust OS/Arch", "Quorate Version"]);
     assert!(version.starts_with("etcd Version: 3.7.3\n"));
     let help = help_text();
-    for flag in flags().iter().filter(|f| f.kind != Kind::Ignored && !f.file_only) {
+    for flag in flags().iter().filter(|f| f.kind != Kind::Ignored) {
         assert!(help.contains(&format!("  --{}", flag.name)), "{}", flag.name);
     }
 }

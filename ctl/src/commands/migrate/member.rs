@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
+use quorate_client::Config;
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
@@ -52,15 +53,52 @@ fn cluster(flags: &Parsed) -> CommandResult<String> {
     }
 }
 
+fn directory(flags: &Parsed) -> CommandResult<PathBuf> {
+    let given = flags.text("to-data-dir");
+    std::path::absolute(given).map_err(|e| failure::bad_args(format!("--to-data-dir {given}: {e}")))
+}
+
+/// Copies a stopped member. RocksDB never changes its table files, so those become symbolic links.
+fn copy_member(from: &Path, to: &Path) -> std::io::Result<()> {
+    if from.is_dir() {
+        std::fs::create_dir(to)?;
+        std::fs::read_dir(from)?
+            .try_for_each(|entry| entry.and_then(|entry| copy_member(&entry.path(), &to.join(entry.file_name()))))
+    } else if from.extension().is_some_and(|extension| extension == "sst" || extension == "blob") {
+        std::os::unix::fs::symlink(from, to)
+    } else {
+        std::fs::copy(from, to).map(drop)
+    }
+}
+
 impl LocalMember {
     /// Makes a member in the directory that `--to-data-dir` names, or goes on with the one that an earlier command made there.
     ///
     /// # Errors
     /// When the directory is another's or in use, or the program is not there.
     pub async fn start(flags: &Parsed) -> CommandResult<Self> {
+        Self::start_in(flags, directory(flags)?).await
+    }
+
+    /// Checks that [`Self::start`] would succeed, without changing the directory. If it holds a member,
+    /// starts a copy of that in `scratch`.
+    pub async fn rehearse(flags: &Parsed, scratch: &Path) -> CommandResult<Option<Self>> {
+        let (cluster, dir) = (cluster(flags)?, directory(flags)?);
+        let log = File::create(scratch.join(LOG))?;
+        if !command(&offline::program()?, &dir, flags, &cluster, log).arg("--check-config").status().await?.success() {
+            return Err(failure::error(format!("no member can start in {}: {}", dir.display(), last_words(scratch))));
+        }
+        if !dir.join("member").exists() {
+            return Ok(None);
+        }
+        let lock = File::open(dir.join("member/wal/lock"))?;
+        lock.try_lock().map_err(|_| failure::error(format!("a member is running in {}", dir.display())))?;
+        copy_member(&dir.join("member"), &scratch.join("member"))?;
+        Self::start_in(flags, scratch.to_owned()).await.map(Some)
+    }
+
+    async fn start_in(flags: &Parsed, dir: PathBuf) -> CommandResult<Self> {
         let cluster = cluster(flags)?;
-        let given = Path::new(flags.text("to-data-dir"));
-        let dir = std::path::absolute(given).map_err(|e| failure::bad_args(format!("--to-data-dir {}: {e}", given.display())))?;
         let fails = |e: std::io::Error| failure::error(format!("{}: {e}", dir.display()));
         DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(fails)?;
         let program = offline::program()?;
@@ -94,9 +132,9 @@ impl LocalMember {
         }
     }
 
-    /// Where it is reached.
-    pub fn endpoint(&self) -> String {
-        format!("unix://{}", self.dir.join(SOCKET).display())
+    /// Returns `base`, changed to reach this member.
+    pub fn config(&self, base: Config) -> Config {
+        Config { endpoints: vec![format!("unix://{}", self.dir.join(SOCKET).display())], credentials: None, tls: None, ..base }
     }
 
     /// Returns when it ends by itself, which is a failure.
@@ -168,7 +206,9 @@ fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File)
         command.pre_exec(|| {
             // Only the owner may connect to the sockets.
             rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
-            Ok(set_parent_process_death_signal(Some(Signal::TERM))?)
+            #[cfg(target_os = "linux")]
+            rustix::process::set_parent_process_death_signal(Some(Signal::TERM))?;
+            Ok(())
         });
     }
     command
