@@ -191,8 +191,10 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let quoted = quote(text.as_bytes());
     scalar::read_duration(text).map_err(|error| match error {
         DurationError::Unit("") => format!("time: missing unit in duration {quoted}"),
-        DurationError::Unit(unit) => format!("time: unknown unit {} in duration {quoted}", quote(unit.as_bytes())),
-        DurationError::Other(_) => format!("time: invalid duration {quoted}"),
+        DurationError::Unit(unit) if !text.starts_with(unit) => {
+            format!("time: unknown unit {} in duration {quoted}", quote(unit.as_bytes()))
+        }
+        _ => format!("time: invalid duration {quoted}"),
     })
 }
 

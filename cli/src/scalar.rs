@@ -117,7 +117,7 @@ pub(crate) fn read_duration(text: &str) -> Result<Duration, DurationError<'_>> {
             "s" => 1_000_000_000,
             "m" => 60_000_000_000,
             "h" => u128::from(NANOS_PER_HOUR),
-            _ => return Err(scaled(number, 1).map_or(FORM, |_| DurationError::Unit(unit))),
+            _ => return Err(DurationError::Unit(unit)),
         };
         total = total.saturating_add(scaled(number, unit_nanos).ok_or(FORM)?);
         rest = tail;
@@ -159,6 +159,10 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
         _ => None,
     };
     let bytes = factor.and_then(|factor| scaled(number, factor)).ok_or(FORM)?;
+    // Most settings take 0 for no limit.
+    if bytes == 0 && !number.trim_matches(['0', '.']).is_empty() {
+        return Err("the size is below one byte".to_owned());
+    }
     u64::try_from(bytes).map_err(|_| "value does not fit 64 bits".to_owned())
 }
 
@@ -176,7 +180,7 @@ pub fn parse_uint_or_bytes(text: &str) -> Result<u64, String> {
 pub fn parse_count_of(unit: Duration, text: &str) -> Result<u64, String> {
     parse_uint(text, u64::MAX).or_else(|error| match parse_duration(text) {
         Ok(time) if time.as_nanos().is_multiple_of(unit.as_nanos()) => Ok((time.as_nanos() / unit.as_nanos()) as u64),
-        _ => Err(error),
+        _ => Err(format!("{error}, or a duration such as 2s")),
     })
 }
 
@@ -273,7 +277,7 @@ mod tests {
         assert_eq!(["1.5GiB", "1536Mi", "1.5 gi"].map(parse_bytes), [(); 3].map(|()| Ok(3 << 29)));
         assert_eq!(["2GB", "2G", "2e9", "2.0e+09"].map(parse_bytes), [(); 4].map(|()| Ok(2_000_000_000)));
         assert_eq!((parse_bytes("010"), parse_int_or_bytes("010"), parse_int_or_bytes("-1")), (Ok(10), Ok(8), Ok(-1)));
-        for bad in ["", "MiB", "-1", "1.5", "1,5GiB", "1.2.3k", "1Gbit", "1e99", "1é", "99999999999TiB"] {
+        for bad in ["", "MiB", "-1", "1.5", "0.0001k", "1,5GiB", "1.2.3k", "1Gbit", "1e99", "1é", "99999999999TiB"] {
             assert!(parse_bytes(bad).is_err(), "{bad:?}");
         }
     }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -14,6 +15,8 @@ use tokio::net::TcpStream;
 use crate::tcp;
 
 const MAX_RESPONSE_BYTES: usize = 8 << 10;
+/// A refused connection tells a member that its peer has crashed. A silent proxy must not hide that.
+const TIMEOUT_AFTER_REFUSAL: Duration = Duration::from_millis(300);
 
 static IS_DISABLED: AtomicBool = AtomicBool::new(false);
 
@@ -67,17 +70,26 @@ fn is_exempt(no_proxy: &str, host: &str, port: u16) -> bool {
 
 /// Works like [`tcp::connect`], but follows the proxy variables.
 pub async fn connect(host: &str, port: u16, source: Option<IpAddr>, route: Route) -> io::Result<TcpStream> {
-    // The second attempt must fit into a client's dial timeout of 2 s, or a peer's of 1 s.
+    // The second attempt must fit into a dial timeout of 1 s.
     let (is_tls, uses_proxy, delay) = match route {
-        Route::Client => (true, [true, false], Duration::from_secs(1)),
+        Route::Client => (true, [true, false], Duration::from_millis(750)),
         Route::Peer { is_tls } => (is_tls, [false, true], Duration::from_millis(500)),
     };
     let Some(url) = from_env(is_tls, host, port).filter(|_| !IS_DISABLED.load(Ordering::Relaxed)) else {
         return tcp::connect(host, port, source).await;
     };
-    let attempt = |uses_proxy| {
-        let (url, host) = (url.clone(), host.to_owned());
-        async move { if uses_proxy { open_tunnel(url, &host, port, source).await } else { tcp::connect(&host, port, source).await } }
+    let is_refused = Arc::new(AtomicBool::new(false));
+    let attempt = |uses_proxy: bool| {
+        let (url, host, is_refused) = (url.clone(), host.to_owned(), is_refused.clone());
+        async move {
+            if !uses_proxy {
+                let connected = tcp::connect(&host, port, source).await;
+                return connected
+                    .inspect_err(|error| is_refused.store(error.kind() == io::ErrorKind::ConnectionRefused, Ordering::Relaxed));
+            }
+            let timeout = if is_refused.load(Ordering::Relaxed) { TIMEOUT_AFTER_REFUSAL } else { Duration::MAX };
+            tokio::time::timeout(timeout, open_tunnel(url, &host, port, source)).await?
+        }
     };
     tcp::race(uses_proxy.map(attempt).into(), delay).await
 }

@@ -42,13 +42,14 @@ impl ExtendedKeyUsageValidator for Role {
 }
 
 /// The errors for certificates that Go accepts, each with its remedy.
-const REMEDIES: [(&str, &str); 6] = [
+const REMEDIES: [(&str, &str); 7] = [
     ("UnsupportedCertVersion", "reissue the certificate as X.509 version 3, with a subjectAltName"),
     ("CaUsedAsEndEntity", "issue a certificate with CA:FALSE, or add this one to the trusted CA file"),
     ("CriticalExtension", "reissue the certificate with certificatePolicies and other optional extensions not marked critical"),
     ("NameConstraintViolation", "the names must satisfy the CA's constraints, and only DNS and IP constraints are supported"),
+    ("MalformedDnsIdentifier", "below a CA with DNS constraints, a wildcard needs two further labels"),
     ("BadSignature", "if a key in the chain is RSA with fewer than 2048 bits, replace it"),
-    ("failed to parse private key", "use RSA with 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519"),
+    ("failed to parse private key", "use RSA with 2048 to 8192 bits and two primes, P-256, P-384, P-521 or Ed25519"),
 ];
 
 /// Returns the text of a TLS error, followed by its remedy if one is known.

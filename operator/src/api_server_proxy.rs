@@ -6,16 +6,23 @@ use axum::http::uri::{InvalidUri, Uri};
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 
-/// Removes the empty and malformed entries of `NO_PROXY`. Go ignores them, but kube fails.
+/// Removes the empty and malformed entries of `NO_PROXY`, and gives `HTTPS_PROXY` a scheme.
+/// Go accepts these variables as they are, but kube fails.
 ///
 /// # Safety
 /// The process must have only one thread.
 #[expect(unsafe_code, reason = "kube reads the variable itself")]
 pub unsafe fn clean_environment() {
     let is_valid = |entry: &&str| {
-        let address = entry.split_once('/').filter(|(_, bits)| bits.parse::<u8>().is_ok()).map_or(*entry, |(address, _)| address);
-        address.parse::<std::net::IpAddr>().is_ok() || entry.parse::<Uri>().is_ok_and(|uri| uri.host().is_some())
+        let is_address = entry.parse::<std::net::IpAddr>().is_ok() || entry.parse::<ipnet::IpNet>().is_ok();
+        is_address || entry.parse::<Uri>().is_ok_and(|uri| uri.host().is_some())
     };
+    for name in ["HTTPS_PROXY", "https_proxy"] {
+        if let Some(url) = std::env::var(name).ok().filter(|url| !url.is_empty() && !url.contains("://")) {
+            // SAFETY: no other thread reads the environment.
+            unsafe { std::env::set_var(name, format!("http://{url}")) };
+        }
+    }
     for name in ["NO_PROXY", "no_proxy"] {
         let Ok(list) = std::env::var(name) else { continue };
         let entries = || list.split(',').map(str::trim);
@@ -33,7 +40,10 @@ pub fn select(config: &mut Config, kubeconfig: &Kubeconfig, options: &KubeConfig
     let url = &config.cluster_url;
     let is_tls = url.scheme_str() != Some("http");
     let from_env = || quorate_client::proxy::from_env(is_tls, url.host()?, url.port_u16().unwrap_or(if is_tls { 443 } else { 80 }));
-    config.proxy_url = find_proxy_url(kubeconfig, options).or_else(from_env).map(|proxy| proxy.parse()).transpose()?;
+    config.proxy_url = find_proxy_url(kubeconfig, options)
+        .or_else(from_env)
+        .map(|proxy| proxy.replacen("socks5h://", "socks5://", 1).parse())
+        .transpose()?;
     Ok(())
 }
 

@@ -112,16 +112,16 @@ async fn check(config: &Config, warnings: &[config::Warning]) -> ExitCode {
         eprintln!("quorate: {}: {}", warning.setting, adapt(&warning.message));
     }
     let warn = |warning: String| eprintln!("quorate: {}", adapt(&warning));
-    let summary = match startup::check(config, quorate::tools::check_etcd_data, &warn).await {
-        Ok(summary) => summary,
-        Err(failure) => return report(&failure).into(),
-    };
+    let print_summary = |summary: &str| _ = print(summary.trim_end());
+    if let Err(failure) = startup::check(config, quorate::tools::check_etcd_data, &warn, print_summary).await {
+        return report(&failure).into();
+    }
     let unknown = warnings.iter().filter(|w| w.level == config::Level::Unknown).count();
     if unknown > 0 {
         eprintln!("quorate: unknown settings: {unknown}; a server would start and ignore them");
         return ExitCode::FAILURE;
     }
-    print(&format!("{summary}the configuration is valid"))
+    print("the configuration is valid")
 }
 
 fn install_logs(settings: &config::LogSettings) -> Result<(), String> {

@@ -89,13 +89,13 @@ fn doubtful_values_pass_with_a_warning_that_names_them() {
 fn error_names_a_setting_as_the_user_must_write_it() {
     let [flag, variable, file] = check_each_way("election-timeout", "0.2s").map(|(_, output)| output);
     assert!(flag.ends_with("200ms should be at least 5 times as long as --heartbeat-interval (100ms)\n"), "{flag}");
-    assert!(variable.contains("ETCD_HEARTBEAT_INTERVAL") && file.contains("is `heartbeat-interval`"), "{variable}{file}");
+    assert!(variable.contains("ETCD_HEARTBEAT_INTERVAL") && file.contains("`heartbeat-interval`"), "{variable}{file}");
 }
 
 #[test]
 fn etcds_variable_enables_the_v2_api_unless_quorates_is_set() {
-    for (own, expected) in [("", true), ("false", false)] {
-        let env = [("ETCD_ENABLE_V2".into(), "true".into()), ("QUORATE_ENABLE_V2".into(), own.into())];
+    for (etcds, own, expected) in [("true", "", true), ("true", "false", false), ("no", "", false)] {
+        let env = [("ETCD_ENABLE_V2".into(), etcds.into()), ("QUORATE_ENABLE_V2".into(), own.into())];
         let parsed =
             quorate::config::Config::from_env_and_args([].into_iter(), env.into_iter(), |path| std::fs::read(path), || None);
         assert!(matches!(parsed, Ok(quorate::config::Parsed::Run(config, _)) if config.enable_v2 == expected));

@@ -185,7 +185,7 @@ mod tests {
     /// Keys that cannot work are named at start.
     #[test]
     fn keys_that_do_not_fit() {
-        let (private, public) = pair(&rcgen::PKCS_ECDSA_P256_SHA256);
+        let (private, _) = pair(&rcgen::PKCS_ECDSA_P256_SHA256);
         let new = |method, public: Option<&str>, private: Option<&str>| {
             Jwt::new(method, public.map(str::as_bytes), private.map(str::as_bytes), TTL).err().unwrap_or_default()
         };

@@ -35,10 +35,23 @@ pub fn check_member(
 pub fn check_new_member(settings: &NodeSettings, files: &Arc<dyn Files>) -> Result<(), StartError> {
     refuse_foreign(settings)?;
     let new = Paths::of(settings, "member.new");
+    check_wal_location(settings)?;
     // An interrupted first start leaves both.
     if !new.dir.exists() && Wal::exists(&new.wal, files).map_err(io(&new.wal))? {
         let why = "it holds the write-ahead log of a member whose data directory is missing".into();
         return Err(StartError::BadIdentity { path: new.wal, why });
+    }
+    Ok(())
+}
+
+/// Checks the WAL directory of a new member, whose directory `member` appears in one rename.
+///
+/// # Errors
+/// Fails if the WAL directory is inside `member`.
+pub fn check_wal_location(settings: &NodeSettings) -> Result<(), StartError> {
+    let absolute = |path: &std::path::Path| std::path::absolute(path).map_err(io(path));
+    if absolute(&Paths::of(settings, "member.new").wal)?.starts_with(absolute(&settings.data_dir)?.join("member")) {
+        return Err(StartError::Raft("--wal-dir must be outside the data directory's `member`; omit it to use member/wal".into()));
     }
     Ok(())
 }

@@ -34,7 +34,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// Pause before history is asked again for a revision that it does not show yet.
 const RETRY: Duration = Duration::from_millis(1);
 /// How often a catch-up round pauses for [`RETRY`] until the fan-out thread reaches a new watch's revision.
-const MAX_FAN_OUT_WAITS: usize = 1000;
+const MAX_FAN_OUT_WAITS: u64 = 1000;
 
 /// Lock order: `queue`, then one shard or `catch_up`. The lock of the read holds comes last.
 pub(super) struct Shared {
@@ -380,7 +380,8 @@ impl Shared {
         let revision = self.created_at.swap(0, Ordering::Relaxed);
         let is_behind =
             || self.manual.is_none() && revision > 0 && self.shards.iter().any(|shard| shard.lock().core.published() < revision);
-        (0..MAX_FAN_OUT_WAITS).take_while(|_| is_behind()).for_each(|_| std::thread::sleep(RETRY));
+        // The wait delays every lagging watcher, so they share its bound.
+        (0..MAX_FAN_OUT_WAITS / self.counters.lagging().max(1)).take_while(|_| is_behind()).for_each(|_| std::thread::sleep(RETRY));
     }
 
     /// Gives the shards a chunk of the revisions `from..=head`; tells the last of them.

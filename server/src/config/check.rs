@@ -81,10 +81,11 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         ));
     }
 
+    let data_dir = s.path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd")));
     Ok(Config {
-        data_dir: s.path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd"))),
+        wal_dir: s.path("wal-dir").filter(|dir| *dir != data_dir.join("member/wal")),
+        data_dir,
         name,
-        wal_dir: s.path("wal-dir"),
         snapshot_count: or_default(s.uint("snapshot-count")?, 10_000),
         snapshot_catchup_entries: or_default(s.uint("snapshot-catchup-entries")?, 5_000),
         heartbeat_interval,

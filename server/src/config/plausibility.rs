@@ -8,7 +8,7 @@ use super::settings::Settings;
 /// Sizes, each with the value below which its unit is probably missing.
 const MIN_SIZES: [(&str, u64); 4] = [
     ("quota-backend-bytes", 1 << 20),
-    ("max-request-bytes", 16 << 10),
+    ("max-request-bytes", 1 << 10),
     ("audit-log-max-size", 64 << 10),
     ("snapshot-rate", 64 << 10),
 ];

@@ -39,15 +39,14 @@ impl Origin {
                     }
                 }
             };
-            let name = format!("--{} is {name}", flag.name);
             if !names.contains(&name) {
                 names.push(name);
             }
         }
         match self {
             _ if names.is_empty() => message.to_owned(),
-            Self::File => format!("{message} (flags and variables are ignored with a config file; there, {})", names.join(", ")),
-            _ => format!("{message} (in the environment, {})", names.join(", ")),
+            Self::File => format!("{message} (in the config file, which overrides all flags and variables: {})", names.join(", ")),
+            _ => format!("{message} (in the environment: {})", names.join(", ")),
         }
     }
 }

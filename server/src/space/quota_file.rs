@@ -43,8 +43,10 @@ fn parse(text: &[u8]) -> Result<(Rules, Vec<String>), String> {
         for part in line.split('\r') {
             match part.trim().trim_start_matches('\u{feff}').trim() {
                 rule if rule.is_empty() || rule.starts_with('#') => {}
-                // Version 0.2 starts whatever follows a CR or a byte order mark, so an error there is only a warning.
-                rule if rule != line.trim() => optional.push((number, rule)),
+                // Version 0.2 reads such a line as one comment or rule, and starts. An error in it is therefore only a warning.
+                rule if rule != line.trim() && (line.trim().starts_with('#') || parse_rule(line.trim()).is_ok()) => {
+                    optional.push((number, rule))
+                }
                 rule => warnings.extend(add(number, rule)?),
             }
         }
@@ -123,9 +125,19 @@ mod tests {
 
     #[test]
     fn malformed_rule_is_reported_with_its_line() {
-        for rule in
-            ["/b/", "/b/ ten", "/b/ -1", "/b/ 1Gbit", "/b/: 1Mi", "/b/* 1Mi", "\"/b/ 1", "\"\" 1", "/a/ 2", "/b/ 99999999999Ti"]
-        {
+        for rule in [
+            "/b/",
+            "/b/ ten",
+            "/c/ 1\r/b/ ten",
+            "/b/ -1",
+            "/b/ 1Gbit",
+            "/b/: 1Mi",
+            "/b/* 1Mi",
+            "\"/b/ 1",
+            "\"\" 1",
+            "/a/ 2",
+            "/b/ 99999999999Ti",
+        ] {
             let error = parse(format!("/a/ 1\n\n{rule}\n").as_bytes()).unwrap_err();
             assert!(error.starts_with("line 3: "), "{rule}: {error}");
         }

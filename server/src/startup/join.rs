@@ -69,6 +69,7 @@ pub(super) async fn founding(
         take_recovery(config, settings, &stamp)?;
         return Ok(None);
     }
+    crate::node::check_wal_location(settings)?;
     let neighbours = refuse_foreign(settings)?;
     if !neighbours.is_empty() {
         let dir = config.data_dir.display();

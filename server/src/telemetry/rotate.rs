@@ -20,6 +20,8 @@ const STAMP: &str = "%Y-%m-%dT%H-%M-%S.%3f";
 const STAMP_LENGTH: usize = "2026-11-21T12-59-22.617".len();
 /// Names tried for one file before it goes on growing.
 const MOST_OF_A_MOMENT: u64 = 100;
+/// After a rename, logrotate gets this long to create the new file. It fails if the file exists.
+const CREATE_TIME: Duration = Duration::from_millis(200);
 /// What a gzipped backup ends in.
 const GZIPPED: &str = ".gz";
 
@@ -45,6 +47,8 @@ pub(super) struct Rotated {
     file: File,
     /// The size before the current write.
     size: u64,
+    /// The open file was moved, and [`CREATE_TIME`] has passed.
+    has_waited: bool,
     tidying: Arc<AtomicBool>,
 }
 
@@ -65,7 +69,14 @@ impl Rotated {
     }
 
     fn new(path: &Path, rotation: Rotation, mode: u32) -> io::Result<Self> {
-        Ok(Self { path: path.to_owned(), rotation, file: open_for_append(path, mode)?, size: 0, tidying: Arc::default() })
+        Ok(Self {
+            path: path.to_owned(),
+            rotation,
+            file: open_for_append(path, mode)?,
+            size: 0,
+            has_waited: false,
+            tidying: Arc::default(),
+        })
     }
 
     pub(super) fn write(&mut self, line: &[u8]) -> io::Result<()> {
@@ -83,9 +94,16 @@ impl Rotated {
     fn prepare_write(&mut self, bytes: usize) -> io::Result<()> {
         let open = self.file.metadata()?;
         if open.is_file() && !fs::metadata(&self.path).is_ok_and(|named| (named.dev(), named.ino()) == (open.dev(), open.ino())) {
+            let age = jiff::Timestamp::new(open.ctime(), open.ctime_nsec() as i32)
+                .ok()
+                .and_then(|moved| SystemTime::from(moved).elapsed().ok());
+            if open.nlink() > 0 && !self.has_waited && !self.path.exists() {
+                std::thread::sleep(CREATE_TIME.saturating_sub(age.unwrap_or_default()));
+            }
+            self.has_waited = true;
             let directory = self.path.parent().map_or(Ok(()), fs::create_dir_all);
             match directory.and_then(|()| open_for_append(&self.path, open.mode() & 0o777)) {
-                Ok(file) => self.file = file,
+                Ok(file) => (self.file, self.has_waited) = (file, false),
                 Err(error) if open.nlink() == 0 => return Err(error),
                 // logrotate sets the new file's owner after it creates the file. The moved file takes the lines until then.
                 Err(_) => {

@@ -10,7 +10,7 @@ use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_proto::state::Member;
 
 use super::arguments::usage;
-use super::member_exchange::{Exchange, TO_ETCD, TO_QUORATE, check_space};
+use super::member_exchange::{Exchange, TO_ETCD, TO_QUORATE, check_exchange, check_space};
 use super::{layout, progress, recover, source};
 use crate::api::etcd_log;
 use crate::config::Config;
@@ -55,14 +55,15 @@ pub fn check_etcd_data(config: &Config) -> Result<Option<Vec<String>>, ExitError
         return super::take_up::rehearse(config);
     }
     let (cluster, _) = inspect(config)?;
-    Exchange::begin(&config.data_dir)?.rehearse(TO_QUORATE, |staging| build(config, cluster, staging).map(drop))?;
+    Exchange::begin(&config.data_dir)?
+        .rehearse(TO_QUORATE, |staging| check_exchange(staging).and_then(|()| build(config, cluster, staging).map(drop)))?;
     Ok(Some(Vec::new()))
 }
 
 /// Returns the cluster of a directory that can be converted, and the size of its database.
 fn inspect(config: &Config) -> Result<(EtcdCluster, u64), ExitError> {
     let dir = &config.data_dir;
-    if config.wal_dir.as_ref().is_some_and(|wal| *wal != dir.join("member/wal")) {
+    if config.wal_dir.is_some() {
         // After the way back, etcd would find its stale WAL there.
         return Err(refused(dir, "etcd's WAL is outside it. Move the WAL to member/wal and remove --wal-dir"));
     }

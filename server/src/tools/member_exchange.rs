@@ -50,7 +50,13 @@ impl Exchange {
         lock.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", dir.display()), code: 3 })?;
         let exchange = Self { dir: dir.to_path_buf(), lock };
         for direction in [TO_QUORATE, TO_ETCD] {
-            exchange.clean_up(direction).map_err(|e| disk_error(dir, &e))?;
+            exchange.clean_up(direction).map_err(|e| ExitError {
+                text: format!(
+                    "cannot clean up {} after an interrupted conversion or check: {e}; check its owner",
+                    dir.join(direction.staging).display()
+                ),
+                code: 5,
+            })?;
         }
         Ok(exchange)
     }
@@ -88,7 +94,7 @@ impl Exchange {
     pub fn rehearse(&self, direction: Direction, build: impl FnOnce(&Path) -> Result<(), ExitError>) -> Result<(), ExitError> {
         let staging = self.dir.join(direction.staging);
         fs::create_dir(&staging).map_err(|e| disk_error(&self.dir, &e))?;
-        let built = check_exchange(&staging).and_then(|()| build(&staging));
+        let built = build(&staging);
         built.and(self.clean_up(direction).map(drop).map_err(|e| disk_error(&self.dir, &e)))
     }
 
@@ -135,7 +141,7 @@ pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), ExitError> {
 }
 
 /// Fails if the file system cannot exchange two directories.
-fn check_exchange(staging: &Path) -> Result<(), ExitError> {
+pub(super) fn check_exchange(staging: &Path) -> Result<(), ExitError> {
     let (one, other) = (staging.join(".one"), staging.join(".other"));
     fs::create_dir(&one).and_then(|()| fs::create_dir(&other)).and_then(|()| exchange(&one, &other)).map_err(|e| {
         let advice = "nothing was changed. Use `quorate snapshot export` and restore into another directory";

@@ -3,6 +3,7 @@
 //!
 //! Invariant: until the member is whole, what etcdutl wrote lies in [`ASIDE`]; a start that was cut short goes on from there.
 
+use super::member_exchange::{Exchange, TO_QUORATE};
 use crate::config::Config;
 use crate::env::files::RealFiles;
 use crate::node::{self, BootstrapPlan};
@@ -27,7 +28,9 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
     if found.is_none() && !aside.exists() {
         return Ok(());
     }
-    super::layout::check(dir)?;
+    if found.is_some() {
+        check_directories(config)?;
+    }
     std::fs::create_dir_all(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
     alone.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", aside.display()), code: 3 })?;
@@ -45,11 +48,16 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
 pub(super) fn rehearse(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
     let dir = &config.data_dir;
     let Some(found) = founding(dir) else { return Ok(None) };
-    super::layout::check(dir)?;
+    check_directories(config)?;
     let peer_urls = found.members.iter().filter(|(id, _)| *id != found.member).flat_map(|(_, urls)| urls.clone()).collect();
-    let scratch = tempfile::tempdir_in(dir).map_err(|e| ExitError { text: format!("{}: {e}", dir.display()), code: 5 })?;
-    make_member(&Config { data_dir: scratch.path().into(), wal_dir: None, ..config.clone() }, dir, found)?;
+    let build = |staging: &Path| make_member(&Config { data_dir: staging.into(), wal_dir: None, ..config.clone() }, dir, found);
+    Exchange::begin(dir)?.rehearse(TO_QUORATE, build)?;
     Ok(Some(peer_urls))
+}
+
+fn check_directories(config: &Config) -> Result<(), ExitError> {
+    super::layout::check(&config.data_dir)?;
+    Ok(node::check_new_member(&startup::node_settings(config, &Metrics::new(false)), &RealFiles::shared())?)
 }
 
 fn make_member(config: &Config, from: &Path, founding: Founding) -> Result<(), ExitError> {

@@ -176,7 +176,6 @@ fn flags_are_written_as_go_reads_them() {
     for (args, code, text) in [
         (&["--nmae=a"][..], 2, "did you mean --name?"),
         (&["--frobnicate"], 2, "unknown flag --frobnicate"),
-        (&["--client-cert-allowed-cn=a"], 2, "unknown flag"),
         (&["--name"], 2, "--name needs a value"),
         (&["---name=a"], 2, "bad flag syntax"),
         (&["--=a"], 2, "bad flag syntax"),

@@ -34,6 +34,10 @@ row "a member with a stale member list" one works existing --initial-cluster oth
 row "a member without its WAL" one "log of this member is missing" "existing --wal-dir wal"
 row "a WAL without its member" one "data directory is missing" "existing --wal-dir wal; rm -r d1" --wal-dir wal
 row "a WAL directory that is a file" one wal-dir "touch wal" --wal-dir wal
+row "the default WAL directory by name" one works : --wal-dir d1/member/wal
+row "another WAL directory inside the member" one "must be outside" : --wal-dir d1/member/log
+row "a backup of another user in the member" one works "existing; chown -R 65534 d1; mkdir d1/member/wal.bak; $nobody"
+row "a full disk" one "No space" "mount --mkdir -t tmpfs -o size=4k none d1; echo >d1/filler"
 row "a damaged database" one CURRENT "existing; rm d1/member/db/CURRENT"
 row "a removed member" one removed "existing; touch d1/member/removed"
 row "an audit log in a new directory" one works : --audit-log-path a/b/audit
@@ -56,6 +60,8 @@ row "a missing discovery certificate" one absent.crt : --discovery-token t --dis
 https=(--{listen,advertise}-client-urls=https://127.0.0.1:1379) address=subjectAltName=IP:127.0.0.1
 row "self-signed certificates" one works : "${https[@]}" --auto-tls
 row "a damaged self-signed certificate" one cert.pem "mkdir -p d1/fixtures/client; touch d1/fixtures/client/{cert,key}.pem" "${https[@]}" --auto-tls
+row "self-signed certificates below a directory of root" one fixtures \
+  "existing; chmod 755 d1; chown -R 65534 d1/member; $nobody" "${https[@]}" --auto-tls
 https+=(--cert-file a.crt --key-file a.key)
 row "a server certificate for another name" one works "issue a subjectAltName=DNS:other" "${https[@]}"
 row "a key of another user" one "Permission denied" "issue a $address; $nobody" "${https[@]}"
@@ -114,4 +120,8 @@ row "peers: a client certificate for another address" two "not 127.0.0.1" "issue
   --peer-client-cert-file b.crt --peer-client-key-file b.key
 row "peers: a listener without TLS" two "the listener is" "issue a $names" --listen-peer-urls http://127.0.0.1:%380
 row "peers: no TLS settings" two "needs TLS" : --listen-peer-urls http://127.0.0.1:%380 --peer-{cert,key,trusted-ca}-file=
+row "peers: a listener on another address" two "does not include" "issue a $address" --listen-peer-urls https://127.0.0.2:%380 \
+  --initial-advertise-peer-urls https://127.0.0.1:%380 --initial-cluster m1=https://127.0.0.1:1380,m2=https://127.0.0.1:2380
+row "peers: stale initial flags" two works "two works 'issue a $names'; stop 1; stop 2" --initial-advertise-peer-urls http://localhost:%380
+row "peers: none to join" two "no other member" "issue a $names" --initial-cluster m%=https://m%.etcd:%380 --initial-cluster-state existing
 verdict

@@ -138,7 +138,11 @@ for path in d1/member d1/member/{wal,snap}; do
 done
 row "the database is a link" is_refused "snap/db is a symbolic link" "plain; linked d1/member/snap/db"
 row "a bind mount of the same disk" is_refused "is a mount" "plain; mount --bind d1/member/wal d1/member/wal"
-row "a damaged WAL" is_refused checksum "plain; printf xxxx | dd of=\$(echo d1/member/wal/*.wal) bs=1 seek=200 conv=notrunc"
+row "a damaged WAL record" is_refused checksum "plain; sed -i s/gone/GONE/ d1/member/wal/*.wal"
+row "a damaged WAL length" is_refused "longer than" "plain; printf xxxx | dd of=\$(echo d1/member/wal/*.wal) bs=1 seek=18 conv=notrunc"
+row "a removal without a quorum" is_refused "cannot be mixed" "pair; id=\$(id_of 1 2); stop 2 KILL; TIMEOUT=1s fails ctl 1 member remove \$id"
+no_learners() { etcd 1 --max-learners 0; fails ctl 1 member add m2 --learner --peer-urls http://127.0.0.1:2380; write 1; stop 1; }
+row "a learner that the limit rejected" converts no_learners
 row "a CORRUPT alarm" is_refused CORRUPT \
   "etcd 1; curl -sf 127.0.0.1:1379/v3/maintenance/alarm -d '{\"action\":1,\"alarm\":2,\"memberID\":1}'; stop 1"
 mounted_directory() { plain; mounted d1; }

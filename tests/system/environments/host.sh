@@ -64,9 +64,9 @@ plugin() {
 plugin_with_a_proxy() {
   start_proxy
   serve 1 --listen-client-urls https://127.0.0.1:1379 --auto-tls
-  HTTPS_PROXY=127.0.0.1:9 NO_PROXY='<local>,,*.etcd,' plugin m1.etcd
+  HTTPS_PROXY=127.0.0.1:9 NO_PROXY='<local>,,10.0.0.0/33,*.etcd,' plugin m1.etcd
   HTTPS_PROXY=http://127.0.0.1:9 plugin 127.0.0.1
-  HTTPS_PROXY=127.0.0.1:3128 NO_PROXY=127.0.0.1 plugin hidden.test
+  HTTPS_PROXY=127.0.0.1:3128/ NO_PROXY=127.0.0.1 plugin hidden.test
   NO_PROXY='*' plugin hidden.test "proxy-url: 'http://127.0.0.1:3128'"
 }
 row "the plugin with proxy variables and proxy-url" plugin_with_a_proxy

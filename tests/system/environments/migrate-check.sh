@@ -34,6 +34,7 @@ row "an empty etcd as the destination" agrees "cannot receive a copy" "SERVER=$e
 row "a destination with other data" agrees "other data" "serve 2; ctl 2 put other value" $to
 row "a destination with a lease" agrees "of its own" "serve 2; ctl 2 lease grant 900" $to
 row "a small quota" agrees quota "serve 2 --quota-backend-bytes 10000" $to
+row "a small quota with --failover" agrees quota "serve 2 --quota-backend-bytes 10000; ctl 1 put a $(printf %020000d 0)" $to --failover
 row "the source as the destination" agrees "same cluster" : --to 127.0.0.1:1379
 row "endpoints of two destinations" agrees "different clusters" "serve 2; serve 3" $to,127.0.0.1:3379
 row "an earlier copy" agrees works "serve 2; copy $to; ctl 1 put later value" $to
@@ -70,6 +71,8 @@ row "a member list with another URL" agrees initial-cluster : $dir --initial-clu
 row "a member list with two members" agrees alone : $dir --initial-cluster default=http://localhost:2380,b=http://127.0.0.1:9
 row "a directory with an earlier copy" agrees works "copy $dir; ctl 1 put later value" $dir
 row "a directory with other data" agrees "other data" "serve 2 --data-dir new; ctl 2 put other value; stop 2" $dir
+pair=--initial-cluster=m2=http://127.0.0.1:2380,m4=http://127.0.0.1:4380
+row "a directory with a member of a larger cluster" agrees larger "start 4 $pair; serve 2 $pair --data-dir new; stop 2" $dir
 # Each command in these rows waits 15 s for the source or the directory.
 if [ "${2:-}" = --slow ]; then
   row "a directory with a running member" agrees running "serve 3 --data-dir new" $dir

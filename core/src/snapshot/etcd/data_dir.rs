@@ -42,12 +42,13 @@ pub fn read_etcd_cluster(data_dir: &Path) -> Result<EtcdCluster, SnapshotError> 
         Ok(())
     })?;
     let (wal, snapshot) = (data_dir.join("member/wal"), raft_snapshot::newest(&data_dir.join("member/snap")).unwrap_or_default());
-    let (mut membership, tail) = match log::membership_tail(&wal, snapshot.position.as_ref().map_or(0, |position| position.index)) {
-        Ok(tail) => (Membership::at_snapshot(snapshot, &stored), tail),
+    let (start, applied) = (snapshot.position.as_ref().map_or(0, |position| position.index), source.applied_index()?);
+    let (mut membership, tail) = match log::membership_tail(&wal, start) {
+        Ok(tail) if start + tail.entries.len() as u64 >= applied => (Membership::at_snapshot(snapshot, &stored), tail),
         // etcd 3.7 needs no snapshot file, and takes its members from the database.
-        Err(_) => (stored.clone(), log::membership_tail(&wal, source.applied_index()?)?),
+        _ => (stored.clone(), log::membership_tail(&wal, applied)?),
     };
-    membership.replay(tail.entries, &stored).map_err(|e| source.damaged(format!("a membership change: {e}")))?;
+    membership.replay(&tail, &stored, applied).map_err(|e| source.damaged(format!("a membership change: {e}")))?;
     Ok(EtcdCluster {
         cluster_id: tail.ids.cluster,
         member_id: tail.ids.node,

@@ -47,7 +47,7 @@ pub(super) struct Entry {
     #[prost(uint64, tag = "2")]
     term: u64,
     #[prost(uint64, tag = "3")]
-    index: u64,
+    pub index: u64,
     #[prost(bytes = "bytes", tag = "4")]
     pub data: Bytes,
 }
@@ -85,6 +85,7 @@ pub(super) struct MemberChange {
 pub(super) struct Tail {
     pub ids: Metadata,
     pub term: u64,
+    pub commit: u64,
     pub entries: Vec<Entry>,
 }
 
@@ -159,7 +160,7 @@ fn read_tail(dir: &Path, index: u64, keeps_requests: bool) -> Result<Tail, Snaps
             "entries after {index} are missing: the log ends at {last} and knew of {commit} as committed"
         )));
     }
-    Ok(Tail { ids, term, entries: entries.into_values().collect() })
+    Ok(Tail { ids, term, commit, entries: entries.into_values().collect() })
 }
 
 /// The name of a log's first file.
@@ -216,7 +217,8 @@ pub(super) fn records(
         let padded = size + if head >> 63 == 1 { head >> 56 & 7 } else { 0 };
         let damaged = |why: &str| SnapshotError::Damaged(format!("{} at offset {at}: {why}", path.display()));
         if padded > length - at - 8 {
-            return if is_last { Ok(()) } else { Err(damaged("a record is longer than the file")) };
+            // A torn write leaves a valid length, because the length lies within one sector.
+            return if is_last && size < 1 << 31 { Ok(()) } else { Err(damaged("a record is longer than the file")) };
         }
         let mut bytes = vec![0; padded as usize];
         input.read_exact(&mut bytes).map_err(fail)?;

@@ -9,7 +9,7 @@ use prost::Message;
 use serde_json::Value;
 
 use super::data_dir::EtcdMember;
-use super::log::{self, Entry, MemberChange};
+use super::log::{self, MemberChange, Tail};
 use super::raft_snapshot::Snapshot;
 
 /// Values of Raft's `ConfChangeType`.
@@ -67,11 +67,15 @@ impl Membership {
         }
     }
 
-    /// Applies the membership changes in `entries`. etcd logs a change before it validates it, so this
-    /// repeats the validation.
-    pub fn replay(&mut self, entries: Vec<Entry>, stored: &Self) -> Result<(), Box<dyn std::error::Error>> {
-        for entry in entries.into_iter().filter(|entry| entry.kind == log::CHANGE) {
-            let MemberChange { kind, node: id, context } = MemberChange::decode(entry.data)?;
+    /// Applies the membership changes in `tail`. etcd logs a change before it validates it, so this
+    /// repeats the validation. `stored` is the database's list, at the index `applied`.
+    pub fn replay(&mut self, tail: &Tail, stored: &Self, applied: u64) -> Result<(), Box<dyn std::error::Error>> {
+        for entry in tail.entries.iter().filter(|entry| entry.kind == log::CHANGE) {
+            let MemberChange { kind, node: id, context } = MemberChange::decode(entry.data.clone())?;
+            // The removal of a voter may never have had a quorum.
+            if kind == REMOVE_NODE && entry.index > tail.commit.max(applied) && !self.learners.contains(&id) {
+                continue;
+            }
             if kind == REMOVE_NODE {
                 self.removed.extend(self.members.remove(&id).map(|_| format!("{id:x}")));
                 self.learners.remove(&id);
@@ -80,11 +84,12 @@ impl Membership {
             let member = member_of(id, &serde_json::from_slice(&context)?);
             let mut others = self.members.values().filter(|other| other.id != id);
             let has_used_url = others.any(|other| other.peer_urls.iter().any(|url| member.peer_urls.contains(url)));
+            let is_stored = stored.members.contains_key(&id) || stored.removed.contains(&format!("{id:x}"));
             match kind {
                 _ if has_used_url || self.removed.contains(&format!("{id:x}")) => {}
                 UPDATE_NODE => drop(self.members.entry(id).and_modify(|known| known.peer_urls = member.peer_urls)),
-                // By default, etcd rejects a second learner.
-                ADD_LEARNER if !self.learners.is_empty() && !stored.members.contains_key(&id) => {}
+                // The limit of learners is unknown. The database shows the outcome, or else the default of 1 applies.
+                ADD_LEARNER if !is_stored && (entry.index <= applied || !self.learners.is_empty()) => {}
                 _ => {
                     self.members.entry(id).or_insert(member);
                     self.learners.remove(&id);

@@ -26,8 +26,7 @@ async fn describe_destination(flags: &Parsed, from: Option<&Client>, there: Conf
     if flags.given("to") {
         return describe(flags, from, Config { endpoints: flags.list("to"), ..there }).await;
     }
-    let scratch = tempfile::tempdir()?;
-    let Some(member) = LocalMember::rehearse(flags, scratch.path()).await? else {
+    let Some((member, _scratch)) = LocalMember::rehearse(flags).await? else {
         return from.map(|_| EMPTY.into()).ok_or_else(|| failure::error(NO_COPY));
     };
     let described = describe(flags, from, member.config(there)).await;
@@ -59,7 +58,12 @@ async fn describe(flags: &Parsed, from: Option<&Client>, there: Config) -> Comma
     if let Some(copied) = takeover::check_repeated(flags, taken_over_at)? {
         return Ok(format!("the destination took over at revision {copied}; the source would be closed"));
     }
-    match find_start((from, &to), revision, cluster::is_closed(from).await?).await? {
+    let start = find_start((from, &to), revision, cluster::is_closed(from).await?).await?;
+    // Without the preflight, the hand-over still needs a writable destination.
+    if !matches!(start, Start::HandedOver) && !is_preflight_enforced(flags, from).await {
+        Report::of_destination(from, &to).await?.enforce()?;
+    }
+    match start {
         Start::HandedOver => Ok("already handed over".into()),
         Start::Copy { .. } if taken_over_at.is_none() => Err(failure::error(copy::PREPARE)),
         Start::Copy { .. } => Ok(EMPTY.into()),

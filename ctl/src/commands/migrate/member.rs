@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use quorate_client::Config;
 use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
@@ -58,6 +59,17 @@ fn directory(flags: &Parsed) -> CommandResult<PathBuf> {
     std::path::absolute(given).map_err(|e| failure::bad_args(format!("--to-data-dir {given}: {e}")))
 }
 
+/// Returns the error of the member's `--check-config`. Fails if the member has peers, which it would contact.
+async fn check_configuration(flags: &Parsed, dir: &Path) -> CommandResult<Option<String>> {
+    let mut command = command(&offline::program()?, dir, flags, &cluster(flags)?, Stdio::piped());
+    let output = command.arg("--check-config").stdout(Stdio::piped()).output().await?;
+    let [summary, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    if summary.contains("\nother members: ") {
+        return Err(failure::error(format!("{} holds a member of a larger cluster: name another directory", dir.display())));
+    }
+    Ok((!output.status.success()).then(|| errors.lines().last().unwrap_or_default().to_owned()))
+}
+
 /// Copies a stopped member. RocksDB never changes its table files, so those become symbolic links.
 fn copy_member(from: &Path, to: &Path) -> std::io::Result<()> {
     if from.is_dir() {
@@ -77,24 +89,29 @@ impl LocalMember {
     /// # Errors
     /// When the directory is another's or in use, or the program is not there.
     pub async fn start(flags: &Parsed) -> CommandResult<Self> {
-        Self::start_in(flags, directory(flags)?).await
+        let dir = directory(flags)?;
+        if dir.join("member").exists() {
+            // The start reports the other errors itself, after waiting for an earlier command's member.
+            check_configuration(flags, &dir).await?;
+        }
+        Self::start_in(flags, dir).await
     }
 
-    /// Checks that [`Self::start`] would succeed, without changing the directory. If it holds a member,
-    /// starts a copy of that in `scratch`.
-    pub async fn rehearse(flags: &Parsed, scratch: &Path) -> CommandResult<Option<Self>> {
-        let (cluster, dir) = (cluster(flags)?, directory(flags)?);
-        let log = File::create(scratch.join(LOG))?;
-        if !command(&offline::program()?, &dir, flags, &cluster, log).arg("--check-config").status().await?.success() {
-            return Err(failure::error(format!("no member can start in {}: {}", dir.display(), last_words(scratch))));
+    /// Checks that [`Self::start`] would succeed, without changing the member. If the directory holds
+    /// one, starts a copy of it in the returned temporary directory.
+    pub async fn rehearse(flags: &Parsed) -> CommandResult<Option<(Self, TempDir)>> {
+        let dir = directory(flags)?;
+        if let Some(error) = check_configuration(flags, &dir).await? {
+            return Err(failure::error(format!("no member can start in {}: {error}", dir.display())));
         }
         if !dir.join("member").exists() {
             return Ok(None);
         }
+        let scratch = tempfile::tempdir().or_else(|_| tempfile::tempdir_in(&dir))?;
         let lock = File::open(dir.join("member/wal/lock"))?;
         lock.try_lock().map_err(|_| failure::error(format!("a member is running in {}", dir.display())))?;
-        copy_member(&dir.join("member"), &scratch.join("member"))?;
-        Self::start_in(flags, scratch.to_owned()).await.map(Some)
+        copy_member(&dir.join("member"), &scratch.path().join("member"))?;
+        Ok(Some((Self::start_in(flags, scratch.path().to_owned()).await?, scratch)))
     }
 
     async fn start_in(flags: &Parsed, dir: PathBuf) -> CommandResult<Self> {
@@ -169,7 +186,7 @@ async fn responds(socket: &Path) -> std::io::Result<()> {
     stream.read_u8().await.map(drop)
 }
 
-fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File) -> Command {
+fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: impl Into<Stdio>) -> Command {
     let socket = |name| format!("unix://{}", dir.join(name).display());
     let (client, peer) = (socket(SOCKET), socket(PEER_SOCKET));
     let mut command = Command::new(program);

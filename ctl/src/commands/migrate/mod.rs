@@ -62,7 +62,7 @@ pub const FLAGS: &[Flag] = &[
     ),
     flag("initial-cluster-token", Kind::Text, "token that distinguishes the cluster in --to-data-dir from others")
         .or("etcd-cluster"),
-    flag("check", Kind::Bool, "only report whether the migration can start; change nothing"),
+    flag("check", Kind::Bool, "only report whether the migration can start; change no data"),
     flag("cutover", Kind::Bool, "cut over as soon as the destination has caught up"),
     flag(
         "failover",

@@ -109,6 +109,13 @@ impl Report {
         Ok(report)
     }
 
+    /// Checks a running destination, but not the source.
+    pub async fn of_destination(from: &Client, to: &Client) -> CommandResult<Self> {
+        let mut report =
+            Self { findings: Vec::new(), source_bytes: used_bytes(&answered(async || from.status(StatusRequest {}).await).await?) };
+        report.add_destination(to).await.map(|()| report)
+    }
+
     /// Checks a running destination.
     pub async fn add_destination(&mut self, to: &Client) -> CommandResult {
         self.check_endpoints("destination", to).await;

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -20,6 +20,10 @@ use crate::types::unmarked;
 
 /// A file written this recently may be written again within the same timestamp, so it is not yet trusted to be unchanged.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
+
+/// Where systems keep the authorities they trust; the first that exists is used.
+const SYSTEM_BUNDLES: [&str; 4] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsVersion {
@@ -115,13 +119,22 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 
 /// The authorities of a bundle, or the system's when there is none.
 pub(super) fn roots(bundle: Option<&Path>) -> Result<TrustStore, TlsError> {
-    let Some(path) = bundle else {
-        let system = Some(quorate_client::system_trust_store()).filter(|store| !store.unconstrained_anchors().is_empty());
-        return system.ok_or_else(|| TlsError::Rules("no trusted CA is configured, and the system has no CA bundle".into()));
+    let (path, strict) = match bundle {
+        Some(path) => (path.to_owned(), true),
+        None => {
+            let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
+            let found = named.into_iter().chain(SYSTEM_BUNDLES.map(PathBuf::from)).find(|p| p.exists());
+            (found.ok_or_else(|| TlsError::Rules("no trusted CA is configured, and the system has no CA bundle".into()))?, false)
+        }
     };
     let mut store = TrustStore::default();
-    for cert in certificates(path)? {
-        store.add(cert).map_err(|e| TlsError::Parse(path.to_owned(), "certificates of authorities", e.to_string()))?;
+    for cert in certificates(&path)? {
+        // A system bundle may hold relics; a bundle somebody chose must be good throughout.
+        if let Err(e) = store.add(cert)
+            && strict
+        {
+            return Err(TlsError::Parse(path, "certificates of authorities", e.to_string()));
+        }
     }
     Ok(store)
 }

@@ -157,6 +157,9 @@ fn refuse_named(cert: &Path) -> Result<(), String> {
 
 /// How members are dialed.
 fn dialing(flags: &Parsed) -> Result<Dialing, String> {
+    if let Some(name) = ["max-send-bytes", "max-recv-bytes"].into_iter().find(|name| flags.text(name).starts_with('-')) {
+        return Err(format!("--{name} must not be negative"));
+    }
     let pair = pair(flags, "cert", "key")?;
     if let Some((cert, _)) = &pair {
         refuse_named(cert)?;

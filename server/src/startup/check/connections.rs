@@ -1,9 +1,9 @@
 //! Checks the listeners, the advertised URLs and the TLS handshakes of a member.
 
-use std::net::{IpAddr, UdpSocket};
+use std::net::{IpAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
-use super::{Warn, failed};
+use super::{Warn, failed, paths};
 use crate::config::{self, Config, ListenUrl, Url};
 use crate::net::tls::self_test;
 use crate::net::{Address, BindError, ClientTls, HostOrPath, TlsDialer, TlsSettings};
@@ -45,15 +45,18 @@ fn is_beside_data(config: &Config, address: &Address) -> bool {
 }
 
 /// Checks that clients, and the members at `peer_urls`, could communicate with this member.
-pub(super) async fn check_urls(config: &Config, peer_urls: &[String], warn: Warn<'_>) -> Result<(), ExitError> {
-    let scratch = (config.client_tls.auto || config.peer_tls.auto).then(tempfile::tempdir).transpose().map_err(failed)?;
-    let load = |side: &config::TlsSettings, urls: &[ListenUrl], name: &str| {
-        // A missing self-signed certificate is generated outside the data directory.
-        let exists = ["cert.pem", "key.pem"].iter().all(|file| config.data_dir.join("fixtures").join(name).join(file).exists());
-        let data_dir = scratch.as_ref().filter(|_| !exists).map_or(config.data_dir.as_path(), |dir| dir.path()).to_owned();
-        Ok::<_, ExitError>(
-            tls::server_tls(&Config { data_dir, ..config.clone() }, side, urls, name)?.map(|tls| tls.settings().clone()),
-        )
+pub(super) async fn check_urls(config: &Config, own_urls: &[Url], peer_urls: &[String], warn: Warn<'_>) -> Result<(), ExitError> {
+    let mut scratch = Vec::new();
+    let mut load = |side: &config::TlsSettings, urls: &[ListenUrl], name: &str| {
+        let (dir, mut config) = (config.data_dir.join("fixtures").join(name), config.clone());
+        // A missing self-signed certificate is generated in a temporary directory, which needs the same permissions.
+        if side.auto && !(dir.join("cert.pem").exists() && dir.join("key.pem").exists()) {
+            let made = paths::nearest_existing(&dir).and_then(tempfile::tempdir_in);
+            let made = made.map_err(|error| failed(format!("cannot write {}: {error}", dir.display())))?;
+            config.data_dir = made.path().to_owned();
+            scratch.push(made);
+        }
+        Ok::<_, ExitError>(tls::server_tls(&config, side, urls, name)?.map(|tls| tls.settings().clone()))
     };
     let (client, peer) = (
         load(&config.client_tls, &config.listen_client_urls, "client")?,
@@ -74,14 +77,14 @@ pub(super) async fn check_urls(config: &Config, peer_urls: &[String], warn: Warn
         .try_for_each(|other| TlsDialer::new(other, dial_tls.clone(), std::sync::Arc::default()).map(drop))
         .map_err(failed)?;
     let mut problems = Vec::new();
-    for url in &config.advertise_peer_urls {
+    for url in own_urls {
         if let Err(reason) = check_peer_url(config, url, peer.as_ref(), &others).await {
             problems.push(format!(
                 "--initial-advertise-peer-urls: a member with the same peer settings cannot connect to {url}: {reason}"
             ));
         }
     }
-    if problems.len() == config.advertise_peer_urls.len() && (!others.is_empty() || config.discovery.is_some()) {
+    if problems.len() == own_urls.len().max(1) && (!others.is_empty() || config.discovery.is_some()) {
         return Err(failed(problems.join("; ")));
     }
     problems.into_iter().for_each(warn);
@@ -102,6 +105,20 @@ fn check_scheme(url: &Url, listeners: &[ListenUrl]) -> Result<(), String> {
     }
 }
 
+/// Fails if `url` has an IP address of this host on which neither the member nor a forwarder listens.
+fn check_listened(url: &Url, listeners: &[ListenUrl]) -> Result<(), String> {
+    let Some((Ok(ip), port)) = url.host_port().map(|(host, port)| (host.parse::<IpAddr>(), port)) else { return Ok(()) };
+    let covers =
+        |host: &str| host.parse().map_or(host.is_empty() || ip.is_loopback(), |own: IpAddr| own == ip || own.is_unspecified());
+    let is_listened =
+        listeners.iter().filter_map(|listener| listener.url().host_port()).any(|(host, own)| own == port && covers(host));
+    if is_listened || TcpListener::bind((ip, port)).is_err() {
+        Ok(())
+    } else {
+        Err("--listen-peer-urls does not include it".into())
+    }
+}
+
 /// The clients' CA and certificates are unknown, so this client pins the server's certificate and presents none.
 async fn check_client_handshake(settings: &TlsSettings, url: &Url, warn: Warn<'_>) -> Result<(), String> {
     let host = self_test::find_valid_host(settings, host_of(url));
@@ -116,6 +133,7 @@ async fn check_client_handshake(settings: &TlsSettings, url: &Url, warn: Warn<'_
 
 async fn check_peer_url(config: &Config, url: &Url, settings: Option<&TlsSettings>, others: &[Address]) -> Result<(), String> {
     check_scheme(url, &config.listen_peer_urls)?;
+    check_listened(url, &config.listen_peer_urls)?;
     let Some(mut settings) = settings.filter(|_| url.scheme().is_tls()).cloned() else { return Ok(()) };
     if let Some(HostOrPath::Tcp { host, port }) = others.iter().find(|other| other.tls).map(|other| &other.place) {
         if let Some(source) = tls::local_address(config).or(find_source_address(host, *port).await) {

@@ -5,7 +5,7 @@ mod paths;
 mod summary;
 
 use super::{ExitError, join, leader_priority, node_settings, observers, sign_in, traces};
-use crate::config::Config;
+use crate::config::{ClusterState, Config, Url};
 use crate::env::files::RealFiles;
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::membership::{bootstrap, removal};
@@ -28,7 +28,7 @@ fn failed(error: impl std::fmt::Display) -> ExitError {
     ExitError::new(1, error)
 }
 
-/// Returns a summary of the configuration. `check_etcd_data` returns the other members' peer URLs if
+/// Passes a summary of the configuration to `print`. `check_etcd_data` returns the other members' peer URLs if
 /// the start would convert etcd's data.
 ///
 /// # Errors
@@ -37,24 +37,27 @@ pub async fn check(
     config: &Config,
     check_etcd_data: impl FnOnce(&Config) -> Result<Option<Vec<String>>, ExitError>,
     warn: Warn<'_>,
-) -> Result<String, ExitError> {
+    print: impl FnOnce(&str),
+) -> Result<(), ExitError> {
     sign_in::sign_in(config)?;
     let (rules, warnings) = observers::read_quota_file(config)?;
     warnings.iter().for_each(|warning| warn(format!("prefix-quota-file: {warning}")));
     config.leader_priority_file.as_deref().map(leader_priority::read).transpose().map_err(failed)?;
     traces::start(config, &Metrics::new(false))?;
     paths::check_outputs(config)?;
+    let mut own_urls = config.advertise_peer_urls.clone();
     let (contents, peer_urls) = match check_etcd_data(config)? {
         Some(peer_urls) => (Contents::EtcdData, peer_urls),
-        None => check_member(config)?,
+        None => check_member(config, &mut own_urls)?,
     };
-    connections::check_urls(config, &peer_urls, warn).await?;
-    connections::check_listeners(config, contents == Contents::RunningMember)?;
-    Ok(summary::describe(config, contents, &rules))
+    print(&summary::describe(config, contents, &peer_urls, &rules));
+    connections::check_urls(config, &own_urls, &peer_urls, warn).await?;
+    connections::check_listeners(config, contents == Contents::RunningMember)
 }
 
-/// Returns the contents of the data directory and the other members' peer URLs.
-fn check_member(config: &Config) -> Result<(Contents, Vec<String>), ExitError> {
+/// Returns the contents of the data directory and the other members' peer URLs. Replaces `own_urls`
+/// with the stored ones, because an existing member ignores its flag.
+fn check_member(config: &Config, own_urls: &mut Vec<Url>) -> Result<(Contents, Vec<String>), ExitError> {
     let (settings, files) = (node_settings(config, &Metrics::new(false)), RealFiles::shared());
     let listed = config.bootstrap_config.as_deref().map(BootstrapConfig::read).transpose().map_err(failed)?;
     let listed_urls = match (&listed, &config.discovery) {
@@ -69,7 +72,15 @@ fn check_member(config: &Config) -> Result<(Contents, Vec<String>), ExitError> {
     }
     let Some((identity, stamp)) = node::read_stamped(&config.data_dir)? else {
         node::check_new_member(&settings, &files)?;
-        return Ok((Contents::Nothing, listed_urls?));
+        let urls: Vec<String> = listed_urls?;
+        if urls.is_empty()
+            && listed.is_none()
+            && config.discovery.is_none()
+            && config.initial_cluster_state == ClusterState::Existing
+        {
+            return Err(failed("--initial-cluster-state is existing, but --initial-cluster lists no other member to join"));
+        }
+        return Ok((Contents::Nothing, urls));
     };
     join::check_stamp(config, &stamp)?;
     paths::check_member_files(config)?;
@@ -80,8 +91,11 @@ fn check_member(config: &Config) -> Result<(Contents, Vec<String>), ExitError> {
         }
         Err(error) => Err(error.into()),
         Ok(members) => {
-            let others =
-                members.ok_or_else(removed)?.into_iter().filter(|member| member.id != identity.member && !config.force_new_cluster);
+            let members = members.ok_or_else(removed)?;
+            if let Some(own) = members.iter().find(|member| member.id == identity.member) {
+                *own_urls = own.peer_urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
+            }
+            let others = members.into_iter().filter(|member| member.id != identity.member && !config.force_new_cluster);
             Ok((Contents::StoppedMember, others.flat_map(|member| member.peer_urls).collect()))
         }
     }

@@ -1,13 +1,17 @@
 //! Checks that this user can write the files and directories of a member.
 
-use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 use super::failed;
 use crate::config::{Config, LogOutput};
+use crate::node::StartError;
+use crate::snapshot::data_dirs;
 use crate::startup::ExitError;
+
+const PROBE_BYTES: usize = 64 << 10;
 
 /// Checks the logs and the directories, which need not exist yet.
 pub(super) fn check_outputs(config: &Config) -> Result<(), ExitError> {
@@ -25,9 +29,9 @@ pub(super) fn check_outputs(config: &Config) -> Result<(), ExitError> {
     // An existing member writes only within its own directory.
     let member = config.data_dir.join("member");
     let data_dir = if member.is_dir() { &member } else { &config.data_dir };
-    check_directory(data_dir).map_err(|e| cannot(5, "data-dir", data_dir, e))?;
+    check_directory(data_dir, !member.is_dir()).map_err(|e| cannot(5, "data-dir", data_dir, e))?;
     if let Some(dir) = &config.wal_dir {
-        check_directory(dir).map_err(|e| cannot(5, "wal-dir", dir, e))?;
+        check_directory(dir, !member.is_dir()).map_err(|e| cannot(5, "wal-dir", dir, e))?;
     }
     match config.audit.as_ref().map(|audit| &audit.path).filter(|path| *path != Path::new("-")) {
         Some(path) if config.data_dir.starts_with(path) => Err(cannot(1, "audit-log-path", path, ErrorKind::IsADirectory.into())),
@@ -39,10 +43,12 @@ pub(super) fn check_outputs(config: &Config) -> Result<(), ExitError> {
 /// Checks the directories and lock files of an existing member. A restore by another user leaves them unwritable.
 pub(super) fn check_member_files(config: &Config) -> Result<(), ExitError> {
     let children = |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    let directories = children(&config.data_dir.join("member")).filter(|path| path.is_dir()).chain(config.wal_dir.clone());
+    let member = config.data_dir.join("member");
+    let directories =
+        [config.wal_dir.clone().unwrap_or_else(|| member.join("wal")), data_dirs::current(&member).map_err(StartError::from)?];
     // RocksDB only reads its other existing files.
     let is_written = |path: &Path| path.is_file() && (path.ends_with("LOCK") || !path.with_file_name("CURRENT").exists());
-    for dir in directories.filter(|dir| !dir.ends_with("lost+found")) {
+    for dir in directories {
         for path in children(&dir).filter(|path| is_written(path)).chain([dir.clone()]) {
             // A running member may have deleted the file.
             if let Some(error) = check_access(&path).err().filter(|error| error.kind() != ErrorKind::NotFound) {
@@ -66,7 +72,7 @@ fn check_file(path: &Path, creates_directory: bool) -> io::Result<()> {
             let directory = std::path::absolute(path)?.with_file_name("");
             match path.read_link() {
                 Ok(target) => check_file(&directory.join(target), false),
-                Err(_) if creates_directory || directory.exists() => check_directory(&directory),
+                Err(_) if creates_directory || directory.exists() => check_directory(&directory, false),
                 Err(_) => Err(error),
             }
         }
@@ -74,13 +80,17 @@ fn check_file(path: &Path, creates_directory: bool) -> io::Result<()> {
     }
 }
 
-/// Creates an unnamed file in `dir`, or in its nearest ancestor that exists.
-fn check_directory(dir: &Path) -> io::Result<()> {
+/// Returns `dir`, or its nearest ancestor that exists.
+pub(super) fn nearest_existing(dir: &Path) -> io::Result<PathBuf> {
     let dir = std::path::absolute(dir)?;
     let exists = |path: &&Path| !path.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
-    match tempfile::tempfile_in(dir.ancestors().find(exists).unwrap_or(&dir)) {
-        // A member on a full disk starts, and frees space.
-        Err(error) if error.kind() != ErrorKind::StorageFull => Err(error),
+    Ok(dir.ancestors().find(exists).unwrap_or(&dir).to_owned())
+}
+
+/// Writes an unnamed file where `dir` is or would be created. A full disk counts only if `needs_space`.
+fn check_directory(dir: &Path, needs_space: bool) -> io::Result<()> {
+    match tempfile::tempfile_in(nearest_existing(dir)?).and_then(|mut file| file.write_all(&vec![0; PROBE_BYTES])) {
+        Err(error) if needs_space || !matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Err(error),
         _ => Ok(()),
     }
 }

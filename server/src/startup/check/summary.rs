@@ -24,12 +24,12 @@ fn tls(side: &TlsSettings) -> String {
 }
 
 /// Returns one line for each setting and for each prefix quota.
-pub(super) fn describe(config: &Config, contents: Contents, rules: &Rules) -> String {
+pub(super) fn describe(config: &Config, contents: Contents, peer_urls: &[String], rules: &Rules) -> String {
     let holds = match contents {
         Contents::Nothing => "holds no member; the start creates one",
         Contents::EtcdData => "holds etcd's data; the start converts it",
         Contents::StoppedMember => "holds a stopped member",
-        Contents::RunningMember => "holds a running member, whose data was not checked",
+        Contents::RunningMember => "holds a running member, whose data and ports were not checked",
     };
     let compaction = match config.auto_compaction {
         AutoCompaction::Off => "off".to_owned(),
@@ -62,6 +62,10 @@ pub(super) fn describe(config: &Config, contents: Contents, rules: &Rules) -> St
         ("snapshot-rate", bytes(config.snapshot_rate_bytes_per_second, "no limit")),
         ("enable-v2", config.enable_v2.to_string()),
     ];
+    // `quoratectl migrate` reads this line.
+    if !peer_urls.is_empty() {
+        lines.push(("other members", list(peer_urls)));
+    }
     if let Some(audit) = &config.audit {
         lines.push(("audit-log-path", audit.path.display().to_string()));
         lines.push(("audit-log-max-size", bytes(Some(audit.max_bytes).filter(|max| *max < u64::MAX), "no limit")));
