@@ -134,11 +134,6 @@ impl ListenerSet {
         }
     }
 
-    /// Connections open now, per net thread.
-    pub fn open_connections(&self) -> Vec<usize> {
-        self.net.open()
-    }
-
     /// Cancelled as soon as the listeners begin to close: streams without an end of their own should end then.
     pub fn closing(&self) -> CancellationToken {
         self.closing.clone()
