@@ -1,5 +1,6 @@
 //! Connects through the proxy that `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` select, by Go's rules.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,15 +10,16 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use ipnet::IpNet;
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::tcp;
 
 const MAX_RESPONSE_BYTES: usize = 8 << 10;
-/// A refused connection tells a member that its peer has crashed. A silent proxy must not hide that.
-const TIMEOUT_AFTER_REFUSAL: Duration = Duration::from_millis(300);
 
+/// If one of these refuses a connection, it has stopped. A member must learn that at once, to replace its leader.
+static REACHED_DIRECTLY: Mutex<BTreeSet<(String, u16)>> = Mutex::new(BTreeSet::new());
 static IS_DISABLED: AtomicBool = AtomicBool::new(false);
 
 /// Makes [`connect`] ignore the proxy variables in this process.
@@ -78,17 +80,24 @@ pub async fn connect(host: &str, port: u16, source: Option<IpAddr>, route: Route
     let Some(url) = from_env(is_tls, host, port).filter(|_| !IS_DISABLED.load(Ordering::Relaxed)) else {
         return tcp::connect(host, port, source).await;
     };
-    let is_refused = Arc::new(AtomicBool::new(false));
+    let has_stopped = Arc::new(AtomicBool::new(false));
     let attempt = |uses_proxy: bool| {
-        let (url, host, is_refused) = (url.clone(), host.to_owned(), is_refused.clone());
+        let (url, host, has_stopped) = (url.clone(), host.to_owned(), has_stopped.clone());
         async move {
-            if !uses_proxy {
-                let connected = tcp::connect(&host, port, source).await;
-                return connected
-                    .inspect_err(|error| is_refused.store(error.kind() == io::ErrorKind::ConnectionRefused, Ordering::Relaxed));
+            if has_stopped.load(Ordering::Relaxed) {
+                return Err(io::Error::other("the proxy was not tried"));
             }
-            let timeout = if is_refused.load(Ordering::Relaxed) { TIMEOUT_AFTER_REFUSAL } else { Duration::MAX };
-            tokio::time::timeout(timeout, open_tunnel(url, &host, port, source)).await?
+            if uses_proxy {
+                return open_tunnel(url, &host, port, source).await;
+            }
+            let connected = tcp::connect(&host, port, source).await;
+            let mut reached = REACHED_DIRECTLY.lock();
+            match connected.as_ref().map_err(io::Error::kind) {
+                Ok(_) => _ = reached.insert((host, port)),
+                Err(io::ErrorKind::ConnectionRefused) => has_stopped.store(reached.contains(&(host, port)), Ordering::Relaxed),
+                Err(_) => {}
+            }
+            connected
         }
     };
     tcp::race(uses_proxy.map(attempt).into(), delay).await

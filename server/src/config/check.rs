@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{PathBuf, absolute};
 use std::time::Duration;
 
 use super::cluster::join;
@@ -83,7 +83,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
 
     let data_dir = s.path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd")));
     Ok(Config {
-        wal_dir: s.path("wal-dir").filter(|dir| *dir != data_dir.join("member/wal")),
+        wal_dir: s.path("wal-dir").filter(|dir| absolute(dir).ok() != absolute(data_dir.join("member/wal")).ok()),
         data_dir,
         name,
         snapshot_count: or_default(s.uint("snapshot-count")?, 10_000),

@@ -80,25 +80,26 @@ impl Rotated {
     }
 
     pub(super) fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        self.prepare_write(line.len())?;
+        // Any thread may log, including the Raft loop.
+        self.prepare_write(line.len(), CREATE_TIME / 10)?;
         self.file.write_all(line)
     }
 
     /// Writes `lines`. After a failure, removes the part that was written, so the file ends with a whole line.
     pub(super) fn write_or_revert(&mut self, lines: &[u8]) -> io::Result<()> {
-        self.prepare_write(lines.len())?;
+        self.prepare_write(lines.len(), CREATE_TIME)?;
         self.file.write_all(lines).inspect_err(|_| drop(self.file.set_len(self.size)))
     }
 
     /// Reopens the file if another program has moved or deleted it, and rotates it if `bytes` do not fit.
-    fn prepare_write(&mut self, bytes: usize) -> io::Result<()> {
+    fn prepare_write(&mut self, bytes: usize, create_time: Duration) -> io::Result<()> {
         let open = self.file.metadata()?;
         if open.is_file() && !fs::metadata(&self.path).is_ok_and(|named| (named.dev(), named.ino()) == (open.dev(), open.ino())) {
             let age = jiff::Timestamp::new(open.ctime(), open.ctime_nsec() as i32)
                 .ok()
                 .and_then(|moved| SystemTime::from(moved).elapsed().ok());
             if open.nlink() > 0 && !self.has_waited && !self.path.exists() {
-                std::thread::sleep(CREATE_TIME.saturating_sub(age.unwrap_or_default()));
+                std::thread::sleep(create_time.saturating_sub(age.unwrap_or_default()));
             }
             self.has_waited = true;
             let directory = self.path.parent().map_or(Ok(()), fs::create_dir_all);

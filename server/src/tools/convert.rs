@@ -56,7 +56,7 @@ pub fn check_etcd_data(config: &Config) -> Result<Option<Vec<String>>, ExitError
     }
     let (cluster, _) = inspect(config)?;
     Exchange::begin(&config.data_dir)?
-        .rehearse(TO_QUORATE, |staging| check_exchange(staging).and_then(|()| build(config, cluster, staging).map(drop)))?;
+        .rehearse(|staging| check_exchange(staging).and_then(|()| build(config, cluster, staging).map(drop)))?;
     Ok(Some(Vec::new()))
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Invariant: until the member is whole, what etcdutl wrote lies in [`ASIDE`]; a start that was cut short goes on from there.
 
-use super::member_exchange::{Exchange, TO_QUORATE};
+use super::member_exchange::Exchange;
 use crate::config::Config;
 use crate::env::files::RealFiles;
 use crate::node::{self, BootstrapPlan};
@@ -29,7 +29,8 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
         return Ok(());
     }
     if found.is_some() {
-        check_directories(config)?;
+        super::layout::check(dir)?;
+        node::check_wal_location(&startup::node_settings(config, &Metrics::new(false)))?;
     }
     std::fs::create_dir_all(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
@@ -48,16 +49,12 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
 pub(super) fn rehearse(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
     let dir = &config.data_dir;
     let Some(found) = founding(dir) else { return Ok(None) };
-    check_directories(config)?;
+    super::layout::check(dir)?;
+    node::check_new_member(&startup::node_settings(config, &Metrics::new(false)), &RealFiles::shared())?;
     let peer_urls = found.members.iter().filter(|(id, _)| *id != found.member).flat_map(|(_, urls)| urls.clone()).collect();
     let build = |staging: &Path| make_member(&Config { data_dir: staging.into(), wal_dir: None, ..config.clone() }, dir, found);
-    Exchange::begin(dir)?.rehearse(TO_QUORATE, build)?;
+    Exchange::begin(dir)?.rehearse(build)?;
     Ok(Some(peer_urls))
-}
-
-fn check_directories(config: &Config) -> Result<(), ExitError> {
-    super::layout::check(&config.data_dir)?;
-    Ok(node::check_new_member(&startup::node_settings(config, &Metrics::new(false)), &RealFiles::shared())?)
 }
 
 fn make_member(config: &Config, from: &Path, founding: Founding) -> Result<(), ExitError> {

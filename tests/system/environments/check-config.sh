@@ -34,10 +34,11 @@ row "a member with a stale member list" one works existing --initial-cluster oth
 row "a member without its WAL" one "log of this member is missing" "existing --wal-dir wal"
 row "a WAL without its member" one "data directory is missing" "existing --wal-dir wal; rm -r d1" --wal-dir wal
 row "a WAL directory that is a file" one wal-dir "touch wal" --wal-dir wal
-row "the default WAL directory by name" one works : --wal-dir d1/member/wal
+row "the default WAL directory by name" one works : --wal-dir ./d1/member/wal
 row "another WAL directory inside the member" one "must be outside" : --wal-dir d1/member/log
 row "a backup of another user in the member" one works "existing; chown -R 65534 d1; mkdir d1/member/wal.bak; $nobody"
 row "a full disk" one "No space" "mount --mkdir -t tmpfs -o size=4k none d1; echo >d1/filler"
+row "an interrupted check by root" one works "existing; chown -R 65534 d1; mkdir -p d1/.checking/member; $nobody"
 row "a damaged database" one CURRENT "existing; rm d1/member/db/CURRENT"
 row "a removed member" one removed "existing; touch d1/member/removed"
 row "an audit log in a new directory" one works : --audit-log-path a/b/audit

@@ -120,7 +120,7 @@ done
 has_version() { curl -s 127.0.0.1:1379/version | grep -E '"etcdserver":"(3[.][0-9]+)[.].*"etcdcluster":"\1'; }
 upgraded() {
   release=${releases[0]}
-  "$origin"
+  "${origin:?}"
   for release in "${releases[@]:1:steps}"; do kill_all; etcd 1 --snapshot-count 3; within 30 has_version; write 1; stop 1; done
 }
 # etcd upgrades by one minor version at a time, so these rows need all four.

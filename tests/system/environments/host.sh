@@ -50,6 +50,8 @@ behind_a_proxy() {
   put_at m1.etcd:1379
   grep 'CONNECT m1.etcd:1379' requests
 }
+refused_directly() { start_proxy; echo '127.0.0.2 refusing.test' >>"$work/hosts"; HTTP_PROXY=127.0.0.1:3128 pair refusing.test; }
+row "members whose direct connections are refused" refused_directly
 row "members, clients and grpc-proxy behind a proxy" behind_a_proxy
 broken_proxy() { HTTP_PROXY=127.0.0.1:9 HTTPS_PROXY=127.0.0.1:9 through_each_program m1.etcd; }
 row "a proxy that does not reach the members" broken_proxy

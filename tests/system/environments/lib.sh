@@ -42,7 +42,7 @@ run_member() {
 pids=()
 start() { : >"m$1.log"; run_member "$@" >>"m$1.log" 2>&1 & pids[$1]=$!; }
 # stop N [SIGNAL]
-stop() { kill "-${2:-TERM}" "${pids[$1]}" && wait "${pids[$1]}" || true; } 2>/dev/null
+stop() { kill "-${2:-TERM}" "${pids[$1]}" && { wait "${pids[$1]}" || true; }; } 2>/dev/null
 ctl() { quoratectl --endpoints "127.0.0.1:${1}379" --command-timeout "${TIMEOUT:-30s}" "${@:2}"; }
 is_running() { kill -0 "${pids[$1]}" 2>/dev/null; }
 is_settled() { grep -q 'ready to serve client requests' "m$1.log" || ! is_running "$1"; }
@@ -51,7 +51,7 @@ ready() { within 60 is_settled "$1" && is_running "$1"; }
 serve() { start "$@" && ready "$1"; }
 fails() { ! "$@"; }
 # prints TEXT COMMAND...
-prints() { local output; output=$("${@:2}" 2>&1) && grep -F -- "$1" <<<"$output" || { echo "$output"; return 1; }; }
+prints() { local output; { output=$("${@:2}" 2>&1) && grep -F -- "$1" <<<"$output"; } || { echo "$output"; return 1; }; }
 # Prints the names and checksums of the files under the arguments.
 fingerprint() { find "$@" ! -name '*.log' \( -type f -exec cksum {} + -o -print \) | sort; }
 

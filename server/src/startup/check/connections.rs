@@ -45,7 +45,13 @@ fn is_beside_data(config: &Config, address: &Address) -> bool {
 }
 
 /// Checks that clients, and the members at `peer_urls`, could communicate with this member.
-pub(super) async fn check_urls(config: &Config, own_urls: &[Url], peer_urls: &[String], warn: Warn<'_>) -> Result<(), ExitError> {
+pub(super) async fn check_urls(
+    config: &Config,
+    own_urls: &[Url],
+    peer_urls: &[String],
+    is_running: bool,
+    warn: Warn<'_>,
+) -> Result<(), ExitError> {
     let mut scratch = Vec::new();
     let mut load = |side: &config::TlsSettings, urls: &[ListenUrl], name: &str| {
         let (dir, mut config) = (config.data_dir.join("fixtures").join(name), config.clone());
@@ -78,7 +84,9 @@ pub(super) async fn check_urls(config: &Config, own_urls: &[Url], peer_urls: &[S
         .map_err(failed)?;
     let mut problems = Vec::new();
     for url in own_urls {
-        if let Err(reason) = check_peer_url(config, url, peer.as_ref(), &others).await {
+        // A running member's stored URLs cannot be read, and its flag may be stale.
+        let listened = if is_running { Ok(()) } else { check_listened(url, &config.listen_peer_urls) };
+        if let Err(reason) = listened.and(check_peer_url(config, url, peer.as_ref(), &others).await) {
             problems.push(format!(
                 "--initial-advertise-peer-urls: a member with the same peer settings cannot connect to {url}: {reason}"
             ));
@@ -133,7 +141,6 @@ async fn check_client_handshake(settings: &TlsSettings, url: &Url, warn: Warn<'_
 
 async fn check_peer_url(config: &Config, url: &Url, settings: Option<&TlsSettings>, others: &[Address]) -> Result<(), String> {
     check_scheme(url, &config.listen_peer_urls)?;
-    check_listened(url, &config.listen_peer_urls)?;
     let Some(mut settings) = settings.filter(|_| url.scheme().is_tls()).cloned() else { return Ok(()) };
     if let Some(HostOrPath::Tcp { host, port }) = others.iter().find(|other| other.tls).map(|other| &other.place) {
         if let Some(source) = tls::local_address(config).or(find_source_address(host, *port).await) {

@@ -51,7 +51,7 @@ pub async fn check(
         None => check_member(config, &mut own_urls)?,
     };
     print(&summary::describe(config, contents, &peer_urls, &rules));
-    connections::check_urls(config, &own_urls, &peer_urls, warn).await?;
+    connections::check_urls(config, &own_urls, &peer_urls, contents == Contents::RunningMember, warn).await?;
     connections::check_listeners(config, contents == Contents::RunningMember)
 }
 
