@@ -1,6 +1,5 @@
 # Settings of this member: every flag of `quorate --help` without its dashes. Check changes with
-#   sudo -u quorate quorate --check-config --config-file /etc/quorate/quorate.yaml
-# The service can write only below /var/lib/quorate and /var/log/quorate.
+#   quorate --check-config --config-file /etc/quorate/quorate.yaml
 name: default
 data-dir: /var/lib/quorate
 

@@ -52,7 +52,6 @@
 //!   need no restart.
 
 mod address;
-pub mod certificate_names;
 mod client;
 mod concurrency;
 mod config;
@@ -65,11 +64,9 @@ mod keys;
 mod line;
 mod members;
 mod migration;
-pub mod proxy;
 mod roots;
 mod services;
 mod snapshot;
-pub mod tcp;
 mod tls;
 pub mod trust;
 mod watch;

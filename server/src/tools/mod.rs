@@ -7,7 +7,6 @@ mod convert;
 pub mod etcdutl;
 mod export;
 mod input;
-mod layout;
 mod liveness;
 mod member_dir;
 mod member_exchange;

@@ -4,8 +4,7 @@ use jiff::{Timestamp, Unit};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use quorate_cli::go_format::size;
 
-use super::finding::{Finding, Severity};
-use super::findings::findings;
+use super::findings::{Finding, Severity, findings};
 use super::{ClusterView, MemberView};
 
 /// Slow calls that are listed.

@@ -1,5 +1,4 @@
-use super::finding::{Finding, Severity};
-use super::findings::findings;
+use super::findings::{Finding, Severity, findings};
 use super::page::page;
 use super::*;
 use std::time::Duration;
