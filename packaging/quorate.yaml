@@ -1,5 +1,6 @@
 # Settings of this member: every flag of `quorate --help` without its dashes. Check changes with
-#   quorate --check-config --config-file /etc/quorate/quorate.yaml
+#   sudo -u quorate quorate --check-config --config-file /etc/quorate/quorate.yaml
+# The service can write only below /var/lib/quorate and /var/log/quorate.
 name: default
 data-dir: /var/lib/quorate
 

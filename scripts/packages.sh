@@ -2,13 +2,14 @@
 # packages.sh BIN OUT [ARCH]     makes installable packages of the programs in BIN, built for ARCH, and puts them into OUT.
 #
 # Out: a deb, an rpm, a tar and a tar in the layout of etcd's releases for ARCH (amd64 or arm64; default: this machine's), the charts where helm is there, sbom.json (CycloneDX) and SHA256SUMS.
-# The programs need the C libraries of the machine that built them, or newer ones; the packages say which.
+# Fails if the programs need newer libraries than the oldest supported system has.
 set -euo pipefail
 [ $# = 2 ] || [ $# = 3 ] || { echo "usage: packages.sh BIN OUT [ARCH]" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 bin=$(realpath "$1") out=$(realpath -m "$2")
 programs=(quorate quoratectl kubectl-quorate)
 for program in "${programs[@]}"; do [ -x "$bin/$program" ] || { echo "packages.sh: $bin/$program is missing: build it first" >&2; exit 1; }; done
+scripts/check-symbols.sh "${programs[@]/#/$bin/}"
 version=$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"$/\1/p' Cargo.toml)
 deb_arch=${3:-$(dpkg --print-architecture)}
 case $deb_arch in amd64) rpm_arch=x86_64 ;; arm64) rpm_arch=aarch64 ;; *) rpm_arch=$(uname -m) ;; esac
@@ -59,7 +60,7 @@ Architecture: $deb_arch
 Maintainer: The Quorate project <quorate@localhost>
 Section: database
 Priority: optional
-Depends: libc6 (>= $glibc), libstdc++6, libgcc-s1, passwd
+Depends: libc6 (>= $glibc), libstdc++6 (>= 11), libgcc-s1, passwd
 Installed-Size: $(du -sk "$root" | cut -f1)
 Description: $summary
  The server quorate, the command line quoratectl and the kubectl plugin kubectl-quorate.
@@ -73,7 +74,7 @@ Version: $version
 Release: 1
 Summary: $summary
 License: Apache-2.0
-Requires: glibc >= $glibc, libstdc++, shadow-utils
+Requires: glibc >= $glibc, libstdc++ >= 11, shadow-utils
 AutoReqProv: no
 %description
 The server quorate, the command line quoratectl and the kubectl plugin kubectl-quorate.

@@ -11,13 +11,16 @@
 set -euo pipefail
 ROCKSDB_CRATE=0.25.0
 FEATURES='"lz4", "zstd", "bindgen-runtime"'
+# RHEL 9's libstdc++ lacks GCC 12's version of std::condition_variable::wait, so this object is linked
+# statically. All of libstdc++ would need glibc 2.36, which RHEL 9 lacks too.
+STATIC_OBJECT=condition_variable.o
 UNREACHED='^(tools/|test_util/|util/(crc32c_arm64|coro_stats|types)|db/blob/blob_log_sequential|db/db_impl/db_impl_(debug|follower)|monitoring/thread_status_util_debug|utilities/(agg_merge|blob_db|cache_dump|cassandra|debug|env_mirror|fault_injection|leveldb_options|option_change|persistent_cache|secondary_index|simulator_cache|sorted_run|types_util)|utilities/convenience/)'
 
 cd "$(dirname "$0")/.."
 cache=${QUORATE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/quorate}
 # What cross.sh builds for, if anything.
 machine=${CROSS:-$(uname -m)}; machine=${machine%%-*}
-key=$(printf '%s %s %s %s' "$ROCKSDB_CRATE" "$FEATURES" "$(c++ --version | head -n 1)" "$machine" | sha256sum | cut -c1-16)
+key=$(printf '%s %s %s %s' "$ROCKSDB_CRATE" "$FEATURES $STATIC_OBJECT" "$(c++ --version | head -n 1)" "$machine" | sha256sum | cut -c1-16)
 dir=$cache/rocksdb-$ROCKSDB_CRATE-$key
 if [ "${1:-}" = --built ]; then [ -f "$dir/complete" ]; exit; fi
 # What is there need not wait for a build of another kind.
@@ -55,6 +58,8 @@ fi
 for pid in "${pids[@]}"; do wait "$pid" || { cat "$work"/part*.log >&2; echo "RocksDB does not compile with $(clang++ --version | head -n 1)" >&2; exit 1; }; done
 mkdir -p "$dir"
 rm -f "$dir/librocksdb.a"
-ar crs "$dir/librocksdb.a" "$work"/part*.o
+libstdcxx=$("${CROSS:+$CROSS-}g++" -print-file-name=libstdc++.a || true)
+[ ! -f "$libstdcxx" ] || (cd "$work" && ar x "$libstdcxx" $STATIC_OBJECT)
+ar crs "$dir/librocksdb.a" "$work"/*.o
 touch "$dir/complete"
 echo "$dir"

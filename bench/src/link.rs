@@ -83,7 +83,7 @@ impl Link {
         for certificate in CertificateDer::pem_file_iter(cacert)? {
             roots.add(certificate?)?;
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let builder =
             ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?.with_root_certificates(roots);
         let mut config = match (&self.cert, &self.key) {

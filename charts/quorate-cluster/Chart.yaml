@@ -4,7 +4,7 @@ description: One cluster of Quorate, a drop-in replacement for etcd. Requires th
 type: application
 version: 0.2.0
 appVersion: 0.2.0
-kubeVersion: ">=1.33.0-0"
+kubeVersion: ">=1.30.0-0"
 keywords: [etcd, key-value, database, kubernetes]
 annotations:
   artifacthub.io/license: Apache-2.0

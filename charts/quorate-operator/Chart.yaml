@@ -4,7 +4,7 @@ description: Kubernetes operator for Quorate, a drop-in replacement for etcd
 type: application
 version: 0.2.0
 appVersion: 0.2.0
-kubeVersion: ">=1.33.0-0"
+kubeVersion: ">=1.30.0-0"
 keywords: [etcd, key-value, database, operator, kubernetes]
 annotations:
   artifacthub.io/license: Apache-2.0

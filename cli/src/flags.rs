@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::go_format;
+use crate::{go_format, scalar};
 
 /// What a flag takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,6 +21,10 @@ pub enum Kind {
     Int,
     /// An unsigned number.
     Uint,
+    /// An unsigned 32-bit number, which may have a base prefix.
+    Count,
+    /// A signed number of bytes, or a size with a unit.
+    Bytes,
     /// Any text.
     Text,
     /// Texts between commas, in quotes or not; the flag may come more than once.
@@ -34,8 +38,8 @@ impl Kind {
     pub fn word(self) -> &'static str {
         match self {
             Self::Bool => "",
-            Self::Int => " int",
-            Self::Uint => " uint",
+            Self::Int | Self::Bytes => " int",
+            Self::Uint | Self::Count => " uint",
             Self::Text => " string",
             Self::List => " strings",
             Self::Duration => " duration",
@@ -49,6 +53,8 @@ impl Kind {
             Self::Uint => go_format::parse_uint(value, 10).map(drop),
             Self::Duration => go_format::parse_duration(value).map(drop),
             Self::List => go_format::fields(value).map(drop),
+            Self::Count => scalar::parse_uint(value, u32::MAX.into()).map(drop),
+            Self::Bytes => scalar::parse_int_or_bytes(value).map(drop),
             Self::Text => Ok(()),
         }
     }
@@ -73,7 +79,7 @@ pub struct Flag {
 pub const fn flag(name: &'static str, kind: Kind, help: &'static str) -> Flag {
     let default = match kind {
         Kind::Bool => "false",
-        Kind::Int | Kind::Uint => "0",
+        Kind::Int | Kind::Uint | Kind::Count | Kind::Bytes => "0",
         Kind::Text | Kind::List | Kind::Duration => "",
     };
     Flag { name, short: None, kind, default, help }
@@ -252,6 +258,21 @@ impl Parsed {
     /// An unsigned number.
     pub fn uint(&self, name: &str) -> u64 {
         go_format::parse_uint(self.text(name), 10).unwrap_or_default()
+    }
+
+    /// Returns the value of a flag that is not empty.
+    pub fn some(&self, name: &str) -> Option<&str> {
+        Some(self.text(name)).filter(|text| !text.is_empty())
+    }
+
+    /// Returns the value of a [`Kind::Count`].
+    pub fn count(&self, name: &str) -> u32 {
+        scalar::parse_uint(self.text(name), u32::MAX.into()).map_or(0, |count| count as u32)
+    }
+
+    /// Returns the value of a [`Kind::Bytes`], or 0 if it is negative.
+    pub fn bytes(&self, name: &str) -> usize {
+        scalar::parse_int_or_bytes(self.text(name)).ok().and_then(|bytes| bytes.try_into().ok()).unwrap_or(0)
     }
 
     /// A time.

@@ -4,6 +4,8 @@
 use std::fmt::Write;
 use std::time::Duration;
 
+use crate::scalar::{self, DurationError};
+
 /// `text` in double quotes, with everything escaped that does not print. Bytes that are no UTF-8 become `\xNN`.
 pub fn quote(text: &[u8]) -> String {
     let mut out = String::with_capacity(text.len() + 2);
@@ -136,13 +138,9 @@ pub fn parse_uint(text: &str, radix: u32) -> Result<u64, String> {
     }
 }
 
-/// Yes or no, in the spellings that Go takes.
+/// Works like [`scalar::parse_bool`], with Go's error text.
 pub fn parse_bool(text: &str) -> Result<bool, String> {
-    match text {
-        "1" | "t" | "T" | "TRUE" | "true" | "True" => Ok(true),
-        "0" | "f" | "F" | "FALSE" | "false" | "False" => Ok(false),
-        _ => Err(format!("strconv.ParseBool: parsing {}: invalid syntax", quote(text.as_bytes()))),
-    }
+    scalar::parse_bool(text).map_err(|_| format!("strconv.ParseBool: parsing {}: invalid syntax", quote(text.as_bytes())))
 }
 
 fn not_a_number(function: &str, text: &str, kind: &std::num::IntErrorKind) -> String {
@@ -188,39 +186,16 @@ pub fn fields(text: &str) -> Result<Vec<String>, String> {
     }
 }
 
-const UNITS: &[(&str, f64)] =
-    &[("ns", 1.0), ("us", 1e3), ("µs", 1e3), ("μs", 1e3), ("ms", 1e6), ("s", 1e9), ("m", 60e9), ("h", 3600e9)];
-
-/// A time such as `1h30m` or `250ms`, never negative.
+/// Works like [`scalar::parse_duration`], with Go's error texts.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let quoted = quote(text.as_bytes());
-    let mut rest = text.strip_prefix('+').unwrap_or(text);
-    if rest == "0" {
-        return Ok(Duration::ZERO);
-    }
-    if rest.is_empty() || rest.starts_with('-') {
-        return Err(format!("time: invalid duration {quoted}"));
-    }
-    let mut nanoseconds = 0.0;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        let value: f64 = rest[..digits].parse().map_err(|_| format!("time: invalid duration {quoted}"))?;
-        rest = &rest[digits..];
-        let length = rest.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(rest.len());
-        let unit = &rest[..length];
-        if unit.is_empty() {
-            return Err(format!("time: missing unit in duration {quoted}"));
+    scalar::read_duration(text).map_err(|error| match error {
+        DurationError::Unit("") => format!("time: missing unit in duration {quoted}"),
+        DurationError::Unit(unit) if !text.starts_with(unit) => {
+            format!("time: unknown unit {} in duration {quoted}", quote(unit.as_bytes()))
         }
-        let Some((_, factor)) = UNITS.iter().find(|(name, _)| *name == unit) else {
-            return Err(format!("time: unknown unit {} in duration {quoted}", quote(unit.as_bytes())));
-        };
-        nanoseconds += value * factor;
-        rest = &rest[length..];
-    }
-    if nanoseconds >= i64::MAX as f64 {
-        return Err(format!("time: invalid duration {quoted}"));
-    }
-    Ok(Duration::from_nanos(nanoseconds as u64))
+        _ => format!("time: invalid duration {quoted}"),
+    })
 }
 
 /// A time as `1h2m3.5s`, `12.652753ms`, `840ns`.

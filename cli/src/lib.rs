@@ -9,5 +9,7 @@ pub mod drawing;
 pub mod flags;
 pub mod go_format;
 pub mod help;
+pub mod point_in_time;
 pub mod progress;
+pub mod scalar;
 pub mod utl;

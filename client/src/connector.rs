@@ -23,7 +23,8 @@ use tower::Service;
 use crate::address::{Address, Scheme, Target};
 use crate::config::TlsConfig;
 use crate::error::{ConnectFailure, UNHEARD};
-use crate::tls;
+use crate::proxy::{self, Route};
+use crate::{tls, trust};
 
 /// Connects to its one endpoint whatever URI it is asked for.
 #[derive(Clone)]
@@ -67,8 +68,8 @@ impl Connector {
         let failed = |error: io::Error| ConnectFailure(format!("dial {}: {error}", self.address));
         let bare: Box<dyn Io> = match &self.address.target {
             Target::Tcp { host, port } => {
-                let stream = TcpStream::connect((host.as_str(), *port)).await.map_err(failed)?;
-                stream.set_nodelay(true).and_then(|()| keep_alive(&stream)).map_err(failed)?;
+                let stream = proxy::connect(host, *port, None, Route::Client).await.map_err(failed)?;
+                keep_alive(&stream).map_err(failed)?;
                 Box::new(stream)
             }
             Target::Unix(path) => Box::new(UnixStream::connect(path).await.map_err(failed)?),
@@ -85,10 +86,9 @@ impl Connector {
         let name = settings.server_name.as_deref().unwrap_or_else(|| self.address.server_name());
         let name = ServerName::try_from(name.trim_end_matches('.').to_string())
             .map_err(|error| ConnectFailure(format!("server name {name:?}: {error}")))?;
-        let stream = TlsConnector::from(Arc::new(config))
-            .connect(name, bare)
-            .await
-            .map_err(|error| ConnectFailure(format!("authentication handshake failed with {}: {error}", self.address)))?;
+        let stream = TlsConnector::from(Arc::new(config)).connect(name, bare).await.map_err(|error| {
+            ConnectFailure(format!("authentication handshake failed with {}: {}", self.address, trust::with_remedy(&error)))
+        })?;
         Ok(Box::new(stream))
     }
 }

@@ -52,6 +52,7 @@
 //!   need no restart.
 
 mod address;
+pub mod certificate_names;
 mod client;
 mod concurrency;
 mod config;
@@ -64,9 +65,11 @@ mod keys;
 mod line;
 mod members;
 mod migration;
+pub mod proxy;
 mod roots;
 mod services;
 mod snapshot;
+pub mod tcp;
 mod tls;
 pub mod trust;
 mod watch;

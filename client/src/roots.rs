@@ -21,7 +21,7 @@ const FILES: &[&str] = &[
 /// All authorities that can be read. Broken files and certificates are passed over: one of them must not lock out all servers.
 pub fn system() -> TrustStore {
     let mut roots = TrustStore::default();
-    if let Some(file) = env::var_os("SSL_CERT_FILE") {
+    if let Some(file) = env::var_os("SSL_CERT_FILE").filter(|file| !file.is_empty()) {
         add_file(&mut roots, Path::new(&file));
     } else if let Some(file) = FILES.iter().map(Path::new).find(|file| file.is_file()) {
         add_file(&mut roots, file);

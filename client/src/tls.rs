@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -15,11 +15,11 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use crate::config::{Pem, TlsConfig};
 use crate::error::{Error, Result, system_text};
 use crate::roots;
-use crate::trust::TrustStore;
+use crate::trust::{TrustStore, with_remedy};
 
 /// Reads the PEM sources and makes the configuration. Errors name the source that could not be used.
 pub(crate) fn client_config(settings: &TlsConfig) -> Result<ClientConfig> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .map_err(|error| Error::Config(format!("tls versions: {error}")))?;
@@ -36,7 +36,7 @@ pub(crate) fn client_config(settings: &TlsConfig) -> Result<ClientConfig> {
     let mut config = match &settings.identity {
         Some((chain, key)) => builder
             .with_client_auth_cert(certificates(chain)?, private_key(key)?)
-            .map_err(|error| Error::Config(format!("client certificate {chain:?} with key {key:?}: {error}")))?,
+            .map_err(|error| Error::Config(format!("client certificate {chain:?} with key {key:?}: {}", with_remedy(&error))))?,
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
@@ -76,8 +76,7 @@ fn read(pem: &Pem) -> Result<Vec<u8>> {
     }
 }
 
-/// Takes any certificate. Whoever can show any can also sign for it, so signatures are not looked at either; that lets in
-/// servers with keys that we have no code to check, such as the P-521 keys that etcd makes for itself.
+/// Takes any certificate. Whoever can show any can also sign for it, so signatures are not looked at either.
 #[derive(Debug)]
 struct NoServerVerification(Arc<CryptoProvider>);
 
@@ -112,8 +111,6 @@ impl ServerCertVerifier for NoServerVerification {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes = self.0.signature_verification_algorithms.supported_schemes();
-        schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
-        schemes
+        self.0.signature_verification_algorithms.supported_schemes()
     }
 }

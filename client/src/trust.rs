@@ -8,20 +8,54 @@ use std::sync::{Arc, LazyLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
-use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
+use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter, VerifiedPath};
 use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
 
-static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(ring::default_provider()));
+use crate::certificate_names::{matches_host, subject_names};
+
+static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(aws_lc_rs::default_provider()));
 
 /// The side of a TLS connection that presents a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Client,
     Server,
+}
+
+/// Unlike webpki's own validator, this one accepts `anyExtendedKeyUsage`.
+impl ExtendedKeyUsageValidator for Role {
+    fn validate(&self, purposes: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
+        const ANY: &[usize] = &[2, 5, 29, 37, 0];
+        let wanted = if *self == Self::Client { webpki::KeyUsage::CLIENT_AUTH_REPR } else { webpki::KeyUsage::SERVER_AUTH_REPR };
+        let present =
+            purposes.map(|purpose| purpose.map(|id: KeyPurposeId<'_>| id.to_decoded_oid())).collect::<Result<Vec<_>, _>>()?;
+        if present.is_empty() || present.iter().any(|purpose| purpose == wanted || purpose == ANY) {
+            return Ok(());
+        }
+        let required = if *self == Self::Client { webpki::KeyUsage::client_auth() } else { webpki::KeyUsage::server_auth() };
+        Err(webpki::Error::RequiredEkuNotFoundContext(webpki::RequiredEkuNotFoundContext { required, present }))
+    }
+}
+
+/// The errors for certificates that Go accepts, each with its remedy.
+const REMEDIES: [(&str, &str); 7] = [
+    ("UnsupportedCertVersion", "reissue the certificate as X.509 version 3, with a subjectAltName"),
+    ("CaUsedAsEndEntity", "issue a certificate with CA:FALSE, or add this one to the trusted CA file"),
+    ("CriticalExtension", "reissue the certificate with certificatePolicies and other optional extensions not marked critical"),
+    ("NameConstraintViolation", "the names must satisfy the CA's constraints, and only DNS and IP constraints are supported"),
+    ("MalformedDnsIdentifier", "below a CA with DNS constraints, a wildcard needs two further labels"),
+    ("BadSignature", "if a key in the chain is RSA with fewer than 2048 bits, replace it"),
+    ("failed to parse private key", "use RSA with 2048 to 8192 bits and two primes, P-256, P-384, P-521 or Ed25519"),
+];
+
+/// Returns the text of a TLS error, followed by its remedy if one is known.
+pub fn with_remedy(error: &dyn std::fmt::Display) -> String {
+    let text = error.to_string();
+    REMEDIES.iter().find(|(name, _)| text.contains(name)).map(|(_, remedy)| format!("{text}; {remedy}")).unwrap_or(text)
 }
 
 /// A set of trusted CAs and pinned leaf certificates.
@@ -63,7 +97,6 @@ impl TrustStore {
         if self.certificates.iter().any(|trusted| trusted == leaf) {
             return Ok(check_use(&parse(leaf)?, role, now)?);
         }
-        let usage = if role == Role::Client { KeyUsage::client_auth() } else { KeyUsage::server_auth() };
         // webpki tries the next path after a rejection, but cannot return the reason.
         let rejection = std::cell::Cell::new(None);
         let check_path = |path: &VerifiedPath<'_>| {
@@ -74,7 +107,7 @@ impl TrustStore {
         };
         let algorithms = PROVIDER.signature_verification_algorithms.all;
         let verified = EndEntityCert::try_from(leaf).and_then(|leaf| {
-            leaf.verify_for_usage(algorithms, &self.anchors.roots, intermediates, now, usage, None, Some(&check_path)).map(drop)
+            leaf.verify_for_usage(algorithms, &self.anchors.roots, intermediates, now, role, None, Some(&check_path)).map(drop)
         });
         verified.map_err(|error| rejection.take().unwrap_or_else(|| other(error)).into())
     }
@@ -162,7 +195,10 @@ impl ServerCertVerifier for ServerVerifier {
         if let Err(error) = self.trusted.verify(leaf, intermediates, Role::Server, now) {
             return self.standard.verify_server_cert(leaf, intermediates, name, ocsp, now).and(Err(error));
         }
-        verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+        // webpki rejects a wildcard with only one further label, such as `*.etcd`.
+        if !subject_names(leaf).is_ok_and(|(names, ips)| matches_host(&names, &ips, &name.to_str())) {
+            verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 

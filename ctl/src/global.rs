@@ -23,8 +23,8 @@ pub const FLAGS: &[Flag] = &[
     flag("command-timeout", Kind::Duration, "timeout for short-running commands, excluding the time to connect").or("5s"),
     flag("keepalive-time", Kind::Duration, "keepalive interval of idle connections").or("2s"),
     flag("keepalive-timeout", Kind::Duration, "keepalive timeout").or("6s"),
-    flag("max-request-bytes", Kind::Int, "maximum request size in bytes (0: 2 MiB)"),
-    flag("max-recv-bytes", Kind::Int, "maximum response size in bytes (0: 2 GiB)"),
+    flag("max-request-bytes", Kind::Bytes, "maximum request size in bytes (0: 2 MiB)"),
+    flag("max-recv-bytes", Kind::Bytes, "maximum response size in bytes (0: 2 GiB)"),
     flag("insecure-transport", Kind::Bool, "connect without TLS, unless an endpoint or a certificate flag requires TLS").or("true"),
     flag("insecure-discovery", Kind::Bool, "accept discovered endpoints without TLS").or("true"),
     flag("insecure-skip-tls-verify", Kind::Bool, "accept any server certificate; for tests only"),
@@ -119,10 +119,10 @@ pub fn config(flags: &Parsed) -> CommandResult<Config> {
     config.timeout = Some(flags.duration("command-timeout"));
     config.keep_alive = Some(flags.duration("keepalive-time")).filter(|time| *time > Duration::ZERO);
     config.keep_alive_timeout = flags.duration("keepalive-timeout");
-    if let Ok(bytes @ 1..) = usize::try_from(flags.int("max-request-bytes")) {
+    if let bytes @ 1.. = flags.bytes("max-request-bytes") {
         config.max_send_bytes = bytes;
     }
-    if let Ok(bytes @ 1..) = usize::try_from(flags.int("max-recv-bytes")) {
+    if let bytes @ 1.. = flags.bytes("max-recv-bytes") {
         config.max_receive_bytes = bytes;
     }
     config.tls = tls(flags.text("cert"), flags.text("key"), flags.text("cacert"), flags)?;
@@ -209,7 +209,7 @@ mod tests {
         for flag in FLAGS {
             let (typed, inherited) = match flag.kind {
                 Kind::Bool => ("false", "true"),
-                Kind::Int | Kind::Uint => ("1", "2"),
+                Kind::Int | Kind::Uint | Kind::Count | Kind::Bytes => ("1", "2"),
                 Kind::Duration => ("1s", "2s"),
                 Kind::Text | Kind::List => ("typed", "inherited"),
             };

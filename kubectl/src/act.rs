@@ -47,8 +47,8 @@ pub struct Restore {
     #[arg(long, value_name = "NAME", requires = "store")]
     location: Option<String>,
     /// Restore the state at this time, such as 2026-12-01T12:00:00Z
-    #[arg(long, value_name = "RFC3339", conflicts_with = "revision")]
-    time: Option<String>,
+    #[arg(long, value_name = "TIME", value_parser = quorate_cli::point_in_time::parse, conflicts_with = "revision")]
+    time: Option<k8s_openapi::jiff::Timestamp>,
     /// Restore the state at this revision
     #[arg(long, value_name = "N")]
     revision: Option<i64>,
@@ -286,7 +286,7 @@ mod tests {
             backup: None,
             store: Some("s".into()),
             location: Some("a/b/".into()),
-            time: Some("2026-12-01T12:00:00Z".into()),
+            time: "2026-12-01T12:00:00Z".parse().ok(),
             revision: None,
             yes: true,
         };

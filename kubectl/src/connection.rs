@@ -55,9 +55,15 @@ impl Connection {
                 (config, _) => config?,
             },
         };
-        if let Some(server) = self.server {
+        if let Some(server) = &self.server {
             config.cluster_url = server.parse()?;
         }
+        let kubeconfig = self.kubeconfig.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
+        // A pod reaches its own API server directly.
+        if kubeconfig.is_ok() || self.server.is_some() {
+            quorate_operator::api_server_proxy::select(&mut config, &kubeconfig.unwrap_or_default(), &options)?;
+        }
+        config.reset_reader_on_write = true;
         if let Some(token) = self.token {
             config.auth_info.token = Some(token.into());
         }

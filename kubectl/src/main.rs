@@ -152,8 +152,13 @@ async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 fn main() -> ExitCode {
+    #[expect(unsafe_code, reason = "changes an environment variable")]
+    // SAFETY: no other thread has started.
+    unsafe {
+        quorate_operator::api_server_proxy::clean_environment();
+    }
     let arguments = Arguments::parse();
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {

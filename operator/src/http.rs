@@ -1,6 +1,6 @@
 //! The operator's HTTP server: /healthz, /readyz and /metrics.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -12,19 +12,14 @@ use tokio::net::TcpListener;
 
 use crate::metrics::Metrics;
 
-/// All addresses means those of IPv6 as well, where the machine has it: pods may have no other.
-async fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
-    if address.ip() == IpAddr::from(Ipv4Addr::UNSPECIFIED)
-        && let Ok(listener) = TcpListener::bind((Ipv6Addr::UNSPECIFIED, address.port())).await
-    {
-        return Ok(listener);
-    }
-    TcpListener::bind(address).await
+/// Opens a listener. `0.0.0.0` includes IPv6, because a pod may have no other address.
+pub(crate) fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
+    TcpListener::from_std(quorate_client::tcp::listen(address, false)?)
 }
 
 /// Listens. `ready` turns true once the process works or waits for its turn.
 pub async fn open(address: SocketAddr, metrics: Arc<Metrics>, ready: Arc<AtomicBool>) -> std::io::Result<()> {
-    let listener = bind(address).await?;
+    let listener = bind(address)?;
     let page = move || {
         let text = metrics.text();
         async move { ([(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text) }
@@ -51,11 +46,12 @@ pub async fn open(address: SocketAddr, metrics: Arc<Metrics>, ready: Arc<AtomicB
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::net::{Ipv4Addr, Ipv6Addr};
 
     /// Who asks for all addresses is reached at each that the machine has.
     #[tokio::test]
     async fn all_addresses() {
-        let listener = bind((Ipv4Addr::UNSPECIFIED, 0).into()).await.unwrap();
+        let listener = bind((Ipv4Addr::UNSPECIFIED, 0).into()).unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
         if let Ok(other) = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).await {

@@ -12,6 +12,11 @@ use serde_json::Value;
 pub fn message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
+        // The last cause says whether the connection, the proxy or the handshake failed.
+        kube::Error::Service(cause) => match std::iter::successors(cause.source(), |cause| cause.source()).last() {
+            Some(cause) => format!("{error}: {cause}"),
+            None => error.to_string(),
+        },
         other => other.to_string(),
     }
 }

@@ -19,6 +19,7 @@
 pub mod access;
 pub mod address;
 pub mod agent;
+pub mod api_server_proxy;
 pub mod args;
 pub mod backup;
 pub mod cluster;

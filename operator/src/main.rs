@@ -17,6 +17,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 fn main() -> ExitCode {
+    #[expect(unsafe_code, reason = "changes an environment variable")]
+    // SAFETY: no other thread has started.
+    unsafe {
+        quorate_operator::api_server_proxy::clean_environment();
+    }
+    // A pod's proxy variables are meant for the backup store. The members are in the same network.
+    quorate_client::proxy::disable();
     match Arguments::parse().command {
         Command::Crd => {
             print!("{}", crd::stream());
@@ -83,10 +90,14 @@ async fn run(settings: Run) -> Result<ExitCode, Box<dyn std::error::Error>> {
     let ready = Arc::new(AtomicBool::new(false));
     http::open(settings.metrics_address, metrics.clone(), ready.clone()).await?;
     let mut config = kube::Config::infer().await?;
+    if let Ok(kubeconfig) = kube::config::Kubeconfig::read() {
+        quorate_operator::api_server_proxy::select(&mut config, &kubeconfig, &kube::config::KubeConfigOptions::default())?;
+    }
     // Watches are silent for long. All else is answered soon or asked again by who knows what has become of it meanwhile.
     let watching = Client::try_from(config.clone())?;
     config.default_retry = false;
     config.read_timeout = Some(ANSWER);
+    config.reset_reader_on_write = true;
     let client = Client::try_from(config)?;
     client.apiserver_version().await?;
     ready.store(true, Ordering::Relaxed);

@@ -2,12 +2,18 @@
 
 use quorate::config::{self, Config, Parsed};
 use quorate::env::{failpoint, host, scheduling};
-use quorate::startup;
+use quorate::startup::{self, ExitError};
 use std::process::ExitCode;
 
 /// With threads of its own it gives memory back also while nobody asks for any: an idle member keeps what it needs.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// `cargo install` builds jemalloc without `scripts/jemalloc.sh`, which sets the same number of arenas.
+#[expect(unsafe_code, reason = "jemalloc reads this symbol as a C string")]
+#[unsafe(export_name = "malloc_conf")]
+#[used]
+static ALLOCATOR_OPTIONS: &[u8; 10] = b"narenas:4\0";
 
 /// Writes to standard output. Whoever reads it may have enough and close it, as `head` does; that is no failure.
 fn print(text: &str) -> ExitCode {
@@ -48,59 +54,67 @@ fn main() -> ExitCode {
             }
         };
     }
+    startup::connection_limits::raise_limit();
+    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().thread_name("main").build() {
+        Ok(runtime) => runtime,
+        Err(e) => return report(&ExitError { text: format!("cannot start: {e}"), code: 1 }).into(),
+    };
     let args = std::env::args_os().skip(1);
     let parsed = Config::from_env_and_args(args, std::env::vars_os(), |path| std::fs::read(path), host::default_address);
     let (config, warnings) = match parsed {
         Ok(Parsed::Run(config, warnings)) => (config, warnings),
-        Ok(Parsed::Check(config, warnings)) => return check(&config, &warnings),
+        Ok(Parsed::Check(config, warnings)) => {
+            let code = runtime.block_on(check(&config, &warnings));
+            // A name lookup may still be running.
+            runtime.shutdown_background();
+            return code;
+        }
         Ok(Parsed::ShowVersion) => {
             return print(&config::version_text());
         }
         Ok(Parsed::ShowHelp) => {
             return print(&config::help_text());
         }
-        Err(e) => {
-            eprintln!("quorate: {e}");
-            return ExitCode::from(e.exit_code());
-        }
+        Err(e) => return report(&ExitError { text: e.to_string(), code: e.exit_code().into() }).into(),
     };
-    if let Err(e) = install_logs(&config.log) {
-        eprintln!("quorate: {e}");
-        return ExitCode::FAILURE;
+    if let Err(text) = install_logs(&config.log) {
+        return report(&ExitError { text, code: 1 }).into();
     }
     for warning in warnings {
         match warning.level {
             config::Level::Note => tracing::info!(setting = warning.setting, "{}", warning.message),
-            config::Level::Warn | config::Level::Unknown => tracing::warn!(setting = warning.setting, "{}", warning.message),
+            config::Level::Warn | config::Level::Unknown => {
+                tracing::warn!(setting = warning.setting, "{}", adapt(&warning.message))
+            }
         }
     }
-    if let Err(failure) = quorate::tools::convert_etcd_data(&config).and_then(|()| quorate::tools::take_up(&config)) {
-        tracing::error!("{}", failure.text);
-        eprintln!("quorate: {}", failure.text);
-        return ExitCode::from(failure.code as u8);
-    }
-    startup::connection_limits::raise_limit();
-    scheduling::run_promptly();
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().thread_name("main").build() {
-        Ok(runtime) => runtime,
-        Err(e) => {
-            eprintln!("quorate: cannot start: {e}");
-            return ExitCode::FAILURE;
-        }
-    };
-    let code = runtime.block_on(run(&config));
+    let code = runtime.block_on(run(&config)).map_or_else(|failure| report(&failure).into(), |()| 0);
     // Whoever still reads may be closing RocksDB on a thread of its own, and the end of main takes RocksDB's statics away under it.
     quorate::env::abort::exit(code)
 }
 
-/// Says what is wrong with a configuration, and ends as a start with it would, or with 1 when something was set that does not exist.
-fn check(config: &Config, warnings: &[config::Warning]) -> ExitCode {
+/// Adds the file keys or variables of the flags in `message`, if the user configures the server with those.
+fn adapt(message: &str) -> String {
+    config::Origin::detect(std::env::args_os().skip(1), std::env::vars_os()).adapt(message)
+}
+
+/// Logs and prints why the server ends. Returns the exit code.
+fn report(failure: &ExitError) -> u8 {
+    let text = adapt(&failure.text);
+    tracing::error!("{text}");
+    eprintln!("quorate: {text}");
+    failure.code as u8
+}
+
+/// Runs `--check-config`. Returns the exit code of a start that would fail, or 1 if a setting is unknown.
+async fn check(config: &Config, warnings: &[config::Warning]) -> ExitCode {
     for warning in warnings {
-        eprintln!("quorate: {warning}");
+        eprintln!("quorate: {}: {}", warning.setting, adapt(&warning.message));
     }
-    if let Err(failure) = quorate::tools::check_etcd_data(config).and_then(|()| startup::check(config)) {
-        eprintln!("quorate: {}", failure.text);
-        return ExitCode::from(failure.code as u8);
+    let warn = |warning: String| eprintln!("quorate: {}", adapt(&warning));
+    let print_summary = |summary: &str| _ = print(summary.trim_end());
+    if let Err(failure) = startup::check(config, quorate::tools::check_etcd_data, &warn, print_summary).await {
+        return report(&failure).into();
     }
     let unknown = warnings.iter().filter(|w| w.level == config::Level::Unknown).count();
     if unknown > 0 {
@@ -138,39 +152,35 @@ fn install_logs(settings: &config::LogSettings) -> Result<(), String> {
     install(level, format, &settings.outputs.iter().map(output).collect::<Vec<_>>())
 }
 
-/// Runs a member until it ends or is told to: the process's exit code.
-async fn run(config: &Config) -> i32 {
+/// Runs a member until it fails or a signal stops it.
+async fn run(config: &Config) -> Result<(), ExitError> {
     use tokio::signal::unix::{SignalKind, signal};
-    let (Ok(mut term), Ok(mut int)) = (signal(SignalKind::terminate()), signal(SignalKind::interrupt())) else {
-        eprintln!("quorate: cannot install signal handlers");
-        return 1;
-    };
-    let started = tokio::select! {
-        started = startup::start(config) => started,
+    let listen = |kind| signal(kind).map_err(|e| ExitError { text: format!("cannot install signal handlers: {e}"), code: 1 });
+    let mut hangup = listen(SignalKind::hangup())?;
+    quorate::tools::convert_etcd_data(config).and_then(|()| quorate::tools::take_up(config))?;
+    scheduling::run_promptly();
+    let (mut term, mut int) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
+    let server = tokio::select! {
+        started = startup::start(config) => started?,
         // A member that waits for its peers has nothing to hand over.
-        _ = term.recv() => return 0,
-        _ = int.recv() => return 0,
+        _ = term.recv() => return Ok(()),
+        _ = int.recv() => return Ok(()),
     };
-    let server = match started {
-        Ok(server) => server,
-        Err(failure) => {
-            tracing::error!("{}", failure.text);
-            eprintln!("quorate: {}", failure.text);
-            return failure.code;
+    let reopen_logs = async {
+        while hangup.recv().await.is_some() {
+            // Each write reopens a file that was moved.
+            tracing::info!("received SIGHUP; reopening the log files");
+            server.reopen_audit_log();
         }
+        std::future::pending().await
     };
     let ended = tokio::select! {
-        _ = term.recv() => Err("terminated"),
-        _ = int.recv() => Err("interrupt"),
-        failure = server.ended() => Ok(failure),
+        _ = term.recv() => Ok("terminated"),
+        _ = int.recv() => Ok("interrupt"),
+        failure = server.ended() => Err(failure),
+        never = reopen_logs => never,
     };
-    match &ended {
-        Err(name) => tracing::info!(signal = name, "received signal; shutting down"),
-        Ok(failure) => {
-            tracing::error!("{}", failure.text);
-            eprintln!("quorate: {}", failure.text);
-        }
-    }
+    let ended = ended.map(|name| tracing::info!(signal = name, "received signal; shutting down"));
     server.stop().await;
-    ended.map_or(0, |failure| failure.code)
+    ended
 }

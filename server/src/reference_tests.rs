@@ -5,7 +5,7 @@
 mod markdown;
 
 use self::markdown::{assert_fresh, code, root, table, text, title};
-use crate::config::{Effect, Flag, GATES, Group, Kind, flags, section_key};
+use crate::config::{Effect, Flag, GATES, Group, Kind, flags};
 use crate::proxy::grpc::metrics::ProxyMetrics;
 use crate::telemetry::Metrics;
 
@@ -17,7 +17,7 @@ This page lists the flags of `quorate`. For the offline commands and the [proxie
 - A flag takes precedence over its environment variable. With `--config-file`, all settings come from that file.
 - Write a duration as `100ms`, `5m` or `1h30m`. A value of type `bytes` accepts the suffixes `KiB`, `MiB`, `GiB` and `TiB`.
 - Lists and URLs are comma-separated.
-- A setting marked \"file only\" has no flag. Its name is its path in the configuration file.
+- Sizes take [units](../operations.md#sizes-and-times). `--enable-v2` also has the variable `ETCD_ENABLE_V2`.
 ";
 
 const METRICS_INTRODUCTION: &str = "
@@ -43,13 +43,8 @@ const OPERATOR_METRICS: &[(&str, &str, &[&str], &str)] = &[
 ];
 
 fn flag_row(flag: &Flag) -> [String; 5] {
-    let name = if flag.file_only {
-        let key = section_key(flag.name).unwrap_or_else(|| flag.name.to_owned());
-        format!("`{key}` (file only)")
-    } else {
-        format!("`--{}`", flag.name)
-    };
-    let has_variable = !flag.file_only && !["version", "check-config"].contains(&flag.name);
+    let name = format!("`--{}`", flag.name);
+    let has_variable = !["version", "check-config"].contains(&flag.name);
     let variable = if has_variable { code(&flag.env_name()) } else { String::new() };
     [name, code(&flag.kind.label()), code(flag.default), variable, text(flag.text)]
 }

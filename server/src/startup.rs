@@ -15,6 +15,7 @@ mod member;
 mod memory_budget;
 mod metrics_observer;
 mod observers;
+mod public_space;
 mod services;
 mod sign_in;
 mod snapshots;
@@ -170,6 +171,11 @@ impl Server {
     pub async fn ended(&self) -> ExitError {
         removal::removed(self.node.handle().clone(), self.peers.clone(), self.data_dir.clone()).await;
         ExitError::new(removal::EXIT_CODE, removal::notice(&self.data_dir))
+    }
+
+    /// Makes the audit log reopen its file if another program has moved it.
+    pub fn reopen_audit_log(&self) {
+        self.audit_log.as_ref().inspect(|log| log.reopen());
     }
 
     /// Hands leadership over, ends the requests, leaves a checkpoint.

@@ -24,7 +24,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("node", &["engine", "env", "lease", "mvcc", "queue", "snapshot", "state", "wal"]),
     ("tools", &["api", "config", "env", "membership", "mvcc", "node", "startup", "snapshot", "telemetry"]),
     ("peer", &["lease", "node", "snapshot", "telemetry"]),
-    ("proxy", &["api", "config", "net", "startup", "telemetry"]),
+    ("proxy", &["api", "net", "startup", "telemetry"]),
     ("queue", &[]),
     (
         "startup",
@@ -207,8 +207,6 @@ fn libraries_stay_in_their_modules() {
 
 /// Settings that the rest of the server has no use for: `config` acts on them itself, or says at start that they have no effect.
 const UNREAD: &[&str] = &[
-    "auto",
-    "initial_cluster",
     "initial_election_tick_advance",
     "keepalive_min_time",
     "peer_read_timeout",

@@ -6,10 +6,10 @@ set -euo pipefail
 
 unpack() {
   cd "$1"
-  apt-get download -qq etcd-server || { flock "$(command -v apt-get)" apt-get update -qq && apt-get download -qq etcd-server; }
-  dpkg-deb -x etcd-server_*.deb .
+  apt-get download -qq etcd-{server,client} || { flock "$(command -v apt-get)" apt-get update -qq && apt-get download -qq etcd-{server,client}; }
+  for package in *.deb; do dpkg-deb -x "$package" .; done
   usr/bin/etcd --version | grep '^etcd Version: 3[.]4[.]' || die "this distribution's etcd is not 3.4"
 }
 
-dir=$(once etcd-old 3.4 unpack)
+dir=$(once etcd-old 3.4-with-etcdctl unpack)
 echo "$dir/usr/bin/etcd"

@@ -126,7 +126,7 @@ def rows(program, ours, theirs, seen, faults):
             continue
         cells = [f"`{' '.join(path)}`", names(more), reason, "Identical" if "same" in found else "Differs"]
         yield "|" + "".join(f" {cell} |" if cell else " |" for cell in cells)
-    yield "\nAll other commands are identical."
+    yield "\nAll other commands are identical, apart from the details in [COMPAT.md](../COMPAT.md)."
     only = sorted(" ".join(path) for path in ours.keys() - theirs.keys())
     if only:
         yield f"\nAdded commands: {names(only)}."

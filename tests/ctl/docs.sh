@@ -105,10 +105,10 @@ users() {
 salvage() {
   cp -a quorate damaged && rm -r damaged/member/wal &&
     shows "may be lost" run docs/operations.md "snapshot salvage" "s#$work/quorate #damaged #" &&
-    run docs/operations.md "restore salvaged.db" "s/quorate-new/salvaged/"
+    run docs/operations.md "restore salvaged.db" "s#quorate/new#salvaged#"
 }
 configuration() {
-  printf '\xef\xbb\xbfname: m1\r\ndata-dir: fresh\r\n' >quorate.yaml
+  printf '\xef\xbb\xbfname: m1\r\ndata-dir: quorate\r\n' >quorate.yaml
   shows "is valid" run docs/operations.md "--check-config"
 }
 three_members() { three m1 1 && three m2 2 && three m3 3 && within 30 secure 1 endpoint health --cluster; }

@@ -113,4 +113,11 @@ restored() {
     "$ctl" restore-object later.db /registry/test.io/kettles/b/blue | cmp - restored.yaml
 }
 check "a namespace comes back as YAML" restored
+omissions_are_explained() {
+  local route=/openshift.io/routes/b/web
+  ours put $route '{"apiVersion":"route.openshift.io/v1","kind":"Route","metadata":{"name":"web","namespace":"b"}}' &&
+    ours snapshot save route.db && "$ctl" restore-object route.db -n b 2>&1 | grep "$route.* is left out" &&
+    ours del $route && ours snapshot save deleted.db && refused "try --rev" "$ctl" restore-object deleted.db $route
+}
+check "an object under another prefix and a deleted object are reported" omissions_are_explained
 verdict

@@ -131,6 +131,7 @@ start_load
 check "clients write" within 30 more_writes 50
 [ "$tier" = short ] || check "the definition refuses what cannot be" resources_are_guarded
 step "kill the leader's pod" 15 leader_killed
+[ -z "${LAB_KUBE:-}" ] || step "without in-place resize, new resources restart the pods" 5 resized_by_restart
 step "users and roles as resources" 5 users_and_roles
 step "snapshots of volumes" 5 volumes_snapshotted
 step "peers accept only peers" 5 peers_accept_only_peers

@@ -98,6 +98,11 @@ resized_in_place() {
   local before
   before=$(pod_uids) && change '{"resources":{"requests":{"cpu":"60m","memory":"64Mi"}}}' && within 60 is 60m cpu_given && within 60 settled 3 && is "$before" pod_uids && writes_go_on
 }
+resized_by_restart() {
+  lab exec kubectl version | grep 'Server Version: v1[.]30' && change '{"resources":{"requests":{"cpu":"60m","memory":"64Mi"}}}' &&
+    within 240 is 60m cpu_requested && within 60 settled 3 && writes_go_on
+}
+cpu_requested() { pods -o json | jq -r '[.items[].spec.containers[0].resources.requests.cpu] | unique | join(" ")'; }
 cpu_given() { pods -o json | jq -r '[.items[].status.containerStatuses[] | select(.name == "quorate") | .resources.requests.cpu] | unique | join(" ")'; }
 # Every member gets a volume of the other class while clients write, and then one of the first again.
 volumes_move() {

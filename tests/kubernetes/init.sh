@@ -10,6 +10,7 @@ mount --make-rprivate /
 mkdir -p "$LAB_RUN"/{programs,pids,path,keys,log,store,volumes}
 chmod 0700 "$LAB_RUN/store"
 for name in kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl; do ln -sf "$LAB_BIN/kube" "$LAB_RUN/path/$name"; done
+[ -z "${LAB_KUBE:-}" ] || ln -sf "$LAB_KUBE"/kube* "$LAB_RUN/path/"
 ln -sf "$LAB_BIN/helm" "$LAB_RUN/path/helm"
 ln -sf "$LAB_SERVER" "$LAB_RUN/path/etcd"
 export PATH=$LAB_RUN/path:$PATH

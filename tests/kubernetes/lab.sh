@@ -16,6 +16,7 @@
 #   LAB_API_FLAGS    further flags of kube-apiserver
 #   LAB_MAX_PODS     pods that a node takes (default 110)
 #   LAB_RUN          folder of this run, wiped by `up` (default /var/tmp/quorate-lab); a second lab needs a second one
+#   LAB_KUBE         a directory of other Kubernetes programs, such as oldest.sh prints
 #   LAB_BIN          what build.sh printed (default: asks build.sh)
 #
 # Processes live in one PID namespace and die with its first. Networks are namespaces without a way out. What stays on the

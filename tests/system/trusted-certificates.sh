@@ -46,7 +46,8 @@ issue below-length-0 length-0 $ca
 issue below-length-1 length-1 $ca
 issue below-pinned pinned $ca
 issue intermediate-no-cert-sign ca $ca keyUsage=digitalSignature
-valid=(pinned pinned-ca no-constraints pinned-without-its-ca by-{ca,version-1,length-0,below-length-1})
+issue any-purpose ca $address extendedKeyUsage=anyExtendedKeyUsage
+valid=(any-purpose pinned pinned-ca no-constraints pinned-without-its-ca by-{ca,version-1,length-0,below-length-1})
 invalid=(pinned-for-other-purpose by-{untrusted,pinned,pinned-without-its-ca,below-pinned,no-constraints,no-cert-sign}
   by-{intermediate-no-cert-sign,other-purpose,unknown-extension,below-length-0,expired})
 for name in "${valid[@]}" "${invalid[@]}"; do

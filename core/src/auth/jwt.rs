@@ -142,6 +142,7 @@ mod tests {
         for (method, algorithm) in [
             (JwtMethod::Es256, &rcgen::PKCS_ECDSA_P256_SHA256),
             (JwtMethod::Es384, &rcgen::PKCS_ECDSA_P384_SHA384),
+            (JwtMethod::Es512, &rcgen::PKCS_ECDSA_P521_SHA512),
             (JwtMethod::EdDsa, &rcgen::PKCS_ED25519),
         ] {
             let (private, public) = pair(algorithm);
@@ -184,13 +185,12 @@ mod tests {
     /// Keys that cannot work are named at start.
     #[test]
     fn keys_that_do_not_fit() {
-        let (private, public) = pair(&rcgen::PKCS_ECDSA_P256_SHA256);
+        let (private, _) = pair(&rcgen::PKCS_ECDSA_P256_SHA256);
         let new = |method, public: Option<&str>, private: Option<&str>| {
             Jwt::new(method, public.map(str::as_bytes), private.map(str::as_bytes), TTL).err().unwrap_or_default()
         };
         assert!(new(JwtMethod::Rs256, None, Some(&private)).contains("priv-key: not a key for this method"));
         assert!(new(JwtMethod::Es384, None, Some(&private)).contains("priv-key: not a key for this method"));
-        assert!(new(JwtMethod::Es512, Some(&public), None).contains("ES512"));
         assert!(new(JwtMethod::Es256, Some("nothing"), None).contains("pub-key: no key in PEM form"));
         assert!(new(JwtMethod::Es256, None, None).contains("missing key data"));
         assert!(new(JwtMethod::Hs256, None, None).contains("missing key data"));

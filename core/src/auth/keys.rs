@@ -4,8 +4,8 @@
 //! what is wrong with which key.
 
 use crate::types::unmarked;
-use ring::signature::{self, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair, UnparsedPublicKey, VerificationAlgorithm};
-use ring::{hmac, rand::SystemRandom};
+use aws_lc_rs::signature::{self, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair, UnparsedPublicKey, VerificationAlgorithm};
+use aws_lc_rs::{hmac, rand::SystemRandom};
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo, X509Certificate};
 
@@ -51,12 +51,12 @@ impl TokenVerifier {
 }
 
 impl TokenSigner {
-    pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, ring::error::Unspecified> {
+    pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, aws_lc_rs::error::Unspecified> {
         let random = SystemRandom::new();
         Ok(match self {
             Self::Secret(key) => hmac::sign(key, message).as_ref().to_vec(),
             Self::Rsa(encoding, key) => {
-                let mut signature = vec![0; key.public().modulus_len()];
+                let mut signature = vec![0; key.public_modulus_len()];
                 key.sign(*encoding, &random, message, &mut signature)?;
                 signature
             }
@@ -80,17 +80,13 @@ impl TokenSigner {
 enum Kind {
     Secret(hmac::Algorithm),
     Rsa(&'static dyn signature::RsaEncoding, &'static dyn VerificationAlgorithm),
-    Ecdsa(&'static signature::EcdsaSigningAlgorithm, &'static dyn VerificationAlgorithm, &'static [u8]),
+    Ecdsa(&'static signature::EcdsaSigningAlgorithm, &'static dyn VerificationAlgorithm),
     Ed25519,
 }
 
-/// The object identifiers of the curves P-256 and P-384, encoded.
-const P256: &[u8] = &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
-const P384: &[u8] = &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22];
-
-fn kind(method: JwtMethod) -> Result<Kind, String> {
+fn kind(method: JwtMethod) -> Kind {
     use JwtMethod as M;
-    Ok(match method {
+    match method {
         M::Hs256 => Kind::Secret(hmac::HMAC_SHA256),
         M::Hs384 => Kind::Secret(hmac::HMAC_SHA384),
         M::Hs512 => Kind::Secret(hmac::HMAC_SHA512),
@@ -100,11 +96,11 @@ fn kind(method: JwtMethod) -> Result<Kind, String> {
         M::Ps256 => Kind::Rsa(&signature::RSA_PSS_SHA256, &signature::RSA_PSS_2048_8192_SHA256),
         M::Ps384 => Kind::Rsa(&signature::RSA_PSS_SHA384, &signature::RSA_PSS_2048_8192_SHA384),
         M::Ps512 => Kind::Rsa(&signature::RSA_PSS_SHA512, &signature::RSA_PSS_2048_8192_SHA512),
-        M::Es256 => Kind::Ecdsa(&signature::ECDSA_P256_SHA256_FIXED_SIGNING, &signature::ECDSA_P256_SHA256_FIXED, P256),
-        M::Es384 => Kind::Ecdsa(&signature::ECDSA_P384_SHA384_FIXED_SIGNING, &signature::ECDSA_P384_SHA384_FIXED, P384),
-        M::Es512 => return Err("the signing method ES512 is not supported; take ES256, ES384 or EdDSA".into()),
+        M::Es256 => Kind::Ecdsa(&signature::ECDSA_P256_SHA256_FIXED_SIGNING, &signature::ECDSA_P256_SHA256_FIXED),
+        M::Es384 => Kind::Ecdsa(&signature::ECDSA_P384_SHA384_FIXED_SIGNING, &signature::ECDSA_P384_SHA384_FIXED),
+        M::Es512 => Kind::Ecdsa(&signature::ECDSA_P521_SHA512_FIXED_SIGNING, &signature::ECDSA_P521_SHA512_FIXED),
         M::EdDsa => Kind::Ed25519,
-    })
+    }
 }
 
 /// Makes both halves. Without a private key tokens can be checked and not made.
@@ -116,7 +112,7 @@ pub fn load(
     public: Option<&[u8]>,
     private: Option<&[u8]>,
 ) -> Result<(TokenVerifier, Option<TokenSigner>), String> {
-    let kind = kind(method)?;
+    let kind = kind(method);
     if let Kind::Secret(algorithm) = kind {
         let secret = private.filter(|s| !s.is_empty()).ok_or("missing key data: the secret is read from priv-key")?;
         let key = hmac::Key::new(algorithm, secret);
@@ -130,7 +126,7 @@ pub fn load(
     }
     let key = own.or(given).ok_or("missing key data")?;
     let algorithm: &'static dyn VerificationAlgorithm = match kind {
-        Kind::Rsa(_, algorithm) | Kind::Ecdsa(_, algorithm, _) => algorithm,
+        Kind::Rsa(_, algorithm) | Kind::Ecdsa(_, algorithm) => algorithm,
         Kind::Secret(_) | Kind::Ed25519 => &signature::ED25519,
     };
     Ok((TokenVerifier::Public { algorithm, key }, signer))
@@ -138,7 +134,7 @@ pub fn load(
 
 fn signer(kind: &Kind, pem: &[u8]) -> Result<TokenSigner, String> {
     let (label, key) = first(pem, |label| label.ends_with("PRIVATE KEY"))?;
-    let rejected = |e: ring::error::KeyRejected| format!("not a key for this method: {e}");
+    let rejected = |e: aws_lc_rs::error::KeyRejected| format!("not a key for this method: {e}");
     match (kind, label.as_str()) {
         (Kind::Rsa(encoding, _), "RSA PRIVATE KEY") => {
             RsaKeyPair::from_der(&key).map(|key| TokenSigner::Rsa(*encoding, Box::new(key))).map_err(rejected)
@@ -146,35 +142,14 @@ fn signer(kind: &Kind, pem: &[u8]) -> Result<TokenSigner, String> {
         (Kind::Rsa(encoding, _), "PRIVATE KEY") => {
             RsaKeyPair::from_pkcs8(&key).map(|key| TokenSigner::Rsa(*encoding, Box::new(key))).map_err(rejected)
         }
-        (Kind::Ecdsa(algorithm, _, curve), "EC PRIVATE KEY" | "PRIVATE KEY") => {
-            let wrapped = if label == "PRIVATE KEY" { key } else { wrap(&key, curve) };
-            let pair = EcdsaKeyPair::from_pkcs8(algorithm, &wrapped, &SystemRandom::new());
-            pair.map(|key| TokenSigner::Ecdsa(Box::new(key))).map_err(rejected)
+        (Kind::Ecdsa(algorithm, _), "EC PRIVATE KEY" | "PRIVATE KEY") => {
+            EcdsaKeyPair::from_private_key_der(algorithm, &key).map(|key| TokenSigner::Ecdsa(Box::new(key))).map_err(rejected)
         }
         (Kind::Ed25519, "PRIVATE KEY") => {
             Ed25519KeyPair::from_pkcs8_maybe_unchecked(&key).map(|key| TokenSigner::Ed25519(Box::new(key))).map_err(rejected)
         }
         _ => Err(format!("not a key for this method: {label}")),
     }
-}
-
-/// A key on a curve in the older form, put into the form that holds keys of all kinds (PKCS #8).
-fn wrap(key: &[u8], curve: &[u8]) -> Vec<u8> {
-    const SEQUENCE: u8 = 0x30;
-    const OCTETS: u8 = 0x04;
-    const VERSION: &[u8] = &[0x02, 0x01, 0x00];
-    const EC_PUBLIC_KEY: &[u8] = &[0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
-    let tagged = |tag: u8, parts: &[&[u8]]| {
-        let body = parts.concat();
-        let length = match u8::try_from(body.len()) {
-            Ok(short @ 0..0x80) => vec![short],
-            Ok(long) => vec![0x81, long],
-            Err(_) => [&[0x82][..], &(body.len() as u16).to_be_bytes()].concat(),
-        };
-        [&[tag][..], &length, &body].concat()
-    };
-    let algorithm = tagged(SEQUENCE, &[EC_PUBLIC_KEY, curve]);
-    tagged(SEQUENCE, &[VERSION, &algorithm, &tagged(OCTETS, &[key])])
 }
 
 /// The bare key in a certificate, or in a file of its own.
@@ -204,12 +179,17 @@ fn first(pem: &[u8], wanted: impl Fn(&str) -> bool) -> Result<(String, Vec<u8>),
 mod tests {
     use super::*;
 
-    /// A key in the older form is the inner part of one in the newer.
     #[test]
-    fn keys_in_the_older_form() {
-        for (algorithm, curve) in [(&rcgen::PKCS_ECDSA_P256_SHA256, P256), (&rcgen::PKCS_ECDSA_P384_SHA384, P384)] {
-            let whole = rcgen::KeyPair::generate_for(algorithm).unwrap().serialize_der();
-            assert!((1..whole.len()).any(|at| wrap(&whole[at..], curve) == whole));
+    fn sec1_keys_are_accepted() {
+        use aws_lc_rs::encoding::AsDer;
+        use base64::Engine;
+        for method in [JwtMethod::Es256, JwtMethod::Es384, JwtMethod::Es512] {
+            let Kind::Ecdsa(algorithm, _) = kind(method) else { panic!("{method:?} is ECDSA") };
+            let der = EcdsaKeyPair::generate(algorithm).unwrap().private_key().as_der().unwrap();
+            let text = base64::prelude::BASE64_STANDARD.encode(der.as_ref());
+            let pem = format!("-----BEGIN EC PRIVATE KEY-----\n{text}\n-----END EC PRIVATE KEY-----\n");
+            let (verifier, signer) = load(method, None, Some(pem.as_bytes())).unwrap();
+            assert!(verifier.holds(b"m", &signer.unwrap().sign(b"m").unwrap()));
         }
     }
 

@@ -11,7 +11,7 @@ pub(super) fn fail(e: rocksdb::Error) -> EngineError {
         _ if text.contains("No space left on device") || text.contains("Disk quota exceeded") => EngineError::NoSpace(text),
         // RocksDB names the file that its own list says must be there.
         _ if text.contains("No such file or directory") => EngineError::Corrupt(text),
-        _ if text.contains("lock") && text.contains("LOCK") => EngineError::Locked(text),
+        _ if text.contains("lock") && text.contains("LOCK") && !text.contains("while open a file") => EngineError::Locked(text),
         _ => EngineError::Io(text),
     }
 }

@@ -242,11 +242,6 @@ impl LeaseClock {
         let due = |times: &BTreeSet<(Duration, LeaseId)>| times.first().is_some_and(|(at, _)| *at <= until);
         self.stale.is_empty() && self.expiring.is_empty() && !due(&self.order) && !due(&self.notes)
     }
-
-    /// When [`LeaseClock::expired`] next has something to say.
-    pub fn next_deadline(&self) -> Option<Duration> {
-        self.order.iter().find(|(_, id)| !self.expiring.contains_key(id)).map(|(deadline, _)| *deadline)
-    }
 }
 
 #[cfg(test)]

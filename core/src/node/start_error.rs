@@ -41,7 +41,7 @@ pub enum StartError {
     )]
     LostData { applied: u64, mark: u64, last: u64, torn: String, committed: u64 },
     #[error(
-        "the recovery {id} of {} was interrupted: run it again (quorate recover --data-dir {} --yes) and it resumes",
+        "the recovery {id} of {} was interrupted: run it again (`quorate recover --data-dir {} --yes`) and it resumes",
         path.display(), path.display()
     )]
     HalfRecovered { id: String, path: PathBuf },
@@ -61,7 +61,7 @@ impl StartError {
     /// The process's exit code: 3 for a folder that is in use, 4 for damaged or foreign data, 5 for anything else of the disk.
     pub fn exit_code(&self) -> i32 {
         match self {
-            StartError::Wal(WalError::Locked { .. }) | StartError::Base(EngineError::Locked(_)) => 3,
+            _ if self.is_in_use() => 3,
             StartError::Wal(WalError::Corrupt { .. } | WalError::Foreign { .. } | WalError::Version { .. }) => 4,
             StartError::Base(EngineError::Corrupt(_) | EngineError::Newer(_))
             | StartError::BadIdentity { .. }
@@ -74,6 +74,11 @@ impl StartError {
             | StartError::Snapshot(SnapshotError::Damaged(_)) => 4,
             _ => 5,
         }
+    }
+
+    /// Returns true if another process has locked the member.
+    pub fn is_in_use(&self) -> bool {
+        matches!(self, StartError::Wal(WalError::Locked { .. }) | StartError::Base(EngineError::Locked(_)))
     }
 
     /// Whether the disk does not give back what is on it.

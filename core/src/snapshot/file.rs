@@ -12,10 +12,10 @@
 
 use super::rows::{self, ReadCursor};
 use super::{SnapshotError, count_read};
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::state::SnapshotHeader;
-use ring::digest::{Context, SHA256};
 use std::fs::File;
 use std::io::{BufReader, Read};
 use std::os::unix::fs::FileTypeExt;

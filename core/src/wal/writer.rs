@@ -13,7 +13,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::queue::{Receiver, Sender, bounded, unbounded};
-use crossbeam_channel::{TryRecvError, TrySendError};
+use crossbeam_channel::TryRecvError;
 use parking_lot::Mutex;
 
 use super::record;
@@ -100,17 +100,6 @@ impl<T: Send + 'static> WalWriter<T> {
     pub fn submit(&self, task: WalTask<T>) -> Result<(), WalTask<T>> {
         self.pending.fetch_add(1, Ordering::Relaxed);
         self.queue.send(Command::Append(task)).map_err(|refused| self.give_back(refused.0))
-    }
-
-    /// Queues a task unless the queue is full.
-    ///
-    /// # Errors
-    /// Gives the task back when the queue is full or the thread has ended.
-    pub fn try_submit(&self, task: WalTask<T>) -> Result<(), WalTask<T>> {
-        self.pending.fetch_add(1, Ordering::Relaxed);
-        self.queue.try_send(Command::Append(task)).map_err(|refused| match refused {
-            TrySendError::Full(command) | TrySendError::Disconnected(command) => self.give_back(command),
-        })
     }
 
     /// Writes a task on the calling thread, and syncs it if it must be; `on_durable` is not called for it.

@@ -102,6 +102,7 @@ impl WatchHub {
             queue_filled: Condvar::new(),
             catch_up: Mutex::default(),
             catch_up_wanted: Condvar::new(),
+            created_at: 0.into(),
             counters,
             epoch: Instant::now(),
             manual,

@@ -8,7 +8,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
@@ -33,6 +33,8 @@ const FEW_WATCHERS: u64 = 256;
 const TICK: Duration = Duration::from_millis(100);
 /// Pause before history is asked again for a revision that it does not show yet.
 const RETRY: Duration = Duration::from_millis(1);
+/// How often a catch-up round pauses for [`RETRY`] until the fan-out thread reaches a new watch's revision.
+const MAX_FAN_OUT_WAITS: u64 = 1000;
 
 /// Lock order: `queue`, then one shard or `catch_up`. The lock of the read holds comes last.
 pub(super) struct Shared {
@@ -47,6 +49,8 @@ pub(super) struct Shared {
     pub queue_filled: Condvar,
     pub catch_up: Mutex<CatchUp>,
     pub catch_up_wanted: Condvar,
+    /// The store's revision when a watch of past revisions was last created, until the next catch-up round.
+    pub created_at: AtomicI64,
     pub counters: Arc<Counters>,
     pub epoch: Instant,
     /// The newest tick of a hub without threads, whose time is its driver's.
@@ -348,6 +352,7 @@ impl Shared {
     pub fn catch_up_round(&self, cursor: &mut i64) -> CatchUpRound {
         let wanted = |after| self.shards.iter().filter_map(|shard| shard.lock().core.wanted(after)).min();
         let Some(from) = wanted(*cursor).or_else(|| wanted(0)) else { return CatchUpRound::Idle };
+        self.wait_for_fan_out();
         let head = self.history.revision();
         if head < from {
             return CatchUpRound::NotYet;
@@ -367,6 +372,16 @@ impl Shared {
             }
         }
         CatchUpRound::Done
+    }
+
+    /// Catch-up ends at the published revision. A new watch's events would otherwise have an older header
+    /// revision than its creation.
+    fn wait_for_fan_out(&self) {
+        let revision = self.created_at.swap(0, Ordering::Relaxed);
+        let is_behind =
+            || self.manual.is_none() && revision > 0 && self.shards.iter().any(|shard| shard.lock().core.published() < revision);
+        // The wait delays every lagging watcher, so they share its bound.
+        (0..MAX_FAN_OUT_WAITS / self.counters.lagging().max(1)).take_while(|_| is_behind()).for_each(|_| std::thread::sleep(RETRY));
     }
 
     /// Gives the shards a chunk of the revisions `from..=head`; tells the last of them.

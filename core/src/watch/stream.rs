@@ -69,6 +69,9 @@ impl StreamHandle {
         let head = self.shared.history.revision();
         let compacted = self.shared.history.compact_revision();
         let now = self.shared.now();
+        if (1..=head).contains(&wish.start_revision) {
+            self.shared.created_at.fetch_max(head, std::sync::atomic::Ordering::Relaxed);
+        }
         self.shared.with(self.shard, |core| core.create(self.key, wish, head, compacted, now));
         self.shared.hand_out();
     }

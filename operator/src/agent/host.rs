@@ -70,7 +70,7 @@ pub struct State {
     /// The cluster's directory, such as NAMESPACE/NAME, or one .snapshot object
     location: String,
     /// Select the state at this time; default: the newest state
-    #[arg(long, value_name = "RFC3339")]
+    #[arg(long, value_name = "TIME", value_parser = quorate_cli::point_in_time::parse)]
     time: Option<jiff::Timestamp>,
     /// Select the state at this revision
     #[arg(long, conflicts_with = "time", value_name = "N")]
@@ -98,7 +98,7 @@ fn directory(location: &str) -> String {
 
 /// Runs `command` and returns its output. Prints the progress to standard error.
 pub async fn run(command: &BackupsCommand) -> Result<String, Error> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let (BackupsCommand::List { common, .. } | BackupsCommand::Verify { common, .. } | BackupsCommand::Restore { common, .. }) =
         command;
     let store = Store::open(&common.store)?;

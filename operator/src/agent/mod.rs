@@ -356,7 +356,7 @@ fn words_of_taken(mut taken: BackupResult) -> String {
 /// Why it could not be done.
 pub async fn work(work: &AgentCommand) -> Result<String, Error> {
     // The library for object stores takes the process' provider; two in one place would each want to be it.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     // One that keeps deltas writes what it has read before it ends, and one that takes a backup leaves no parts of it behind.
     let stops_itself = matches!(work, AgentCommand::Incremental(_) | AgentCommand::Import(_) | AgentCommand::Backup { .. });
     let work = std::pin::pin!(carry_out(work));

@@ -18,7 +18,7 @@ pub async fn show<T>(listen: SocketAddr, page: Arc<Mutex<T>>) -> Result<JoinHand
 where
     T: Clone + Serialize + Send + 'static,
 {
-    let listener = tokio::net::TcpListener::bind(listen).await.map_err(io(listen.to_string()))?;
+    let listener = crate::http::bind(listen).map_err(io(listen.to_string()))?;
     let status = move || {
         let report = page.lock().expect("no one panics in there").clone();
         async move { Json(report) }

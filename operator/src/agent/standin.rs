@@ -63,7 +63,7 @@ impl Standin {
 
     /// Listens; the URL.
     pub(super) async fn serve(&self) -> String {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let standin = self.clone();

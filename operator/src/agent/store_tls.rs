@@ -39,7 +39,7 @@ fn tls_config(pem: &[u8]) -> Result<ClientConfig, Box<dyn std::error::Error>> {
     }
     let mut trusted = quorate_client::system_trust_store();
     certificates.into_iter().try_for_each(|certificate| trusted.add(certificate))?;
-    Ok(ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    Ok(ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()?
         .dangerous()
         .with_custom_certificate_verifier(trusted.into_server_verifier()?)

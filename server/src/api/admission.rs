@@ -199,7 +199,7 @@ impl ApiContext {
             checked.push(((*put).clone(), users.permits(&who, AccessKind::Read, &put.key, &[]).is_ok()));
         }
         self.look(false, move |store| Ok(reserve_exactly(&space.quotas, store, &checked, members))).await?.map_err(|quota| {
-            self.context.metrics.prefix_quota_rejections.with(&[&String::from_utf8_lossy(&quota.prefix)]).inc();
+            *self.context.space.rejections.lock().entry(quota.prefix.clone()).or_default() += 1;
             let (text, prefix) = (ApiError::NoSpace.text(), quote(&quota.prefix));
             Status::resource_exhausted(format!("{text}: prefix {prefix} has reached its quota of {}", size(quota.limit)))
         })

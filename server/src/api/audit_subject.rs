@@ -76,6 +76,14 @@ impl JsonObject {
 
     /// Adds an entry to the array `keys`. No other field may come between two entries.
     fn access(&mut self, operation: &str, key: &[u8], range_end: &[u8], branch: Option<&str>) -> &mut Self {
+        self.leased_access(operation, key, range_end, branch, 0)
+    }
+
+    fn put(&mut self, key: &[u8], lease: i64, branch: Option<&str>) -> &mut Self {
+        self.leased_access("put", key, &[], branch, lease)
+    }
+
+    fn leased_access(&mut self, operation: &str, key: &[u8], range_end: &[u8], branch: Option<&str>, lease: i64) -> &mut Self {
         self.keys += 1;
         if self.bytes.len() >= self.limit {
             self.omitted_keys += 1;
@@ -90,6 +98,9 @@ impl JsonObject {
         self.text("op", operation).key("key", key);
         if !range_end.is_empty() {
             self.key("rangeEnd", range_end);
+        }
+        if lease != 0 {
+            self.id("lease", lease);
         }
         if let Some(branch) = branch {
             self.text("branch", branch);
@@ -142,7 +153,7 @@ fn add_txn<'a>(txn: &pb::TxnRequest, outer: Option<&str>, adds_writes: bool, out
         for request in operations.iter().filter_map(|operation| operation.request.as_ref()) {
             match request {
                 Request::RequestRange(range) if !adds_writes => out.access("get", &range.key, &range.range_end, branch),
-                Request::RequestPut(put) if adds_writes => out.access("put", &put.key, &[], branch),
+                Request::RequestPut(put) if adds_writes => out.put(&put.key, put.lease, branch),
                 Request::RequestDeleteRange(delete) if adds_writes => out.access("delete", &delete.key, &delete.range_end, branch),
                 Request::RequestTxn(nested) => add_txn(nested, branch, adds_writes, out),
                 _ => continue,
@@ -164,7 +175,7 @@ pub(super) fn describe(request: &dyn Any, out: &mut JsonObject) {
     }
     let leader_key = |leader: &Option<election::LeaderKey>| leader.as_ref().map(|leader| leader.key.clone()).unwrap_or_default();
     by_type! { r:
-        pb::PutRequest => out.access("put", &r.key, &[], None),
+        pb::PutRequest => out.put(&r.key, r.lease, None),
         // Writes come first, so that reads cannot push them out of the record.
         pb::TxnRequest => add_txn(r, None, false, add_txn(r, None, true, out)),
         pb::RangeRequest => out.access("get", &r.key, &r.range_end, None),
@@ -195,9 +206,9 @@ pub(super) fn describe(request: &dyn Any, out: &mut JsonObject) {
             out.text("role", &r.name).text("permission", granted.perm_type().as_str_name()).access("grant", &granted.key, &granted.range_end, None)
         },
         pb::AuthRoleRevokePermissionRequest => out.text("role", &r.role).access("revoke", &r.key, &r.range_end, None),
-        lock::LockRequest => out.access("put", &r.name, &[], None),
+        lock::LockRequest => out.put(&r.name, r.lease, None),
         lock::UnlockRequest => out.access("delete", &r.key, &[], None),
-        election::CampaignRequest => out.access("put", &r.name, &[], None),
+        election::CampaignRequest => out.put(&r.name, r.lease, None),
         election::ProclaimRequest => out.access("put", &leader_key(&r.leader), &[], None),
         election::LeaderRequest => out.access("get", &r.name, &[], None),
         election::ResignRequest => out.access("delete", &leader_key(&r.leader), &[], None),

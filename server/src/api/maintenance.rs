@@ -9,10 +9,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use quorate_http2::admission;
 use quorate_proto::{entry, etcdserverpb as pb};
-use ring::digest::{Context, SHA256};
 use tonic::{Request, Response, Status};
 
 use super::{

@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::error::{ConfigError, Warning};
 use super::model::AuthToken;
 use super::settings::Settings;
-use super::value::parse_duration;
 use crate::auth::JwtMethod;
+use quorate_cli::scalar::parse_duration;
 
 pub(super) fn token(s: &Settings, warnings: &mut Vec<Warning>) -> Result<AuthToken, ConfigError> {
     const FLAG: &str = "auth-token";

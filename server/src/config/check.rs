@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{PathBuf, absolute};
 use std::time::Duration;
 
 use super::cluster::join;
@@ -13,8 +13,8 @@ use super::flags;
 use super::model::{AllowList, AutoCompaction, ClusterState, Config, Keepalive};
 use super::settings::Settings;
 use super::url::{ListenUrl, Url};
-use super::value::show_duration;
 use super::{auth, discovery, feature_gates, log, tls, tracing};
+use quorate_cli::scalar::show_duration;
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
@@ -81,10 +81,11 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         ));
     }
 
+    let data_dir = s.path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd")));
     Ok(Config {
-        data_dir: s.path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd"))),
+        wal_dir: s.path("wal-dir").filter(|dir| absolute(dir).ok() != absolute(data_dir.join("member/wal")).ok()),
+        data_dir,
         name,
-        wal_dir: s.path("wal-dir"),
         snapshot_count: or_default(s.uint("snapshot-count")?, 10_000),
         snapshot_catchup_entries: or_default(s.uint("snapshot-catchup-entries")?, 5_000),
         heartbeat_interval,
@@ -121,6 +122,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
             other => return Err(ConfigError::refused("quota-protection", format!("unknown value {other:?}; use auto, on or off"))),
         },
         prefix_quota_file: s.path("prefix-quota-file"),
+        exposes_key_names: s.bool("expose-key-names")?,
         audit: log::audit(s, warnings)?,
         leader_priority: i32::try_from(s.int("leader-priority")?)
             .map_err(|_| ConfigError::refused("leader-priority", "must be between -2147483648 and 2147483647"))?,
@@ -168,7 +170,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         reject_when_unavailable: s.bool("reject-when-unavailable")?,
         peer_compression: s.bool("peer-compression")?,
         bootstrap_config: s.path("bootstrap-config"),
-        snapshot_rate_bytes_per_second: Some(s.bytes("snapshot-rate")?).filter(|rate| *rate > 0),
+        snapshot_rate_bytes_per_second: Some(s.uint("snapshot-rate")?).filter(|rate| *rate > 0),
     })
 }
 
@@ -366,13 +368,13 @@ fn auto_compaction(mode: &str, retention: &str, warnings: &mut Vec<Warning>) -> 
             }
             _ => Err(refuse("too many hours".to_owned())),
         },
-        (true, None) => match super::value::parse_duration(retention).map_err(refuse)? {
+        (true, None) => match quorate_cli::scalar::parse_duration(retention).map_err(refuse)? {
             Duration::ZERO => Ok(AutoCompaction::Off),
             time => Ok(AutoCompaction::Periodic(time)),
         },
         (false, Some(revisions)) if revisions <= i64::MAX as u64 => Ok(AutoCompaction::Revision(revisions)),
         (false, Some(_)) => Err(refuse("expected a number of revisions".to_owned())),
-        (false, None) => match super::value::parse_duration(retention).map_err(refuse)? {
+        (false, None) => match quorate_cli::scalar::parse_duration(retention).map_err(refuse)? {
             Duration::ZERO => Ok(AutoCompaction::Off),
             time => {
                 let revisions = u64::try_from(time.as_nanos()).unwrap_or(i64::MAX as u64);
@@ -421,7 +423,7 @@ fn metrics(s: &Settings, warnings: &mut Vec<Warning>) -> bool {
 }
 
 fn memory_limit(s: &Settings) -> Result<Option<u64>, ConfigError> {
-    match s.bytes("memory-limit")? {
+    match s.uint("memory-limit")? {
         0 => Ok(None),
         bytes if bytes < MIN_MEMORY_BYTES => {
             Err(ConfigError::refused("memory-limit", format!("{bytes} bytes is below the minimum of 64MiB")))

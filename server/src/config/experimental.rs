@@ -17,7 +17,7 @@ impl Alias {
         let name = name.strip_prefix("experimental-")?;
         let gate = GATE_ALIASES.iter().find(|(old, _)| *old == name).map(|(_, gate)| *gate);
         let flag = flags::find(if gate.is_some() { "feature-gates" } else { name })?;
-        let is_etcd_setting = !matches!(flag.group, Group::Own | Group::Legacy) && !flag.file_only;
+        let is_etcd_setting = !matches!(flag.group, Group::Own | Group::Legacy);
         (is_etcd_setting && !["version", "config-file"].contains(&flag.name)).then_some(Self { flag, gate })
     }
 

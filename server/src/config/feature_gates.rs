@@ -2,7 +2,7 @@
 //! 3.7, with etcd's defaults. `AllAlpha` and `AllBeta` set every gate of that stage that is not named itself.
 
 use super::error::{ConfigError, Warning};
-use super::value::parse_bool;
+use quorate_cli::scalar::parse_bool;
 
 /// How far a gate has come, as etcd counts it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,8 @@
 //! What a row of the catalogue of settings says: group, kind, default and effect.
 
-use super::value::{parse_bool, parse_bytes, parse_int, parse_signed_duration, parse_uint};
+use std::time::Duration;
+
+use quorate_cli::scalar::{self, parse_bool, parse_signed_duration};
 
 /// Which heading a flag stands under.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,12 +66,18 @@ pub enum Kind {
     Uint32,
     /// Signed, 64 bits.
     Int,
-    /// An unsigned count of milliseconds.
+    /// A count of milliseconds, or a duration.
     Millis,
+    /// A count of seconds, or a duration.
+    Seconds,
     /// A Go duration; in the file a bare integer counts nanoseconds.
     Duration,
-    /// Bytes, with an optional KiB, MiB, GiB or TiB.
+    /// A size, with an optional unit.
     Bytes,
+    /// A size, or what [`Kind::Int`] accepts.
+    IntBytes,
+    /// A size, or what [`Kind::Uint`] accepts.
+    UintBytes,
     Text,
     /// Comma-separated words; the last occurrence of the flag wins.
     List,
@@ -93,15 +101,30 @@ impl Kind {
         matches!(self, Kind::Bool | Kind::Ignored)
     }
 
+    pub(super) fn parse_uint(self, text: &str) -> Result<u64, String> {
+        match self {
+            Kind::Millis => scalar::parse_count_of(Duration::from_millis(1), text),
+            Kind::Seconds => scalar::parse_count_of(Duration::from_secs(1), text),
+            Kind::Bytes => scalar::parse_bytes(text),
+            Kind::IntBytes | Kind::UintBytes => scalar::parse_uint_or_bytes(text),
+            Kind::Uint32 => scalar::parse_uint(text, u32::MAX.into()),
+            _ => scalar::parse_uint(text, u64::MAX),
+        }
+    }
+
+    pub(super) fn parse_int(self, text: &str) -> Result<i64, String> {
+        if self == Kind::IntBytes { scalar::parse_int_or_bytes(text) } else { scalar::parse_int(text) }
+    }
+
     /// Says whether `text` can be read as this kind.
     pub(super) fn check(self, text: &str) -> Result<(), String> {
         match self {
             Kind::Bool => parse_bool(text).map(drop),
-            Kind::Uint | Kind::Millis => parse_uint(text, u64::MAX).map(drop),
-            Kind::Uint32 => parse_uint(text, u64::from(u32::MAX)).map(drop),
-            Kind::Int => parse_int(text).map(drop),
+            Kind::Uint | Kind::Uint32 | Kind::Millis | Kind::Seconds | Kind::Bytes | Kind::UintBytes => {
+                self.parse_uint(text).map(drop)
+            }
+            Kind::Int | Kind::IntBytes => self.parse_int(text).map(drop),
             Kind::Duration => parse_signed_duration(text).map(drop),
-            Kind::Bytes => parse_bytes(text).map(drop),
             Kind::Text | Kind::List | Kind::Ignored => Ok(()),
             Kind::Urls if text.is_empty() => Ok(()),
             Kind::Origins if text.is_empty() || text == "*" => Ok(()),
@@ -120,10 +143,11 @@ impl Kind {
         a == b
             || match self {
                 Kind::Bool => by(parse_bool, a, b),
-                Kind::Uint | Kind::Uint32 | Kind::Millis => by(|text| parse_uint(text, u64::MAX), a, b),
-                Kind::Int => by(parse_int, a, b),
+                Kind::Uint | Kind::Uint32 | Kind::Millis | Kind::Seconds | Kind::Bytes | Kind::UintBytes => {
+                    by(|text| self.parse_uint(text), a, b)
+                }
+                Kind::Int | Kind::IntBytes => by(|text| self.parse_int(text), a, b),
                 Kind::Duration => by(parse_signed_duration, a, b),
-                Kind::Bytes => by(parse_bytes, a, b),
                 Kind::Ignored => true,
                 Kind::Text | Kind::List | Kind::Urls | Kind::Origins | Kind::Choice(_) | Kind::Choices(_) | Kind::Gates => false,
             }
@@ -137,7 +161,8 @@ impl Kind {
             Kind::Int => "integer".to_owned(),
             Kind::Millis => "milliseconds".to_owned(),
             Kind::Duration => "duration".to_owned(),
-            Kind::Bytes => "bytes".to_owned(),
+            Kind::Seconds => "seconds".to_owned(),
+            Kind::Bytes | Kind::IntBytes | Kind::UintBytes => "bytes".to_owned(),
             Kind::Text => "text".to_owned(),
             Kind::List => "list".to_owned(),
             Kind::Urls | Kind::Origins => "urls".to_owned(),
@@ -172,8 +197,6 @@ pub struct Flag {
     pub effect: Effect,
     /// One line for the help text.
     pub text: &'static str,
-    /// True for settings that etcd has in its file only.
-    pub file_only: bool,
 }
 
 impl Flag {

@@ -4,11 +4,7 @@
 use super::flag::{Effect, Flag, Group, Kind};
 
 const fn row(name: &'static str, group: Group, kind: Kind, default: &'static str, effect: Effect, text: &'static str) -> Flag {
-    Flag { name, group, kind, default, effect, text, file_only: false }
-}
-
-const fn file_row(name: &'static str, group: Group, kind: Kind, default: &'static str, text: &'static str) -> Flag {
-    Flag { name, group, kind, default, effect: Effect::Honoured, text, file_only: true }
+    Flag { name, group, kind, default, effect, text }
 }
 
 const NO_PROXY: Effect = Effect::None("Quorate has no v2 proxy to fall back to, so the server exits if discovery fails");
@@ -34,12 +30,12 @@ pub(super) static FLAGS: &[Flag] = &[
     row("listen-peer-urls", Group::Member, Kind::Urls, "http://localhost:2380", Effect::Honoured, "URLs to listen on for peer traffic"),
     row("listen-client-urls", Group::Member, Kind::Urls, "http://localhost:2379", Effect::Honoured, "URLs to listen on for gRPC and HTTP client traffic"),
     row("listen-client-http-urls", Group::Member, Kind::Urls, "", Effect::Honoured, "URLs to listen on for HTTP client traffic; if set, --listen-client-urls serves only gRPC"),
-    row("quota-backend-bytes", Group::Member, Kind::Int, "0", Effect::Honoured, "Storage quota in bytes; 0 uses the default quota of 2 GiB, and a negative value disables the quota"),
+    row("quota-backend-bytes", Group::Member, Kind::IntBytes, "0", Effect::Honoured, "Storage quota; 0 uses the default quota of 2 GiB, and a negative value disables the quota"),
     row("backend-bbolt-freelist-type", Group::Member, Kind::Text, "", Effect::None("Quorate does not use bbolt"), "Type of bbolt's freelist"),
     row("backend-batch-interval", Group::Member, Kind::Duration, "0s", NO_BATCHES, "Maximum time between backend commits"),
     row("backend-batch-limit", Group::Member, Kind::Int, "0", NO_BATCHES, "Maximum number of operations in one backend commit"),
     row("max-txn-ops", Group::Member, Kind::Uint, "128", Effect::Honoured, "Maximum number of operations in one transaction"),
-    row("max-request-bytes", Group::Member, Kind::Uint, "1572864", Effect::Honoured, "Maximum size of a client request, in bytes"),
+    row("max-request-bytes", Group::Member, Kind::UintBytes, "1572864", Effect::Honoured, "Maximum size of a client request"),
     row("max-concurrent-streams", Group::Member, Kind::Uint32, "4294967295", Effect::Honoured, "Maximum number of concurrent streams on one client connection; 0 means no limit"),
     row("grpc-keepalive-min-time", Group::Member, Kind::Duration, "5s", NO_PING_COUNT, "Minimum interval between a client's pings"),
     row("grpc-keepalive-interval", Group::Member, Kind::Duration, "2h", Effect::Honoured, "Idle time after which the server pings a client; 0 disables pings"),
@@ -76,10 +72,10 @@ pub(super) static FLAGS: &[Flag] = &[
     row("discovery-cert", Group::Clustering, Kind::Text, "", Effect::Honoured, "Path to the client certificate for the discovery service (PEM)"),
     row("discovery-key", Group::Clustering, Kind::Text, "", Effect::Honoured, "Path to the private key of --discovery-cert (PEM)"),
     row("discovery-cacert", Group::Clustering, Kind::Text, "", Effect::Honoured, "Path to the CA bundle that verifies the discovery service's certificate (PEM)"),
-    file_row("discovery-server-name", Group::Clustering, Kind::Text, "", "Name to expect in the discovery service's certificate instead of the endpoint's host"),
+    row("discovery-server-name", Group::Clustering, Kind::Text, "", Effect::Honoured, "Name to expect in the discovery service's certificate instead of the endpoint's host"),
     row("discovery-user", Group::Clustering, Kind::Text, "", Effect::Honoured, "User for the discovery service, as name or name:password"),
     row("discovery-password", Group::Clustering, Kind::Text, "", Effect::Honoured, "Password of --discovery-user"),
-    file_row("discovery-auth-token", Group::Clustering, Kind::Text, "", "Authentication token for the discovery service, used instead of a user and password"),
+    row("discovery-auth-token", Group::Clustering, Kind::Text, "", Effect::Honoured, "Authentication token for the discovery service, used instead of a user and password"),
     row("discovery-fallback", Group::Clustering, Kind::Choice(&["exit", "proxy"]), "exit", NO_PROXY, "Action to take when discovery fails"),
     row("v2-deprecation", Group::Clustering, Kind::Choices(&["write-only", "write-only-skip-check", "write-only-drop-data", "gone"]), "", Effect::None("--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input; Quorate has no v2 store"), "Deprecation stage of the v2 store"),
     row("cert-file", Group::Security, Kind::Text, "", Effect::Honoured, "Path to the server certificate presented to clients (PEM)"),
@@ -89,8 +85,8 @@ pub(super) static FLAGS: &[Flag] = &[
     row("client-key-file", Group::Security, Kind::Text, "", NO_GATEWAY_DIAL, "Path to the private key of --client-cert-file"),
     row("client-crl-file", Group::Security, Kind::Text, "", Effect::Honoured, "Path to the revocation list (CRL) for client certificates"),
     row("client-cert-allowed-hostname", Group::Security, Kind::List, "", Effect::Honoured, "Allowed host names; a client certificate must have one of them"),
-    file_row("client-cert-allowed-cn", Group::Security, Kind::List, "", "Allowed common names; a client certificate must have one of them"),
-    file_row("client-skip-client-san-verification", Group::Security, Kind::Bool, "false", "Do not check a client's address against the SANs of its certificate"),
+    row("client-cert-allowed-cn", Group::Security, Kind::List, "", Effect::Honoured, "Allowed common names; a client certificate must have one of them"),
+    row("client-skip-client-san-verification", Group::Security, Kind::Bool, "false", Effect::Honoured, "Do not check a client's address against the SANs of its certificate"),
     row("trusted-ca-file", Group::Security, Kind::Text, "", Effect::Honoured, "Path to the CA bundle that verifies client certificates (PEM); if set, clients must present a certificate"),
     row("auto-tls", Group::Security, Kind::Bool, "false", Effect::Honoured, "Generate a self-signed server certificate for client connections if none is configured"),
     row("peer-cert-file", Group::Security, Kind::Text, "", Effect::Honoured, "Path to the certificate presented to peers (PEM)"),
@@ -112,7 +108,7 @@ pub(super) static FLAGS: &[Flag] = &[
     row("host-whitelist", Group::Security, Kind::List, "*", Effect::Honoured, "Host names accepted in HTTP requests without TLS; empty or * allows all"),
     row("auth-token", Group::Auth, Kind::Text, "simple", Effect::Honoured, "Type of authentication token: simple, or jwt followed by the comma-separated options pub-key=, priv-key=, sign-method= and ttl="),
     row("bcrypt-cost", Group::Auth, Kind::Uint, "10", Effect::Honoured, "bcrypt cost factor for password hashes, from 4 to 31"),
-    row("auth-token-ttl", Group::Auth, Kind::Uint, "300", Effect::Honoured, "Number of seconds after its last use at which a simple token expires; 0 uses the default"),
+    row("auth-token-ttl", Group::Auth, Kind::Seconds, "300", Effect::Honoured, "Number of seconds after its last use at which a simple token expires; 0 uses the default"),
     row("enable-pprof", Group::Monitoring, Kind::Bool, "false", Effect::None("Quorate has no Go runtime to profile"), "Serve Go runtime profiles"),
     row("metrics", Group::Monitoring, Kind::Text, "basic", Effect::Honoured, "Level of detail of /metrics: basic, or extensive to add a latency histogram for each RPC"),
     row("listen-metrics-urls", Group::Monitoring, Kind::Urls, "", Effect::Honoured, "Additional URLs to listen on for /metrics, health checks and the status page"),
@@ -139,10 +135,11 @@ pub(super) static FLAGS: &[Flag] = &[
     row("force-new-cluster", Group::Unsafe, Kind::Bool, "false", Effect::Honoured, "Start a single-member cluster from this member's data, and remove all other members"),
     row("unsafe-no-fsync", Group::Unsafe, Kind::Bool, "false", Effect::Honoured, "Do not fsync the WAL; a host crash or power loss can lose acknowledged writes"),
     row("bootstrap-config", Group::Own, Kind::Text, "", Effect::Honoured, "Path to a JSON file that lists the initial members; replaces --initial-cluster"),
-    row("check-config", Group::Own, Kind::Bool, "false", Effect::Honoured, "Validate the configuration and the files that it references, then exit"),
+    row("check-config", Group::Own, Kind::Bool, "false", Effect::Honoured, "Check that the server can start with this configuration, print a summary and exit"),
     row("enable-v2", Group::Own, Kind::Bool, "false", Effect::Honoured, "Serve etcd's v2 keys API at /v2/keys; its data is stored under the v3 prefix /_v2/"),
     row("quota-protection", Group::Own, Kind::Text, "auto", Effect::Honoured, "Compact the history near the quota, and accept updates and Kubernetes Lease renewals above it: on, off, or auto (on if the store holds Kubernetes data)"),
     row("prefix-quota-file", Group::Own, Kind::Text, "", Effect::Honoured, "Path to a file with one key prefix and its size limit per line; reloaded when it changes"),
+    row("expose-key-names", Group::Own, Kind::Bool, "false", Effect::Honoured, "Show key prefixes and resource names on /metrics and /status even if authentication is enabled"),
     row("audit-log-path", Group::Own, Kind::Text, "", Effect::Honoured, "Path to the audit log, which has one JSON line per client request, or - for standard output; empty disables the audit log"),
     row("audit-log-max-size", Group::Own, Kind::Bytes, "100MiB", Effect::Honoured, "Size at which the audit log is rotated; 0 disables rotation"),
     row("audit-log-max-backups", Group::Own, Kind::Uint, "10", Effect::Honoured, "Number of rotated audit log files to keep; 0 keeps all"),

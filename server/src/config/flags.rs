@@ -21,9 +21,13 @@ pub(super) fn find(name: &str) -> Option<&'static Flag> {
 
 /// The flag that a variable of the environment sets.
 pub(super) fn of_variable(key: &str) -> Option<&'static Flag> {
+    // etcd had this flag until 3.5.
+    if key == "ETCD_ENABLE_V2" {
+        return find("enable-v2");
+    }
     let renamed = RENAMED.iter().filter_map(|(old, new)| Some((*old, find(new)?)));
     let mut names = FLAGS.iter().map(|flag| (flag.name, flag)).chain(renamed);
-    names.find(|(name, flag)| !flag.file_only && flag.variable(name) == key).map(|(_, flag)| flag)
+    names.find(|(name, flag)| flag.variable(name) == key).map(|(_, flag)| flag)
 }
 
 /// What to say about a flag of an older release; `None` if there never was such a flag.
@@ -36,7 +40,7 @@ pub(super) fn removed(name: &str) -> Option<String> {
 
 /// A hint at the known flag nearest to a mistyped one.
 pub(super) fn nearest(name: &str) -> Option<&'static str> {
-    nearest_of(name, FLAGS.iter().filter(|flag| !flag.file_only && flag.kind != Kind::Ignored).map(|flag| flag.name))
+    nearest_of(name, FLAGS.iter().filter(|flag| flag.kind != Kind::Ignored).map(|flag| flag.name))
 }
 
 /// The name among `known` that is nearest, at most two letters away.

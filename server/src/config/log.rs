@@ -74,7 +74,7 @@ pub(super) fn audit(s: &Settings, warnings: &mut Vec<Warning>) -> Result<Option<
         }
         return Ok(None);
     };
-    let max_bytes = Some(s.bytes("audit-log-max-size")?).filter(|bytes| *bytes > 0).unwrap_or(u64::MAX);
+    let max_bytes = Some(s.uint("audit-log-max-size")?).filter(|bytes| *bytes > 0).unwrap_or(u64::MAX);
     let max_backups = usize::try_from(s.uint("audit-log-max-backups")?).unwrap_or(usize::MAX);
     Ok(Some(AuditSettings { path, max_bytes, max_backups, excluded_users }))
 }

@@ -26,11 +26,12 @@ mod help;
 pub mod identity;
 mod log;
 mod model;
+mod plausibility;
 mod settings;
+mod source;
 mod tls;
 mod tracing;
 mod url;
-mod value;
 mod yaml;
 
 use std::collections::BTreeMap;
@@ -53,12 +54,10 @@ pub use model::{
     AllowList, AuditSettings, AuthToken, AutoCompaction, ClusterState, Config, Keepalive, LogFormat, LogLevel, LogOutput,
     LogRotation, LogSettings,
 };
+pub(crate) use plausibility::is_stray_character;
 pub use tls::{CertPair, CipherSuite, SUITES, TlsBounds, TlsSettings, TlsVersion};
 pub use tracing::Tracing;
 pub use url::{Bind, ListenUrl, Scheme, Url};
-pub(crate) use value::{parse_bool, parse_bytes, parse_duration, parse_uint};
-#[cfg(test)]
-pub(crate) use yaml::section_key;
 
 use crate::types::unmarked;
 use settings::{Action, Settings};
@@ -114,6 +113,7 @@ impl Config {
         }
         settings.apply_aliases(&mut warnings);
         let config = check::config(&settings, find_host, &mut warnings)?;
+        plausibility::check(&settings, &mut warnings);
         let config = Box::new(config);
         Ok(if checks { Parsed::Check(config, warnings) } else { Parsed::Run(config, warnings) })
     }
@@ -122,10 +122,8 @@ impl Config {
 /// With a file, all other sources are ignored, as in etcd; whoever set something there should hear of it.
 fn warn_ignored(settings: &Settings, env: &BTreeMap<String, OsString>, path: &str, warnings: &mut Vec<Warning>) {
     let flags_set = settings.names().filter(|name| !["config-file", "check-config"].contains(name)).map(|name| format!("--{name}"));
-    let variables = flags()
-        .iter()
-        .map(Flag::env_name)
-        .filter(|name| name != "ETCD_CONFIG_FILE" && env.get(name).is_some_and(|v| !v.is_empty()));
+    let is_setting = |name: &str| flags::of_variable(name).is_some_and(|flag| flag.name != "config-file");
+    let variables = env.iter().filter(|(name, value)| is_setting(name) && !value.is_empty()).map(|(name, _)| name.clone());
     let old_variables = env.keys().filter(|name| name.starts_with("ETCD_EXPERIMENTAL_")).cloned();
     for setting in flags_set.chain(settings.alias_names()).chain(variables).chain(old_variables) {
         warnings.push(Warning::warn(setting, format!("ignored, since all settings come from the config file {path:?}")));

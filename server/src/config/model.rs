@@ -65,6 +65,7 @@ pub struct Config {
     /// `None` turns it on for a store that Kubernetes uses.
     pub quota_protection: Option<bool>,
     pub prefix_quota_file: Option<PathBuf>,
+    pub exposes_key_names: bool,
     /// `None` disables the audit log.
     pub audit: Option<AuditSettings>,
     pub leader_priority: i32,

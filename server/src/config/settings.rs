@@ -12,8 +12,8 @@ use super::experimental::Alias;
 use super::flag::{Flag, Kind};
 use super::flags;
 use super::url::Url;
-use super::value::{parse_bool, parse_bytes, parse_int, parse_signed_duration, parse_uint};
 use crate::env::failpoint;
+use quorate_cli::scalar::{parse_bool, parse_signed_duration};
 use quorate_client::discovery::NAME_SERVER;
 
 #[derive(Debug, Clone)]
@@ -137,7 +137,7 @@ impl Settings {
                 self.set_alias(alias, &read_value(alias.is_switch())?, Origin::Flag, &format!("--{name}"))?;
                 continue;
             }
-            let Some(flag) = flags::find(name).filter(|flag| !flag.file_only) else {
+            let Some(flag) = flags::find(name) else {
                 if name == "h" || name == "help" {
                     return Ok(Action::Help);
                 }
@@ -203,8 +203,7 @@ impl Settings {
                 warnings.push(Warning::warn(key.as_str(), format!("shadowed by --{} on the command line, which wins", flag.name)));
                 continue;
             }
-            // A flag has several only where it was renamed.
-            if self.origin(flag.name) == Some(Origin::Environment) {
+            if *key != flag.env_name() && env.get(&flag.env_name()).is_some_and(|value| !value.is_empty()) {
                 warnings.push(Warning::warn(key.as_str(), format!("shadowed by {}, which wins", flag.env_name())));
                 continue;
             }
@@ -214,7 +213,11 @@ impl Settings {
                 origin: Origin::Environment,
                 reason: "not valid UTF-8".to_owned(),
             })?;
-            self.set(flag, text, Origin::Environment, key)?;
+            match self.set(flag, text, Origin::Environment, key) {
+                // Version 0.2 starts with any value of this variable.
+                Err(error) if key == "ETCD_ENABLE_V2" => warnings.push(Warning::warn(key.as_str(), format!("{error}; ignored"))),
+                result => result?,
+            }
         }
         Ok(())
     }
@@ -259,11 +262,11 @@ impl Settings {
     }
 
     pub(super) fn uint(&self, name: &str) -> Result<u64, ConfigError> {
-        self.typed(name, |text| parse_uint(text, u64::MAX))
+        self.typed(name, |text| flags::find(name).map_or(Kind::Uint, |flag| flag.kind).parse_uint(text))
     }
 
     pub(super) fn int(&self, name: &str) -> Result<i64, ConfigError> {
-        self.typed(name, parse_int)
+        self.typed(name, |text| flags::find(name).map_or(Kind::Int, |flag| flag.kind).parse_int(text))
     }
 
     /// A negative duration counts as zero.
@@ -275,10 +278,6 @@ impl Settings {
     pub(super) fn is_negative(&self, name: &str) -> bool {
         flags::find(name).is_some_and(|flag| flag.kind == Kind::Duration)
             && parse_signed_duration(self.text(name)).is_ok_and(|(_, below)| below)
-    }
-
-    pub(super) fn bytes(&self, name: &str) -> Result<u64, ConfigError> {
-        self.typed(name, parse_bytes)
     }
 
     /// `None` when empty.

@@ -96,14 +96,6 @@ impl Url {
         }
     }
 
-    /// The socket file of a unix URL; `None` for TCP.
-    pub fn socket_path(&self) -> Option<&str> {
-        match &self.place {
-            UrlHost::Tcp { .. } => None,
-            UrlHost::Socket { path, .. } => Some(path),
-        }
-    }
-
     /// What must differ between two listeners: host and port, or the path, without the scheme.
     pub fn address(&self) -> &str {
         match &self.place {

@@ -61,8 +61,7 @@ const SECTIONS: [&str; 4] = ["client-transport-security", "peer-transport-securi
 const SOCKET: &[(&str, &str)] = &[("reuse-port", "socket-reuse-port"), ("reuse-address", "socket-reuse-address")];
 
 /// Returns the dotted path of the key that sets `flag`, if that key is in a section of the file.
-#[cfg(test)]
-pub(crate) fn section_key(flag: &str) -> Option<String> {
+pub(super) fn section_key(flag: &str) -> Option<String> {
     SECTIONS
         .into_iter()
         .zip([CLIENT_TLS, PEER_TLS, SOCKET, DISCOVERY])
@@ -155,7 +154,7 @@ fn unknown_key(place: &str, key: &str, known: impl Iterator<Item = &'static str>
 }
 
 /// Whether a file may set the flag.
-fn is_setting(flag: &Flag) -> bool {
+pub(super) fn is_setting(flag: &Flag) -> bool {
     flag.kind != Kind::Ignored && flag.name != "config-file" && !flags::ASKS.contains(&flag.name)
 }
 

@@ -49,14 +49,26 @@ pub enum DiscoveryError {
     Replaced(String),
 }
 
+/// Checks the settings and files of the discovery, without a request.
+///
+/// # Errors
+/// Returns the error with which [`find`] would fail.
+pub fn check(config: &Config, discovery: &Discovery) -> Result<(), DiscoveryError> {
+    match discovery {
+        Discovery::Service(_) if config.initial_cluster_state == ClusterState::Existing => Err(DiscoveryError::Existing),
+        Discovery::Service(service) => Ok(registry::client(service).map(drop)?),
+        Discovery::Dns { .. } => Ok(()),
+    }
+}
+
 /// Finds the members. Waits for a discovery service as long as it takes.
 ///
 /// # Errors
 /// Why there is no list that this member could start with.
 pub async fn find(config: &Config, discovery: &Discovery) -> Result<BootstrapSource, DiscoveryError> {
+    check(config, discovery)?;
     let existing = config.initial_cluster_state == ClusterState::Existing;
     let (members, token) = match discovery {
-        Discovery::Service(_) if existing => return Err(DiscoveryError::Existing),
         Discovery::Service(service) => {
             (registry::join(service, &config.name, &config.advertise_peer_urls).await?, service.token.as_str())
         }

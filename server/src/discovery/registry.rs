@@ -189,7 +189,7 @@ fn folder(token: &str) -> String {
 }
 
 /// A client of the service.
-fn client(service: &DiscoveryService) -> Result<Client, Error> {
+pub(super) fn client(service: &DiscoveryService) -> Result<Client, Error> {
     let mut config = Config::new(service.endpoints.clone());
     config.dial_timeout = service.dial_timeout;
     config.timeout = Some(service.request_timeout);

@@ -75,7 +75,7 @@ impl Source {
                 let (stream, remote) = l.accept().await?;
                 stream.set_nodelay(true)?;
                 keep_alive(&stream)?;
-                Ok(RawStream::Tcp(stream.into_std()?, remote))
+                Ok(RawStream::Tcp(stream.into_std()?, (remote.ip().to_canonical(), remote.port()).into()))
             }
             Self::Unix(l) => Ok(RawStream::Unix(l.accept().await?.0.into_std()?)),
         }

@@ -10,9 +10,6 @@ use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-/// Connections the kernel may queue while the acceptor is busy; the kernel lowers it to net.core.somaxconn.
-const BACKLOG: i32 = 4096;
-
 /// A place to listen on or to dial, with whether TLS is spoken there.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Address {
@@ -116,7 +113,10 @@ impl Address {
             matches!(a.place, HostOrPath::Tcp { port, .. } if port != 0) && addresses.contains(&other)
         };
         let mut listeners = Vec::new();
-        for address in addresses.iter().filter(|a| a.tls || !twin(a)) {
+        // `0.0.0.0` takes IPv6 too, unless an IPv6 listener already has the port.
+        let mut ordered: Vec<_> = addresses.iter().filter(|a| a.tls || !twin(a)).collect();
+        ordered.sort_by_key(|a| matches!(&a.place, HostOrPath::Tcp { host, .. } if host == "0.0.0.0"));
+        for address in ordered {
             let mut listener = address.bind_with(shared)?;
             listener.mixed = twin(address);
             listeners.push(listener);
@@ -180,46 +180,20 @@ impl Drop for Listener {
     }
 }
 
-fn bind_tcp(host: &str, port: u16, shared: bool) -> io::Result<(TcpListener, SocketAddr)> {
-    let resolved: Vec<SocketAddr> = if host.is_empty() {
-        vec![
-            SocketAddr::new(std::net::Ipv6Addr::UNSPECIFIED.into(), port),
-            SocketAddr::new(std::net::Ipv4Addr::UNSPECIFIED.into(), port),
-        ]
-    } else {
-        (host, port).to_socket_addrs()?.collect()
-    };
+/// Listens on one address of `host`. An empty host stands for all addresses of this machine.
+pub fn bind_tcp(host: &str, port: u16, shared: bool) -> io::Result<(TcpListener, SocketAddr)> {
+    let mut resolved: Vec<SocketAddr> = (if host.is_empty() { "::" } else { host }, port).to_socket_addrs()?.collect();
+    // A host without IPv6 still lists ::1 under "localhost".
+    resolved.sort_by_key(SocketAddr::is_ipv6);
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
-    // IPv4 first, as a host without IPv6 still lists ::1 under "localhost"; the empty host wants the dual-stack wildcard first.
-    let (v4, v6): (Vec<_>, Vec<_>) = resolved.into_iter().partition(|a| a.is_ipv4() != host.is_empty());
-    for addr in v4.into_iter().chain(v6) {
-        match bind_addr(addr, shared) {
-            Ok(bound) => return Ok(bound),
+    for address in resolved {
+        match quorate_client::tcp::listen(address, shared) {
+            Ok(listener) => return listener.local_addr().map(|local| (listener, local)),
             Err(e) if e.kind() == io::ErrorKind::AddrInUse => return Err(e),
             Err(e) => last = e,
         }
     }
     Err(last)
-}
-
-fn bind_addr(addr: SocketAddr, shared: bool) -> io::Result<(TcpListener, SocketAddr)> {
-    use socket2::{Domain, Protocol, Type};
-    let socket = socket2::Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
-    if addr.is_ipv6() {
-        let wildcard = matches!(addr.ip(), std::net::IpAddr::V6(ip) if ip.is_unspecified());
-        socket.set_only_v6(!wildcard)?;
-    }
-    // SO_REUSEADDR only lets a restart pass over connections in TIME_WAIT; a second live listener is still refused.
-    socket.set_reuse_address(true)?;
-    if shared {
-        socket.set_reuse_port(true)?;
-    }
-    socket.set_nonblocking(true)?;
-    socket.bind(&addr.into())?;
-    socket.listen(BACKLOG)?;
-    let listener: TcpListener = socket.into();
-    let local = listener.local_addr()?;
-    Ok((listener, local))
 }
 
 fn bind_unix(path: &Path) -> io::Result<UnixListener> {

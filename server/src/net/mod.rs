@@ -26,7 +26,7 @@ mod threads;
 pub mod tls;
 mod tls_errors;
 
-pub use address::{Address, BindError, HostOrPath, Listener};
+pub use address::{Address, BindError, HostOrPath, Listener, bind_tcp};
 pub use byte_counter::{ByteCounts, Metered};
 pub use connection::{ConnInfo, Origin, Remote};
 pub use limit::ConnectionLimit;
@@ -132,11 +132,6 @@ impl ListenerSet {
                 Ok(none.insert((Arc::new(Handshakes::on(&threads)), threads)).0.clone())
             }
         }
-    }
-
-    /// Connections open now, per net thread.
-    pub fn open_connections(&self) -> Vec<usize> {
-        self.net.open()
     }
 
     /// Cancelled as soon as the listeners begin to close: streams without an end of their own should end then.

@@ -87,6 +87,7 @@ impl NetThreads {
     }
 
     /// Connections open now, thread by thread.
+    #[cfg(test)]
     pub fn open(&self) -> Vec<usize> {
         self.threads.iter().map(|t| t.open.load(Ordering::Relaxed)).collect()
     }

@@ -31,6 +31,7 @@ fn words(error: &Error) -> Option<String> {
         {
             Some(format!("client certificate authentication failed: none of the certificate's names {presented:?} is allowed"))
         }
+        Error::InvalidCertificate(_) => Some(quorate_client::trust::with_remedy(error)),
         _ => None,
     }
 }

@@ -5,14 +5,14 @@ use std::time::Duration;
 use quorate_client::discovery::discover_endpoints;
 use quorate_client::{Pem, TlsConfig};
 
-use super::flags::Flags;
+use quorate_cli::flags::Parsed;
 
 /// How long a member may take to show its certificate.
 const VERIFY: Duration = Duration::from_secs(5);
 
 /// The endpoints to hand clients on to: those of the domain, if one is named, else those of `--endpoints`. Unless `--insecure-discovery`
 /// says otherwise only members count whose certificate names the domain, by the authority in the flag `ca`.
-pub async fn endpoints(flags: &Flags, ca: &str) -> Result<Vec<String>, String> {
+pub async fn endpoints(flags: &Parsed, ca: &str) -> Result<Vec<String>, String> {
     let Some(domain) = flags.some("discovery-srv") else { return Ok(flags.list("endpoints")) };
     let found = discover_endpoints(domain, flags.text("discovery-srv-name")).await.map_err(|e| e.to_string())?;
     let authorities = flags.some(ca).map(|path| Pem::File(path.into()));

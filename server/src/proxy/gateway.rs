@@ -9,41 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use quorate_cli::flags::{Flag, Kind, Parsed, flag};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
-use super::flags::{Flag, Flags, Kind};
 use super::{connections, discovery};
 use crate::startup::{ExitError, notify_ready};
 
 pub const FLAGS: &[Flag] = &[
-    Flag {
-        name: "endpoints",
-        kind: Kind::List,
-        default: "127.0.0.1:2379",
-        text: "Client endpoints of the members, comma-separated",
-    },
-    Flag { name: "listen-addr", kind: Kind::Text, default: "127.0.0.1:23790", text: "Address to listen on for clients" },
-    Flag { name: "retry-delay", kind: Kind::Duration, default: "1m", text: "Time to wait before retrying an unreachable member" },
-    Flag {
-        name: "discovery-srv",
-        kind: Kind::Text,
-        default: "",
-        text: "DNS domain whose SRV records list the members; replaces --endpoints",
-    },
-    Flag { name: "discovery-srv-name", kind: Kind::Text, default: "", text: "Suffix of the service name in the SRV lookup" },
-    Flag {
-        name: "insecure-discovery",
-        kind: Kind::Bool,
-        default: "",
-        text: "Accept discovered members that have no TLS or no certificate for the discovery domain",
-    },
-    Flag {
-        name: "trusted-ca-file",
-        kind: Kind::Text,
-        default: "",
-        text: "Path to the CA bundle that verifies the certificates of discovered members",
-    },
+    flag("endpoints", Kind::List, "Client endpoints of the members, comma-separated").or("127.0.0.1:2379"),
+    flag("listen-addr", Kind::Text, "Address to listen on for clients").or("127.0.0.1:23790"),
+    flag("retry-delay", Kind::Duration, "Time to wait before retrying an unreachable member").or("1m"),
+    flag("discovery-srv", Kind::Text, "DNS domain whose SRV records list the members; replaces --endpoints"),
+    flag("discovery-srv-name", Kind::Text, "Suffix of the service name in the SRV lookup"),
+    flag("insecure-discovery", Kind::Bool, "Accept discovered members that have no TLS or no certificate for the discovery domain"),
+    flag("trusted-ca-file", Kind::Text, "Path to the CA bundle that verifies the certificates of discovered members"),
 ];
 
 /// How long one member may take to accept a connection.
@@ -117,23 +97,15 @@ fn members(endpoints: &[String], listen: &str) -> Result<Vec<String>, ExitError>
     Ok(members)
 }
 
-/// Without a host, all addresses of this machine.
-async fn bind(listen: &str) -> io::Result<TcpListener> {
-    let Some(port) = listen.strip_prefix(':') else { return TcpListener::bind(listen).await };
-    match TcpListener::bind(format!("[::]:{port}")).await {
-        // There may be no IPv6 here.
-        Err(e) if e.kind() != io::ErrorKind::AddrInUse => TcpListener::bind(format!("0.0.0.0:{port}")).await,
-        bound => bound,
-    }
-}
-
 /// Serves until the process ends.
-pub async fn run(flags: &Flags) -> Result<(), ExitError> {
+pub async fn run(flags: &Parsed) -> Result<(), ExitError> {
     let endpoints = discovery::endpoints(flags, "trusted-ca-file").await.map_err(|text| ExitError { text, code: 1 })?;
     let listen = flags.text("listen-addr");
     let members = members(&endpoints, listen)?;
     let cannot = |e: io::Error| ExitError { text: format!("cannot listen on {listen}: {e}"), code: 1 };
-    let listener = bind(listen).await.map_err(cannot)?;
+    let (host, port) = host_and_port(listen)?;
+    let listener =
+        crate::net::bind_tcp(&host, port, false).and_then(|(listener, _)| TcpListener::from_std(listener)).map_err(cannot)?;
     let retry = Some(flags.duration("retry-delay")).filter(|delay| !delay.is_zero()).unwrap_or(RETRY);
     tracing::info!(endpoints = ?members, address = %listener.local_addr().map_err(cannot)?, "ready to proxy client requests");
     notify_ready();
@@ -165,16 +137,8 @@ async fn serve(listener: TcpListener, gateway: Arc<Gateway>) {
 }
 
 async fn connect(member: &str) -> io::Result<TcpStream> {
-    let connecting = async {
-        let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
-        for address in lookup_host(member).await? {
-            match TcpStream::connect(address).await {
-                Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
-                Err(e) => last = e,
-            }
-        }
-        Err(last)
-    };
+    let (host, port) = host_and_port(member).map_err(|error| io::Error::other(error.text))?;
+    let connecting = quorate_client::tcp::connect(&host, port, None);
     tokio::time::timeout(CONNECT, connecting).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 

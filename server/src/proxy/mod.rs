@@ -3,13 +3,12 @@
 //! In: the command lines `quorate gateway start` and `quorate grpc-proxy start`, with etcd's flags. Neither keeps any data.
 
 mod discovery;
-mod flags;
 mod gateway;
 pub mod grpc;
 
 use std::ffi::OsString;
 
-use flags::{Flag, Flags};
+use quorate_cli::flags::{Flag, Parsed};
 use rustix::process::{Resource, getrlimit};
 
 use crate::startup::{ExitError, connection_limits};
@@ -59,11 +58,11 @@ pub fn run(args: Vec<OsString>) -> Option<Result<String, ExitError>> {
 fn start(command: &Command, args: impl Iterator<Item = OsString>) -> Result<String, ExitError> {
     let usage = format!("{} start", command.name);
     let wrong = |why: String| ExitError { text: format!("{why}\nquorate {usage} --help lists the flags"), code: 1 };
-    let flags = Flags::read(command.flags, args).map_err(wrong)?;
-    match flags.words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["start"] if !flags.help => {}
-        [] | ["start"] => return Ok(flags::help(&usage, command.about, command.flags)),
-        _ => return Err(wrong(format!("unknown command {:?} for {}", flags.words.join(" "), command.name))),
+    let flags = read_flags(command.flags, args).map_err(wrong)?;
+    match &*String::from_utf8_lossy(&flags.words.join(&b' ')) {
+        "start" if !flags.help => {}
+        "" | "start" => return Ok(help(command)),
+        words => return Err(wrong(format!("unknown command {words:?} for {}", command.name))),
     }
     let debug = command.name == GRPC_PROXY.name && flags.bool("debug");
     let level = if debug { tracing::Level::DEBUG } else { tracing::Level::INFO };
@@ -77,10 +76,26 @@ fn start(command: &Command, args: impl Iterator<Item = OsString>) -> Result<Stri
     Ok(String::new())
 }
 
+fn read_flags(known: &[Flag], args: impl Iterator<Item = OsString>) -> Result<Parsed, String> {
+    let args = args.map(|arg| arg.into_string().map(Into::into).map_err(|arg| format!("{arg:?} is not UTF-8")));
+    Parsed::read(&args.collect::<Result<Vec<_>, _>>()?, &known.iter().collect::<Vec<_>>())
+}
+
+fn help(command: &Command) -> String {
+    let describe = |flag: &Flag| {
+        let default = if ["", "false"].contains(&flag.default) { String::new() } else { format!(" (default {})", flag.default) };
+        format!("  --{}{}{default}\n      {}\n", flag.name, flag.kind.word(), flag.help)
+    };
+    let flags: String = command.flags.iter().map(describe).collect();
+    format!("Usage: quorate {} start [flags]\n\n{}\n\nFlags:\n{flags}", command.name, command.about)
+}
+
 /// Returns when the process is told to end.
 async fn told_to_end() {
     use tokio::signal::unix::{SignalKind, signal};
     let (Ok(mut term), Ok(mut int)) = (signal(SignalKind::terminate()), signal(SignalKind::interrupt())) else { return };
+    // A log rotation may send SIGHUP to every process of this program.
+    let _ignored = signal(SignalKind::hangup());
     let name = tokio::select! {
         _ = term.recv() => "terminated",
         _ = int.recv() => "interrupt",

@@ -37,6 +37,10 @@ pub struct Space {
     pub growth: Mutex<Growth>,
     /// Why the quota file is not in force.
     pub file_error: Mutex<Option<String>>,
+    /// The warnings about the quota file that were logged last.
+    file_warnings: Mutex<Vec<String>>,
+    /// The number of rejected requests, by the prefix of the quota.
+    pub rejections: Mutex<std::collections::BTreeMap<bytes::Bytes, u64>>,
     /// The writes that this member has admitted under the store's quota.
     pub in_flight: InFlight,
     /// The value of `--quota-protection`. `None` protects only a store that Kubernetes uses.
@@ -86,6 +90,8 @@ impl Space {
             quotas: PrefixQuotas::default(),
             growth: Mutex::default(),
             file_error: Mutex::default(),
+            file_warnings: Mutex::default(),
+            rejections: Mutex::default(),
             in_flight: InFlight::default(),
             protection,
             detector: kubernetes::Detector::default(),
@@ -131,7 +137,13 @@ impl Space {
     }
 
     fn reload(&self, path: &std::path::Path) {
-        let error = quota_file::read(path).map(|rules| self.quotas.set_rules(rules)).err();
+        let load = |(rules, warnings): (_, Vec<String>)| {
+            self.quotas.set_rules(rules);
+            if std::mem::replace(&mut *self.file_warnings.lock(), warnings.clone()) != warnings {
+                warnings.iter().for_each(|warning| tracing::warn!(setting = "prefix-quota-file", "{warning}"));
+            }
+        };
+        let error = quota_file::read(path).map(load).err();
         let mut known = self.file_error.lock();
         if let Some(error) = error.as_ref().filter(|_| *known != error) {
             tracing::error!(error, "cannot reload the prefix quotas; the previous rules stay in force");

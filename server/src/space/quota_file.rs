@@ -1,12 +1,14 @@
 //! Parses `--prefix-quota-file`: one key prefix and one limit per line.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::io::Read;
 use std::path::Path;
 
 use bytes::Bytes;
+use quorate_cli::scalar::parse_bytes;
 
-use crate::config::parse_bytes;
+use crate::config::is_stray_character;
 use crate::types::unmarked;
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -14,8 +16,8 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Limits in bytes, by key prefix.
 pub type Rules = BTreeMap<Bytes, u64>;
 
-/// Reads the rules. The error names the file and, for a malformed rule, the line.
-pub fn read(path: &Path) -> Result<Rules, String> {
+/// Returns the rules and the warnings about them. The error names the file and, for a malformed rule, the line.
+pub fn read(path: &Path) -> Result<(Rules, Vec<String>), String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path).map_err(|error| failed(&error))?;
@@ -26,24 +28,51 @@ pub fn read(path: &Path) -> Result<Rules, String> {
     parse(&unmarked(bytes).map_err(|error| failed(&error))?).map_err(|error| failed(&error))
 }
 
-fn parse(text: &[u8]) -> Result<Rules, String> {
-    let mut rules = Rules::new();
+fn parse(text: &[u8]) -> Result<(Rules, Vec<String>), String> {
+    let (mut rules, mut warnings, mut optional) = (Rules::new(), Vec::new(), Vec::new());
+    let mut add = |number: usize, line: &str| {
+        let (prefix, limit) = parse_rule(line).map_err(|error| format!("line {number}: {error}"))?;
+        let Entry::Vacant(entry) = rules.entry(prefix.clone().into()) else {
+            return Err(format!("line {number}: an earlier line has the same prefix"));
+        };
+        entry.insert(limit);
+        Ok(find_mistake(&prefix, limit).map(|mistake| format!("line {number}: the rule for {prefix:?} {mistake}")))
+    };
     for (number, line) in (1..).zip(text.split(|byte| *byte == b'\n')) {
-        let at_line = |error: &str| format!("line {number}: {error}");
-        let line = std::str::from_utf8(line).map_err(|_| at_line("the line is not UTF-8"))?.trim();
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let (prefix, limit) = parse_rule(line).map_err(at_line)?;
-        if rules.insert(prefix.into(), limit).is_some() {
-            return Err(at_line("an earlier line has the same prefix"));
+        let line = std::str::from_utf8(line).map_err(|_| format!("line {number}: the line is not UTF-8"))?;
+        for part in line.split('\r') {
+            match part.trim().trim_start_matches('\u{feff}').trim() {
+                rule if rule.is_empty() || rule.starts_with('#') => {}
+                // Version 0.2 reads such a line as one comment or rule, and starts. An error in it is therefore only a warning.
+                rule if rule != line.trim() && (line.trim().starts_with('#') || parse_rule(line.trim()).is_ok()) => {
+                    optional.push((number, rule))
+                }
+                rule => warnings.extend(add(number, rule)?),
+            }
         }
     }
-    Ok(rules)
+    for (number, rule) in optional {
+        warnings.extend(add(number, rule).unwrap_or_else(|error| Some(format!("{error}; ignoring {rule:?}"))));
+    }
+    Ok((rules, warnings))
+}
+
+fn find_mistake(prefix: &str, limit: u64) -> Option<&'static str> {
+    let mistakes = [
+        (prefix.contains(['*', '?', '^', '$', '{', '[', '<']), "probably matches no key: a prefix is literal text, not a pattern"),
+        (prefix.contains(is_stray_character), "probably matches no key: it contains a quote or an invisible character"),
+        (
+            prefix.starts_with("registry/") || prefix.contains("//") || prefix.contains('\\'),
+            "probably matches no key: check its slashes",
+        ),
+        (prefix != prefix.trim() || prefix.ends_with(['=', ';']), "probably matches no key: it includes a space or a separator"),
+        ((1..1024).contains(&limit), "has an implausibly small limit; a size takes a unit, as in 100MiB"),
+    ];
+    mistakes.into_iter().find_map(|(applies, mistake)| applies.then_some(mistake))
 }
 
 fn parse_rule(line: &str) -> Result<(String, u64), &'static str> {
-    const USAGE: &str = "expected a prefix and a limit in bytes, KiB, MiB, GiB or TiB, such as: /registry/events/ 512MiB";
+    const USAGE: &str = "expected a prefix and a size, such as: /registry/events/ 512MiB";
     let (prefix, rest) = if line.starts_with('"') {
         let mut strings = serde_json::Deserializer::from_str(line).into_iter::<String>();
         let prefix = strings.next().and_then(Result::ok).ok_or("the quoted prefix is not a JSON string")?;
@@ -60,9 +89,7 @@ fn parse_rule(line: &str) -> Result<(String, u64), &'static str> {
         return Err("the prefix is empty; use --quota-backend-bytes to limit the whole store");
     }
     let limit = rest.split('#').next().unwrap_or_default().trim();
-    // Kubernetes writes MiB as Mi.
-    let unit_end = if limit.ends_with(['i', 'I']) { "B" } else { "" };
-    Ok((prefix, parse_bytes(&format!("{limit}{unit_end}")).map_err(|_| USAGE)?))
+    Ok((prefix, parse_bytes(limit).map_err(|_| USAGE)?))
 }
 
 #[cfg(test)]
@@ -71,15 +98,46 @@ mod tests {
 
     #[test]
     fn comments_quotes_units_and_crlf_are_accepted() {
-        let rules = parse(b"# quotas\r\n\r\n/a/ 1Mi # one\r\n\t\"/b #:\"\t2 kib\r\n/c#/ 0").unwrap();
+        let (rules, _) = parse(b"# quotas\r\n\r\n/a/ 1Mi # one\r\n\t\"/b #:\"\t2 kib\r\n/c#/ 0").unwrap();
         assert_eq!(rules, Rules::from([("/a/".into(), 1 << 20), ("/b #:".into(), 2048), ("/c#/".into(), 0)]));
     }
 
     #[test]
-    fn malformed_rule_is_reported_with_its_line() {
+    fn joined_files_and_cr_line_ends_load_their_rules() {
+        let expected = Rules::from([("/a/".into(), 1536), ("/b/".into(), 2000)]);
+        for text in ["/a/ 1.5Ki\n\u{feff}/b/ 2kB", "# quotas\r/a/ 1.5KiB # one\r/b/ 2k\r"] {
+            assert_eq!(parse(text.as_bytes()), Ok((expected.clone(), vec![])));
+        }
+    }
+
+    #[test]
+    fn doubtful_rule_gets_a_warning_with_its_line() {
         for rule in
-            ["/b/", "/b/ ten", "/b/ -1", "/b/ 1GB", "/b/: 1Mi", "/b/* 1Mi", "\"/b/ 1", "\"\" 1", "/a/ 2", "/b/ 99999999999Ti"]
+            ["/registry/*/shop/ 1Ki", "“/registry/” 1Ki", "registry/ 1Ki", "\"/b/*\" 1Ki", "/b/ 100", "\u{feff}/a/ 2Ki", "#\r/b/"]
         {
+            let (rules, warnings) = parse(format!("/a/ 1Ki\n{rule}").as_bytes()).unwrap();
+            assert!(
+                rules[&b"/a/"[..]] == 1024 && warnings.len() == 1 && warnings[0].starts_with("line 2: "),
+                "{rule}: {warnings:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn malformed_rule_is_reported_with_its_line() {
+        for rule in [
+            "/b/",
+            "/b/ ten",
+            "/c/ 1\r/b/ ten",
+            "/b/ -1",
+            "/b/ 1Gbit",
+            "/b/: 1Mi",
+            "/b/* 1Mi",
+            "\"/b/ 1",
+            "\"\" 1",
+            "/a/ 2",
+            "/b/ 99999999999Ti",
+        ] {
             let error = parse(format!("/a/ 1\n\n{rule}\n").as_bytes()).unwrap_err();
             assert!(error.starts_with("line 3: "), "{rule}: {error}");
         }

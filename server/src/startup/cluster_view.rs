@@ -1,5 +1,6 @@
 //! What the status page shows: this member's own state, and what the others answer.
 
+use super::public_space::PublicSpace;
 use super::sockets::Sockets;
 use crate::api;
 use crate::config::{self, Config};
@@ -7,7 +8,6 @@ use crate::gateway::{Alarm, ClusterSource, ClusterView, MemberAnswer, MemberView
 use crate::net::ServerTls;
 use crate::node::NodeHandle;
 use crate::peer::{self, Dial};
-use crate::space::Space;
 use crate::telemetry::Metrics;
 use jiff::{SignedDuration, Timestamp};
 use quorate_proto::entry::AlarmKind;
@@ -38,7 +38,7 @@ pub(super) struct ClusterObserver {
     dial: Arc<dyn Dial>,
     certificates: Certificates,
     quota: Option<u64>,
-    space: Arc<Space>,
+    space: PublicSpace,
     data_dir: PathBuf,
     last: Mutex<Option<(Instant, Arc<ClusterView>)>>,
 }
@@ -50,7 +50,7 @@ impl ClusterObserver {
         metrics: &Arc<Metrics>,
         dial: &Arc<dyn Dial>,
         certificates: Certificates,
-        space: Arc<Space>,
+        space: PublicSpace,
     ) -> Self {
         Self {
             node: node.clone(),
@@ -94,10 +94,10 @@ impl ClusterObserver {
             members,
             alarms: shared.alarms().iter().filter_map(|raised| Some((alarm(raised.kind)?, raised.member))).collect(),
             quota: self.quota,
-            space: self.space.state(store),
-            prefix_quotas: self.space.quotas.all(),
-            quota_file_error: self.space.file_error.lock().clone(),
-            forecast: super::observers::forecast(&self.space, store, self.quota),
+            space: self.space.space.state(store),
+            prefix_quotas: self.space.quotas().into_iter().map(|(quota, _)| quota).collect(),
+            quota_file_error: self.space.space.file_error.lock().clone(),
+            forecast: self.space.forecast(),
             committed: status.raft_index,
             revision: store.revision(),
             compacted: store.compact_revision(),

@@ -69,6 +69,7 @@ pub(super) async fn founding(
         take_recovery(config, settings, &stamp)?;
         return Ok(None);
     }
+    crate::node::check_wal_location(settings)?;
     let neighbours = refuse_foreign(settings)?;
     if !neighbours.is_empty() {
         let dir = config.data_dir.display();
@@ -192,7 +193,7 @@ fn share(set: &ListenerSet, listeners: &[Listener], settings: &ListenerConfig) -
 }
 
 /// A member that was made for somebody serves nobody else, and under no other name.
-fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), ExitError> {
+pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), ExitError> {
     let Some(path) = &config.bootstrap_config else { return Ok(()) };
     let refuse = |what: &str, is: &str, asked: &str| {
         let dir = config.data_dir.display();

@@ -90,9 +90,10 @@ impl Services {
         let grpc = routes.into_axum_router();
         status_pages::observe(config, metrics, node, &member.hub, &counters, &member.peers);
         status_pages::observe_certificates(metrics, certificates.clone());
-        super::observers::export_space(metrics, space.clone(), node.store().clone(), config);
+        let space = super::public_space::PublicSpace::new(config, node, space);
+        space.clone().export(metrics);
         let cluster = ClusterObserver::new(config, node, metrics, &member.dial, certificates, space);
-        let status = status_pages::pages(node, metrics, cluster);
+        let status = status_pages::pages(config, node, metrics, cluster);
         let calls = config.grpc_gateway.then(|| JsonTranscoder::new(grpc.clone(), config.max_request_bytes));
         let v2 = config.enable_v2.then(|| {
             let keys = KeysApi::new(grpc.clone(), status_pages::position(node), config.max_request_bytes);

@@ -68,10 +68,10 @@ impl HealthSource for HealthState {
     }
 }
 
-pub(super) fn pages(node: &NodeHandle, metrics: &Arc<Metrics>, cluster: ClusterObserver) -> StatusSources {
+pub(super) fn pages(config: &Config, node: &NodeHandle, metrics: &Arc<Metrics>, cluster: ClusterObserver) -> StatusSources {
     let versions = versions(node);
     let live = {
-        let node = node.clone();
+        let (node, client_cert_auth) = (node.clone(), config.client_tls.cert_auth);
         move || {
             let (s, store) = (node.status(), node.store());
             let sizes = store.sizes();
@@ -97,6 +97,7 @@ pub(super) fn pages(node: &NodeHandle, metrics: &Arc<Metrics>, cluster: ClusterO
                 "members": node.shared().members().len(),
                 "feature_level": node.shared().feature_level(),
                 "recoveries": node.shared().recoveries().iter().map(|r| r.id.clone()).collect::<Vec<_>>(),
+                "client_cert_auth": client_cert_auth,
                 "pending_proposals": node.proposals().0,
                 "log_read_failures": node.log_read_failures(),
             })

@@ -87,7 +87,7 @@ impl Dial for PeerDial {
         let (url, tls, from, timeout) = (url.to_string(), self.tls.clone(), self.from, self.query_timeout());
         Box::pin(async move {
             let address = Address::parse(&url).map_err(std::io::Error::other)?;
-            let dialer = TlsDialer::new(&address, tls, Arc::default()).map_err(std::io::Error::other)?.from(from);
+            let dialer = TlsDialer::new(&address, tls, Arc::default()).map_err(std::io::Error::other)?.for_peer(from);
             Ok(Box::new(dialer.with_min_timeout(timeout).dial().await?.into_inner()) as Box<dyn PeerStream>)
         })
     }

@@ -77,6 +77,12 @@ impl AuditLog {
         }
     }
 
+    /// Starts a write without records, which reopens a file that was moved.
+    pub fn reopen(&self) {
+        self.buffer.lock().is_writing = true;
+        self.changed.notify_all();
+    }
+
     /// Waits until the queued records are written, but at most [`MAX_FLUSH_TIME`].
     pub fn flush(&self) {
         self.changed.wait_while_for(&mut self.buffer.lock(), |buffer| buffer.is_writing, MAX_FLUSH_TIME);

@@ -4,7 +4,6 @@
 //! In: tracing events. Out: whole lines to the outputs. A line that cannot be written is dropped: logging never stops the server.
 
 use std::fmt;
-use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
@@ -62,10 +61,15 @@ struct Lines {
 enum Sink {
     Stderr,
     Stdout,
-    File(Mutex<File>),
     Rotated(Mutex<Rotated>),
     #[cfg_attr(not(test), expect(dead_code, reason = "tests read what was written"))]
     Memory(Arc<Mutex<Vec<u8>>>),
+}
+
+/// Fails if systemd's journal is not running.
+pub fn check_journal() -> Result<(), String> {
+    let connected = UnixDatagram::unbound().and_then(|socket| socket.connect(JOURNAL));
+    connected.map_err(|e| format!("cannot open log output systemd/journal: there is no journal at {JOURNAL}: {e}"))
 }
 
 fn cannot(path: &Path, e: &io::Error) -> String {
@@ -77,14 +81,8 @@ impl Lines {
         let open = |output: &Output| match output {
             Output::Stderr => Ok(Sink::Stderr),
             Output::Stdout => Ok(Sink::Stdout),
-            Output::Journal => match UnixDatagram::unbound().and_then(|socket| socket.connect(JOURNAL)) {
-                Ok(()) => Ok(Sink::Stderr),
-                Err(e) => Err(format!("cannot open log output systemd/journal: there is no journal at {JOURNAL}: {e}")),
-            },
-            Output::File(path) => {
-                let file = OpenOptions::new().create(true).append(true).open(path);
-                file.map(|f| Sink::File(Mutex::new(f))).map_err(|e| cannot(path, &e))
-            }
+            Output::Journal => check_journal().map(|()| Sink::Stderr),
+            Output::File(path) => Rotated::open_plain(path).map(|f| Sink::Rotated(Mutex::new(f))).map_err(|e| cannot(path, &e)),
             Output::Rotated(path, rotation) => {
                 Rotated::open(path, rotation.clone()).map(|f| Sink::Rotated(Mutex::new(f))).map_err(|e| cannot(path, &e))
             }
@@ -123,7 +121,6 @@ impl Sink {
         match self {
             Self::Stderr => io::stderr().lock().write_all(line),
             Self::Stdout => io::stdout().lock().write_all(line),
-            Self::File(file) => file.lock().write_all(line),
             Self::Rotated(file) => file.lock().write(line),
             Self::Memory(bytes) => bytes.lock().write_all(line),
         }

@@ -1,4 +1,4 @@
-//! A log file that starts anew when it is full (--enable-log-rotation).
+//! A log file that starts anew when it is full (--enable-log-rotation), or when another program has moved it.
 //!
 //! In: whole lines. Out: the file, and beside it `NAME-TIMESTAMP.EXT` for each that was full, gzipped as `.gz` when asked for; the oldest
 //! are removed by count and by age. Invariants: a line is in one file only; a file that cannot be moved goes on growing, no line is lost
@@ -20,6 +20,8 @@ const STAMP: &str = "%Y-%m-%dT%H-%M-%S.%3f";
 const STAMP_LENGTH: usize = "2026-11-21T12-59-22.617".len();
 /// Names tried for one file before it goes on growing.
 const MOST_OF_A_MOMENT: u64 = 100;
+/// After a rename, logrotate gets this long to create the new file. It fails if the file exists.
+const CREATE_TIME: Duration = Duration::from_millis(200);
 /// What a gzipped backup ends in.
 const GZIPPED: &str = ".gz";
 
@@ -43,36 +45,79 @@ pub(super) struct Rotated {
     path: PathBuf,
     rotation: Rotation,
     file: File,
+    /// The size before the current write.
     size: u64,
+    /// The open file was moved, and [`CREATE_TIME`] has passed.
+    has_waited: bool,
     tidying: Arc<AtomicBool>,
+}
+
+fn open_for_append(path: &Path, mode: u32) -> io::Result<File> {
+    OpenOptions::new().create(true).append(true).mode(mode).open(path)
 }
 
 impl Rotated {
     /// Opens the file, or makes it with its folder.
     pub(super) fn open(path: &Path, rotation: Rotation) -> io::Result<Self> {
-        if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-            fs::create_dir_all(dir)?;
-        }
-        let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
-        let size = file.metadata()?.size();
-        let rotated = Self { path: path.to_owned(), rotation, file, size, tidying: Arc::default() };
-        rotated.tidy();
-        Ok(rotated)
+        path.parent().map(fs::create_dir_all).transpose()?;
+        Self::new(path, rotation, 0o600).inspect(Self::tidy)
+    }
+
+    /// Opens a file that only other programs rotate.
+    pub(super) fn open_plain(path: &Path) -> io::Result<Self> {
+        Self::new(path, Rotation { max_bytes: u64::MAX, max_age: None, max_backups: 0, local_time: false, compress: false }, 0o666)
+    }
+
+    fn new(path: &Path, rotation: Rotation, mode: u32) -> io::Result<Self> {
+        Ok(Self {
+            path: path.to_owned(),
+            rotation,
+            file: open_for_append(path, mode)?,
+            size: 0,
+            has_waited: false,
+            tidying: Arc::default(),
+        })
     }
 
     pub(super) fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        if self.size > 0 && self.size + line.len() as u64 > self.rotation.max_bytes && self.turn(SystemTime::now()).is_ok() {
-            self.tidy();
-        }
-        self.size += line.len() as u64;
+        // Any thread may log, including the Raft loop.
+        self.prepare_write(line.len(), CREATE_TIME / 10)?;
         self.file.write_all(line)
     }
 
     /// Writes `lines`. After a failure, removes the part that was written, so the file ends with a whole line.
     pub(super) fn write_or_revert(&mut self, lines: &[u8]) -> io::Result<()> {
-        // Another program may have truncated the file.
+        self.prepare_write(lines.len(), CREATE_TIME)?;
+        self.file.write_all(lines).inspect_err(|_| drop(self.file.set_len(self.size)))
+    }
+
+    /// Reopens the file if another program has moved or deleted it, and rotates it if `bytes` do not fit.
+    fn prepare_write(&mut self, bytes: usize, create_time: Duration) -> io::Result<()> {
+        let open = self.file.metadata()?;
+        if open.is_file() && !fs::metadata(&self.path).is_ok_and(|named| (named.dev(), named.ino()) == (open.dev(), open.ino())) {
+            let age = jiff::Timestamp::new(open.ctime(), open.ctime_nsec() as i32)
+                .ok()
+                .and_then(|moved| SystemTime::from(moved).elapsed().ok());
+            if open.nlink() > 0 && !self.has_waited && !self.path.exists() {
+                std::thread::sleep(create_time.saturating_sub(age.unwrap_or_default()));
+            }
+            self.has_waited = true;
+            let directory = self.path.parent().map_or(Ok(()), fs::create_dir_all);
+            match directory.and_then(|()| open_for_append(&self.path, open.mode() & 0o777)) {
+                Ok(file) => (self.file, self.has_waited) = (file, false),
+                Err(error) if open.nlink() == 0 => return Err(error),
+                // logrotate sets the new file's owner after it creates the file. The moved file takes the lines until then.
+                Err(_) => {
+                    self.size = open.size();
+                    return Ok(());
+                }
+            }
+        }
         self.size = self.file.metadata()?.size();
-        self.write(lines).inspect_err(|_| drop(self.file.set_len(self.size - lines.len() as u64)))
+        if self.size > 0 && self.size + bytes as u64 > self.rotation.max_bytes && self.turn(SystemTime::now()).is_ok() {
+            self.tidy();
+        }
+        Ok(())
     }
 
     /// Moves the file aside and begins a new one with its rights.
@@ -90,7 +135,7 @@ impl Rotated {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         fs::rename(&self.path, &aside)?;
-        let made = OpenOptions::new().create(true).append(true).mode(0o600).open(&self.path);
+        let made = open_for_append(&self.path, 0o600);
         let file = made.inspect_err(|_| drop(fs::rename(&aside, &self.path)))?;
         let _ = file.set_permissions(rights);
         (self.file, self.size) = (file, 0);

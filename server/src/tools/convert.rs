@@ -10,8 +10,8 @@ use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_proto::state::Member;
 
 use super::arguments::usage;
-use super::member_exchange::{Exchange, TO_ETCD, TO_QUORATE, check_space};
-use super::{progress, recover, source};
+use super::member_exchange::{Exchange, TO_ETCD, TO_QUORATE, check_exchange, check_space};
+use super::{layout, progress, recover, source};
 use crate::api::etcd_log;
 use crate::config::Config;
 use crate::env::files::RealFiles;
@@ -45,21 +45,29 @@ fn is_due(config: &Config) -> bool {
     config.converts_etcd_data && node::holds_etcd_data(&config.data_dir) && !is_restored()
 }
 
-/// Checks that [`convert_etcd_data`] would convert the data directory, if it has to. Changes nothing.
+/// Converts etcd's data as a start would, and discards the result. Returns the other members' peer
+/// URLs, or `None` if a start would convert nothing.
 ///
 /// # Errors
-/// As [`convert_etcd_data`] before it writes.
-pub fn check_etcd_data(config: &Config) -> Result<(), ExitError> {
-    if is_due(config) { inspect(config).map(drop) } else { Ok(()) }
+/// As [`convert_etcd_data`] and [`super::take_up`].
+pub fn check_etcd_data(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
+    if !is_due(config) {
+        return super::take_up::rehearse(config);
+    }
+    let (cluster, _) = inspect(config)?;
+    Exchange::begin(&config.data_dir)?
+        .rehearse(|staging| check_exchange(staging).and_then(|()| build(config, cluster, staging).map(drop)))?;
+    Ok(Some(Vec::new()))
 }
 
 /// Returns the cluster of a directory that can be converted, and the size of its database.
 fn inspect(config: &Config) -> Result<(EtcdCluster, u64), ExitError> {
     let dir = &config.data_dir;
-    if config.wal_dir.as_ref().is_some_and(|wal| *wal != dir.join("member/wal")) || dir.join("member/wal").is_symlink() {
+    if config.wal_dir.is_some() {
         // After the way back, etcd would find its stale WAL there.
         return Err(refused(dir, "etcd's WAL is outside it. Move the WAL to member/wal and remove --wal-dir"));
     }
+    layout::check(dir)?;
     let cluster = snapshot::read_etcd_cluster(dir).map_err(StartError::from)?;
     if !matches!(&cluster.members[..], [only] if only.id == cluster.member_id) {
         let members: Vec<_> =
@@ -94,10 +102,25 @@ pub fn convert_etcd_data(config: &Config) -> Result<(), ExitError> {
     // etcd locks its database exclusively, so it cannot start during the conversion.
     let lock = File::open(database(dir)).map_err(|e| refused(dir, &e.to_string()))?;
     lock.try_lock_shared().map_err(|_| ExitError { code: 3, ..refused(dir, "etcd is running on it") })?;
-    let (EtcdCluster { cluster_id, member_id, term, members }, bytes) = inspect(config)?;
+    let (cluster, bytes) = inspect(config)?;
     if let Some(warning) = source::v2_warning(dir) {
         tracing::warn!("{warning}");
     }
+    let began = Instant::now();
+    let (reached, kept) = exchange.replace(TO_QUORATE, |staging| with_progress(bytes, || build(config, cluster, staging)))?;
+    tracing::info!(
+        revision = reached.revision,
+        seconds = began.elapsed().as_secs(),
+        nospace_alarm = reached.has_nospace_alarm,
+        etcd_files = %kept.display(),
+        "converted etcd's data directory; `quorate convert-to-etcd` converts it back"
+    );
+    Ok(())
+}
+
+/// Creates the converted member in `staging`.
+fn build(config: &Config, cluster: EtcdCluster, staging: &Path) -> Result<snapshot::ReplayResult, ExitError> {
+    let (dir, EtcdCluster { cluster_id, member_id, term, members }) = (&config.data_dir, cluster);
     let member = |EtcdMember { id, peer_urls, name }| Member { id, peer_urls, name, ..Member::default() };
     let plan =
         BootstrapPlan { cluster_id, member_id, term, members: members.into_iter().map(member).collect(), ..Default::default() };
@@ -107,24 +130,13 @@ pub fn convert_etcd_data(config: &Config) -> Result<(), ExitError> {
         read_request: Some(etcd_log::proposal),
         ..RestoreOptions::default()
     };
-    let began = Instant::now();
-    let (reached, kept) = exchange.replace(TO_QUORATE, |staging| {
-        let settings =
-            NodeSettings { data_dir: staging.to_path_buf(), wal_dir: None, ..startup::node_settings(config, &Metrics::new(false)) };
-        let reached = with_progress(bytes, || node::restore(dir, &settings, &plan, &options, &RealFiles::shared()))?;
-        let member = staging.join("member");
-        let guard = std::fs::write(member.join("snap"), ETCD_GUARD).and_then(|()| File::open(&member)?.sync_all());
-        guard.map_err(|e| ExitError { code: 5, ..refused(dir, &e.to_string()) })?;
-        Ok(reached)
-    })?;
-    tracing::info!(
-        revision = reached.revision,
-        seconds = began.elapsed().as_secs(),
-        nospace_alarm = reached.has_nospace_alarm,
-        etcd_files = %kept.display(),
-        "converted etcd's data directory; `quorate convert-to-etcd` converts it back"
-    );
-    Ok(())
+    let settings =
+        NodeSettings { data_dir: staging.to_path_buf(), wal_dir: None, ..startup::node_settings(config, &Metrics::new(false)) };
+    let reached = node::restore(dir, &settings, &plan, &options, &RealFiles::shared())?;
+    let member = staging.join("member");
+    let guard = std::fs::write(member.join("snap"), ETCD_GUARD).and_then(|()| File::open(&member)?.sync_all());
+    guard.map_err(|e| ExitError { code: 5, ..refused(dir, &e.to_string()) })?;
+    Ok(reached)
 }
 
 /// Runs `work` and logs how much of a database of `total_bytes` it has read.
@@ -154,6 +166,7 @@ pub(super) fn to_etcd(parsed: &Parsed) -> Result<String, ExitError> {
     if node::holds_etcd_data(dir) {
         return Ok(format!("{} already holds etcd's data", dir.display()));
     }
+    layout::check(dir)?;
     let wal_dir = parsed.given("wal-dir").then(|| parsed.text("wal-dir").into());
     let (settings, files) = (recover::settings_of(&(dir.to_path_buf(), wal_dir))?, RealFiles::shared());
     let fail = |e: StartError| ExitError { code: e.exit_code(), ..refused(dir, &e.to_string()) };

@@ -6,7 +6,6 @@
 
 use crate::config::Url;
 use crate::node::MemberDiskState;
-use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -30,8 +29,11 @@ impl std::fmt::Display for LiveMember {
 }
 
 fn connects(host: &str, port: u16) -> bool {
-    let Ok(addresses) = (host, port).to_socket_addrs() else { return false };
-    addresses.into_iter().any(|address| TcpStream::connect_timeout(&address, PATIENCE).is_ok())
+    let connect = async { tokio::time::timeout(PATIENCE, quorate_client::tcp::connect(host, port, None)).await };
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .is_ok_and(|runtime| matches!(runtime.block_on(connect), Ok(Ok(_))))
 }
 
 /// Members of the survey's list, without those of `given`, that take connections; each once.

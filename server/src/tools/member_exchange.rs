@@ -17,6 +17,8 @@ use crate::startup::ExitError;
 
 /// Space for the write-ahead log and for the first writes.
 const SPARE_BYTES: u64 = 128 << 20;
+/// The staging directory of a check. It never holds an original.
+const REHEARSAL: &str = ".checking";
 
 /// The program that the data is converted for.
 #[derive(Clone, Copy)]
@@ -41,16 +43,24 @@ pub(super) struct Exchange {
 impl Exchange {
     /// Returns true if a conversion of `dir` is running or was interrupted.
     pub fn is_pending(dir: &Path) -> bool {
-        [TO_QUORATE, TO_ETCD].iter().any(|direction| dir.join(direction.staging).exists())
+        [TO_QUORATE.staging, TO_ETCD.staging, REHEARSAL].iter().any(|name| dir.join(name).exists())
     }
 
     /// Locks `dir` and cleans up after an interrupted conversion.
     pub fn begin(dir: &Path) -> Result<Self, ExitError> {
         let lock = File::open(dir).map_err(|e| disk_error(dir, &e))?;
         lock.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", dir.display()), code: 3 })?;
+        // Another user may have run the check.
+        let _ = fs::remove_dir_all(dir.join(REHEARSAL));
         let exchange = Self { dir: dir.to_path_buf(), lock };
         for direction in [TO_QUORATE, TO_ETCD] {
-            exchange.clean_up(direction).map_err(|e| disk_error(dir, &e))?;
+            exchange.clean_up(direction).map_err(|e| ExitError {
+                text: format!(
+                    "cannot clean up {} after an interrupted conversion: {e}; check its owner",
+                    dir.join(direction.staging).display()
+                ),
+                code: 5,
+            })?;
         }
         Ok(exchange)
     }
@@ -82,6 +92,13 @@ impl Exchange {
         let built: Result<T, ExitError> = convert();
         let kept = self.clean_up(direction);
         Ok((built?, kept.map_err(fail)?.unwrap_or_default()))
+    }
+
+    /// Works like [`Self::replace`], but discards the converted member.
+    pub fn rehearse(&self, build: impl FnOnce(&Path) -> Result<(), ExitError>) -> Result<(), ExitError> {
+        let staging = self.dir.join(REHEARSAL);
+        fs::create_dir(&staging).map_err(|e| disk_error(&staging, &e))?;
+        build(&staging).and(fs::remove_dir_all(&staging).map_err(|e| disk_error(&staging, &e)))
     }
 
     /// Removes the staging directory. If it holds the original, moves that out first and returns its path.
@@ -127,7 +144,7 @@ pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), ExitError> {
 }
 
 /// Fails if the file system cannot exchange two directories.
-fn check_exchange(staging: &Path) -> Result<(), ExitError> {
+pub(super) fn check_exchange(staging: &Path) -> Result<(), ExitError> {
     let (one, other) = (staging.join(".one"), staging.join(".other"));
     fs::create_dir(&one).and_then(|()| fs::create_dir(&other)).and_then(|()| exchange(&one, &other)).map_err(|e| {
         let advice = "nothing was changed. Use `quorate snapshot export` and restore into another directory";

@@ -7,6 +7,7 @@ mod convert;
 pub mod etcdutl;
 mod export;
 mod input;
+mod layout;
 mod liveness;
 mod member_dir;
 mod member_exchange;

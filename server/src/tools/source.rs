@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
+use quorate_cli::point_in_time;
+use quorate_cli::scalar::{parse_uint, parse_uint_or_bytes};
 
 use super::arguments::usage;
 use crate::api::etcd_log;
-use crate::config::parse_uint;
 use crate::snapshot::{ReplayTarget, RestoreOptions, etcd_v2_keys};
 use crate::startup::ExitError;
 
@@ -45,11 +46,11 @@ pub(super) fn options(parsed: &Parsed) -> Result<RestoreOptions, ExitError> {
             }
             "to-revision" => options.deltas.until = ReplayTarget::Revision(value.parse().map_err(|_| not_a_number())?),
             "to-time" => {
-                let time: jiff::Timestamp = value.parse().map_err(|e| usage(&format!("--to-time: {value:?}: {e}")))?;
+                let time = point_in_time::parse(value).map_err(|e| usage(&format!("--to-time: {value:?}: {e}")))?;
                 options.deltas.until = ReplayTarget::Time(time.as_millisecond());
             }
             "bump-revision" => options.bump_revision = parse_uint(value, u64::MAX).map_err(|_| not_a_number())?,
-            "initial-memory-map-size" => drop(parse_uint(value, u64::MAX).map_err(|_| not_a_number())?),
+            "initial-memory-map-size" => drop(parse_uint_or_bytes(value).map_err(|_| not_a_number())?),
             _ => {}
         }
     }

@@ -3,6 +3,7 @@
 //!
 //! Invariant: until the member is whole, what etcdutl wrote lies in [`ASIDE`]; a start that was cut short goes on from there.
 
+use super::member_exchange::Exchange;
 use crate::config::Config;
 use crate::env::files::RealFiles;
 use crate::node::{self, BootstrapPlan};
@@ -27,6 +28,10 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
     if found.is_none() && !aside.exists() {
         return Ok(());
     }
+    if found.is_some() {
+        super::layout::check(dir)?;
+        node::check_wal_location(&startup::node_settings(config, &Metrics::new(false)))?;
+    }
     std::fs::create_dir_all(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
     alone.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", aside.display()), code: 3 })?;
@@ -38,6 +43,18 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
         make_member(config, &aside, founding(&aside).ok_or_else(unreadable)?)?;
     }
     std::fs::remove_dir_all(&aside).map_err(|e| fail(&aside, e))
+}
+
+/// Works like [`take_up`], but discards the member. Returns the other members' peer URLs.
+pub(super) fn rehearse(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
+    let dir = &config.data_dir;
+    let Some(found) = founding(dir) else { return Ok(None) };
+    super::layout::check(dir)?;
+    node::check_new_member(&startup::node_settings(config, &Metrics::new(false)), &RealFiles::shared())?;
+    let peer_urls = found.members.iter().filter(|(id, _)| *id != found.member).flat_map(|(_, urls)| urls.clone()).collect();
+    let build = |staging: &Path| make_member(&Config { data_dir: staging.into(), wal_dir: None, ..config.clone() }, dir, found);
+    Exchange::begin(dir)?.rehearse(build)?;
+    Ok(Some(peer_urls))
 }
 
 fn make_member(config: &Config, from: &Path, founding: Founding) -> Result<(), ExitError> {

@@ -176,7 +176,6 @@ fn flags_are_written_as_go_reads_them() {
     for (args, code, text) in [
         (&["--nmae=a"][..], 2, "did you mean --name?"),
         (&["--frobnicate"], 2, "unknown flag --frobnicate"),
-        (&["--client-cert-allowed-cn=a"], 2, "unknown flag"),
         (&["--name"], 2, "--name needs a value"),
         (&["---name=a"], 2, "bad flag syntax"),
         (&["--=a"], 2, "bad flag syntax"),
@@ -201,7 +200,7 @@ fn flags_are_written_as_go_reads_them() {
 
 #[test]
 fn every_flag_of_the_catalogue_takes_its_own_default() {
-    for flag in flags().iter().filter(|f| !f.file_only && f.name != "version" && f.name != "config-file") {
+    for flag in flags().iter().filter(|f| f.name != "version" && f.name != "config-file") {
         if matches!(flag.kind, Kind::Choices(_)) || flag.name == "listen-client-urls" {
             continue;
         }
@@ -596,7 +595,7 @@ fn help_and_version_come_from_the_catalogue() {
     assert_eq!(labels, ["etcd Version", "Git SHA", "Rust Version", "Rust OS/Arch", "Quorate Version"]);
     assert!(version.starts_with("etcd Version: 3.7.3\n"));
     let help = help_text();
-    for flag in flags().iter().filter(|f| f.kind != Kind::Ignored && !f.file_only) {
+    for flag in flags().iter().filter(|f| f.kind != Kind::Ignored) {
         assert!(help.contains(&format!("  --{}", flag.name)), "{}", flag.name);
     }
 }

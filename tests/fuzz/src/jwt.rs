@@ -4,10 +4,10 @@
 //! the right key, and as a user name.
 
 use crate::{input, memory};
+use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_core::auth::{Identity, Jwt, JwtMethod};
-use ring::hmac;
 use serde_json::Value;
 use std::sync::LazyLock;
 use std::time::Duration;

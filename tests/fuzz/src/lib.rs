@@ -49,6 +49,6 @@ fn block_on<F: Future>(future: F) -> F::Output {
 }
 
 fn with_sha256(mut file: Vec<u8>) -> Vec<u8> {
-    file.extend_from_slice(ring::digest::digest(&ring::digest::SHA256, &file).as_ref());
+    file.extend_from_slice(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &file).as_ref());
     file
 }

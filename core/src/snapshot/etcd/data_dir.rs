@@ -1,23 +1,16 @@
 //! Reads the membership from a stopped etcd's data directory, and writes such a directory.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 
-use prost::Message;
-
 use super::log::{self, MemberChange, Metadata};
+use super::membership::{ADD_NODE, Membership};
 use super::{SnapshotError, Source, raft_snapshot, save, schema};
 use crate::mvcc::Store;
 
-/// Values of Raft's `ConfChangeType`.
-const ADD_NODE: i32 = 0;
-const REMOVE_NODE: i32 = 1;
-
 /// A member as etcd stores it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct EtcdMember {
     pub id: u64,
     #[serde(rename = "peerURLs")]
@@ -35,39 +28,32 @@ pub struct EtcdCluster {
     pub members: Vec<EtcdMember>,
 }
 
-/// Reads the cluster from the database and the WAL in `data_dir`.
+/// Reads the cluster from the Raft snapshot, the WAL and the database in `data_dir`.
 ///
 /// # Errors
 /// Fails if etcd is running, is too new, or its files are damaged.
 pub fn read_etcd_cluster(data_dir: &Path) -> Result<EtcdCluster, SnapshotError> {
     let source = Source::open(data_dir, true)?;
     source.is_of_known_version()?;
-    let parse = |json: &[u8]| serde_json::from_slice::<EtcdMember>(json).map_err(|e| source.damaged(format!("a member: {e}")));
-    let mut members = BTreeMap::new();
-    source.each(schema::MEMBERS, |_, json| {
-        let member = parse(json)?;
-        members.insert(member.id, member);
+    let mut stored = Membership::default();
+    source.each(schema::MEMBERS, |_, row| stored.add_row(row).map_err(|e| source.damaged(format!("a member: {e}"))))?;
+    source.each("members_removed", |id, _| {
+        stored.removed.insert(String::from_utf8_lossy(id).into_owned());
         Ok(())
     })?;
-    let tail = log::tail(&data_dir.join("member/wal"), source.applied_index()?)?;
-    for entry in tail.entries.into_iter().filter(|entry| entry.kind == log::CHANGE) {
-        let change = MemberChange::decode(entry.data).map_err(|e| source.damaged(format!("a membership change: {e}")))?;
-        if change.kind == REMOVE_NODE {
-            members.remove(&change.node);
-            continue;
-        }
-        let member = EtcdMember { id: change.node, ..parse(&change.context)? };
-        // etcd logs a change before it rejects a peer URL that is in use.
-        let mut others = members.values().filter(|other| other.id != member.id);
-        if !others.any(|other| other.peer_urls.iter().any(|url| member.peer_urls.contains(url))) {
-            members.insert(member.id, member);
-        }
-    }
+    let (wal, snapshot) = (data_dir.join("member/wal"), raft_snapshot::newest(&data_dir.join("member/snap")).unwrap_or_default());
+    let (start, applied) = (snapshot.position.as_ref().map_or(0, |position| position.index), source.applied_index()?);
+    let (mut membership, tail) = match log::membership_tail(&wal, start) {
+        Ok(tail) if start + tail.entries.len() as u64 >= applied => (Membership::at_snapshot(snapshot, &stored), tail),
+        // etcd 3.7 needs no snapshot file, and takes its members from the database.
+        _ => (stored.clone(), log::membership_tail(&wal, applied)?),
+    };
+    membership.replay(&tail, &stored, applied).map_err(|e| source.damaged(format!("a membership change: {e}")))?;
     Ok(EtcdCluster {
         cluster_id: tail.ids.cluster,
         member_id: tail.ids.node,
         term: tail.term,
-        members: members.into_values().collect(),
+        members: membership.members.into_values().collect(),
     })
 }
 

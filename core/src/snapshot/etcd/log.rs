@@ -47,7 +47,7 @@ pub(super) struct Entry {
     #[prost(uint64, tag = "2")]
     term: u64,
     #[prost(uint64, tag = "3")]
-    index: u64,
+    pub index: u64,
     #[prost(bytes = "bytes", tag = "4")]
     pub data: Bytes,
 }
@@ -85,6 +85,7 @@ pub(super) struct MemberChange {
 pub(super) struct Tail {
     pub ids: Metadata,
     pub term: u64,
+    pub commit: u64,
     pub entries: Vec<Entry>,
 }
 
@@ -114,6 +115,15 @@ pub fn requests_after(dir: &Path, index: u64) -> Result<Vec<Bytes>, SnapshotErro
 
 /// Reads the entries after `index`. Fails like [`requests_after`].
 pub(super) fn tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
+    read_tail(dir, index, true)
+}
+
+/// Works like [`tail`], but keeps only the data of membership changes.
+pub(super) fn membership_tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
+    read_tail(dir, index, false)
+}
+
+fn read_tail(dir: &Path, index: u64, keeps_requests: bool) -> Result<Tail, SnapshotError> {
     let files = files(dir).map_err(|error| SnapshotError::Io { path: dir.to_path_buf(), error })?;
     let damaged = |text: String| SnapshotError::Damaged(format!("{}: {text}", dir.display()));
     let next = index.saturating_add(1);
@@ -125,7 +135,10 @@ pub(super) fn tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
         records(path, n + 1 == files.len(), &mut crc, |kind, data| {
             match kind {
                 ENTRY => {
-                    let entry = Entry::decode(data)?;
+                    let mut entry = Entry::decode(data)?;
+                    if !keeps_requests && entry.kind == NORMAL {
+                        entry.data = Bytes::new();
+                    }
                     last = entry.index;
                     // An entry takes the place of all from its index on.
                     entries.split_off(&entry.index);
@@ -147,7 +160,7 @@ pub(super) fn tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
             "entries after {index} are missing: the log ends at {last} and knew of {commit} as committed"
         )));
     }
-    Ok(Tail { ids, term, entries: entries.into_values().collect() })
+    Ok(Tail { ids, term, commit, entries: entries.into_values().collect() })
 }
 
 /// The name of a log's first file.
@@ -204,7 +217,8 @@ pub(super) fn records(
         let padded = size + if head >> 63 == 1 { head >> 56 & 7 } else { 0 };
         let damaged = |why: &str| SnapshotError::Damaged(format!("{} at offset {at}: {why}", path.display()));
         if padded > length - at - 8 {
-            return if is_last { Ok(()) } else { Err(damaged("a record is longer than the file")) };
+            // A torn write leaves a valid length, because the length lies within one sector.
+            return if is_last && size < 1 << 31 { Ok(()) } else { Err(damaged("a record is longer than the file")) };
         }
         let mut bytes = vec![0; padded as usize];
         input.read_exact(&mut bytes).map_err(fail)?;

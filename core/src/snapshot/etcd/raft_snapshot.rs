@@ -1,4 +1,4 @@
-//! Encodes the Raft snapshot with which a converted etcd member starts.
+//! Reads etcd's Raft snapshots, and encodes the one with which a converted etcd member starts.
 //!
 //! The database holds data that no log entry created. etcd sends its database to a new member only
 //! if its log starts after a snapshot. Otherwise it replicates the log, and that member stays empty.
@@ -12,9 +12,11 @@ pub(super) const TERM: u64 = 1;
 
 /// `raftpb.ConfState`.
 #[derive(prost::Message)]
-struct ConfState {
+pub(super) struct ConfState {
     #[prost(uint64, repeated, packed = "false", tag = "1")]
-    voters: Vec<u64>,
+    pub voters: Vec<u64>,
+    #[prost(uint64, repeated, packed = "false", tag = "2")]
+    pub learners: Vec<u64>,
 }
 
 /// `walpb.Snapshot`.
@@ -32,7 +34,7 @@ struct WalSnapshot {
 #[derive(prost::Message)]
 pub(super) struct Position {
     #[prost(message, optional, tag = "1")]
-    conf_state: Option<ConfState>,
+    pub conf_state: Option<ConfState>,
     #[prost(uint64, tag = "2")]
     pub index: u64,
     #[prost(uint64, tag = "3")]
@@ -51,16 +53,30 @@ pub(super) struct Snapshot {
 
 /// `snappb.Snapshot`, the content of a `.snap` file.
 #[derive(prost::Message)]
-pub(super) struct SnapFile {
+struct SnapFile {
     #[prost(uint32, tag = "1")]
     crc: u32,
-    #[prost(message, optional, tag = "2")]
-    pub snapshot: Option<Snapshot>,
+    /// An encoded [`Snapshot`].
+    #[prost(bytes = "bytes", tag = "2")]
+    snapshot: bytes::Bytes,
+}
+
+/// Returns the newest intact snapshot in `dir`.
+pub(super) fn newest(dir: &std::path::Path) -> Option<Snapshot> {
+    let mut paths: Vec<_> = std::fs::read_dir(dir).ok()?.filter_map(|file| Some(file.ok()?.path())).collect();
+    paths.sort();
+    paths.iter().rev().filter(|path| path.extension().is_some_and(|extension| extension == "snap")).find_map(|path| {
+        let file = SnapFile::decode(bytes::Bytes::from(std::fs::read(path).ok()?)).ok()?;
+        Snapshot::decode(file.snapshot.clone())
+            .ok()
+            .filter(|snapshot| snapshot.position.is_some() && crc32c::crc32c(&file.snapshot) == file.crc)
+    })
 }
 
 /// Returns the snapshot's WAL record for a cluster of `member_id` alone.
 pub(super) fn wal_record(member_id: u64) -> Vec<u8> {
-    WalSnapshot { index: INDEX, term: TERM, conf_state: Some(ConfState { voters: vec![member_id] }) }.encode_to_vec()
+    WalSnapshot { index: INDEX, term: TERM, conf_state: Some(ConfState { voters: vec![member_id], learners: Vec::new() }) }
+        .encode_to_vec()
 }
 
 /// Returns the name and content of the `.snap` file. etcd 3.7 does not read it, but older versions
@@ -77,8 +93,13 @@ pub(super) fn file(member_id: u64, name: &str, peer_urls: &[String]) -> (String,
     let root = directory("/", json!({"0": directory("/0", json!({"members": members})), "1": directory("/1", json!({}))}));
     let snapshot = Snapshot {
         store: json!({"Root": root, "CurrentVersion": 2}).to_string().into(),
-        position: Some(Position { conf_state: Some(ConfState { voters: vec![member_id] }), index: INDEX, term: TERM }),
+        position: Some(Position {
+            conf_state: Some(ConfState { voters: vec![member_id], learners: Vec::new() }),
+            index: INDEX,
+            term: TERM,
+        }),
     };
-    let file = SnapFile { crc: crc32c::crc32c(&snapshot.encode_to_vec()), snapshot: Some(snapshot) };
+    let encoded = snapshot.encode_to_vec();
+    let file = SnapFile { crc: crc32c::crc32c(&encoded), snapshot: encoded.into() };
     (format!("{TERM:016x}-{INDEX:016x}.snap"), file.encode_to_vec())
 }

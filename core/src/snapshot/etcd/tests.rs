@@ -5,10 +5,10 @@ use super::*;
 use crate::engine::{Engine, MemEngine};
 use crate::mvcc::{FlushPolicy, Store};
 use crate::snapshot::FileStatus;
+use aws_lc_rs::digest::{SHA256, digest};
 use quorate_proto::state::Applied;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use ring::digest::{SHA256, digest};
 use std::sync::Arc;
 
 /// As `etcdctl snapshot save` stored it.

@@ -4,12 +4,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use bytes::Bytes;
 use prost::Message;
 use serde_json::Value;
 
-use super::log;
-use super::raft_snapshot::{SnapFile, Snapshot};
+use super::{log, raft_snapshot};
 
 /// The directory of clients' keys in the v2 store. `/0` holds the membership.
 const KEYS: &str = "/1";
@@ -26,7 +24,7 @@ struct Request {
 /// unreadable files are skipped.
 pub fn etcd_v2_keys(data_dir: &Path) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
-    let snapshot = newest_snapshot(&data_dir.join("member/snap")).unwrap_or_default();
+    let snapshot = raft_snapshot::newest(&data_dir.join("member/snap")).unwrap_or_default();
     if let Ok(store) = serde_json::from_slice::<Value>(&snapshot.store) {
         collect(&store["Root"]["Children"]["1"], &mut keys);
     }
@@ -40,12 +38,6 @@ pub fn etcd_v2_keys(data_dir: &Path) -> BTreeSet<String> {
         }
     }
     keys
-}
-
-fn newest_snapshot(dir: &Path) -> Option<Snapshot> {
-    let files = std::fs::read_dir(dir).ok()?.filter_map(|file| Some(file.ok()?.path()));
-    let newest = files.filter(|path| path.extension().is_some_and(|extension| extension == "snap")).max()?;
-    SnapFile::decode(Bytes::from(std::fs::read(newest).ok()?)).ok()?.snapshot
 }
 
 fn collect(node: &Value, keys: &mut BTreeSet<String>) {

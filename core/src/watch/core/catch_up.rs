@@ -26,6 +26,10 @@ impl WatchShard {
         self.resumable.range((after, 0)..).next().map(|(from, _)| *from)
     }
 
+    pub fn published(&self) -> i64 {
+        self.published
+    }
+
     /// The newest watcher so far.
     pub fn newest(&self) -> u64 {
         self.serial

@@ -543,3 +543,16 @@ async fn a_quiet_hub_keeps_turns() {
         told += u32::from(matches!(message, Some(WatchMessage::Progress { .. })));
     }
 }
+
+#[tokio::test]
+async fn past_events_have_the_revision_of_the_watchs_creation_while_fan_out_lags() {
+    let log = log_of(10);
+    let hub = WatchHub::start(log.clone(), HubOptions::default()).expect("threads");
+    let unpublished = log.append(&["k1"]);
+    let (handle, mut receiver) = hub.open(Limits::default());
+    handle.create(&wish("k", 1));
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    hub.publish(vec![unpublished]);
+    assert!(matches!(receiver.recv().await, Some(WatchMessage::Created { revision: 12, .. })));
+    assert!(matches!(receiver.recv().await, Some(WatchMessage::Events { revision: 12, .. })));
+}

@@ -176,6 +176,11 @@ pub async fn clear_nospace(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
+/// Returns the size up to which a copy leaves room for a few ordinary writes.
+pub fn usable_bytes(quota: u64) -> u64 {
+    quota / 100 * 99
+}
+
 /// Fails if an alarm or the quota would make the destination reject writes.
 pub async fn check_writable(to: &Client) -> CommandResult {
     if let Some(alarm) = all_alarms(to).await?.first() {
@@ -185,8 +190,7 @@ pub async fn check_writable(to: &Client) -> CommandResult {
         )));
     }
     let status = answered(async || to.status(StatusRequest {}).await).await?;
-    // The margin leaves room for a few ordinary writes.
-    if status.db_size_quota > 0 && status.db_size >= status.db_size_quota / 100 * 99 {
+    if status.db_size_quota > 0 && status.db_size.unsigned_abs() >= usable_bytes(status.db_size_quota.unsigned_abs()) {
         return Err(failure::error("the destination is at its quota, and would reject writes: raise its --quota-backend-bytes"));
     }
     Ok(())

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_cli::progress::{Done, Unit};
-use quorate_client::proto::etcdserverpb::SnapshotRequest;
+use quorate_client::proto::etcdserverpb::{AuthStatusRequest, LeaseLeasesRequest, SnapshotRequest};
 use quorate_client::proto::migration::{HoldRequest, ImportRequest};
 use quorate_client::{Client, Code, Error, EtcdError, SnapshotFormat};
 use tokio::sync::mpsc;
@@ -32,6 +32,19 @@ fn refused(error: Error) -> CommandError {
         Some(Code::Unimplemented) => failure::error(PREPARE),
         _ => failure::error(format!("the destination rejected the copy: {error}")),
     }
+}
+
+/// Fails if a destination without keys has leases, or has ever had users or roles. It would reject the copy.
+pub async fn check_unused(to: &Client) -> CommandResult {
+    let has_leases = !cluster::answered(async || to.lease_leases(LeaseLeasesRequest {}).await).await?.leases.is_empty();
+    let auth = cluster::answered(async || to.auth_status(AuthStatusRequest {}).await).await.map_err(refused)?;
+    if has_leases || auth.auth_revision > 1 {
+        return Err(failure::error(format!(
+            "the destination has leases, users or roles of its own, and the copy brings the source's: {}",
+            super::START_AGAIN
+        )));
+    }
+    Ok(())
 }
 
 /// Completes a copy whose rows have all arrived there before. So a destination is called that refuses to show what it holds: it may have taken up

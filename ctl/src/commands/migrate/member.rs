@@ -11,7 +11,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
+use quorate_client::Config;
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
@@ -52,15 +54,68 @@ fn cluster(flags: &Parsed) -> CommandResult<String> {
     }
 }
 
+fn directory(flags: &Parsed) -> CommandResult<PathBuf> {
+    let given = flags.text("to-data-dir");
+    std::path::absolute(given).map_err(|e| failure::bad_args(format!("--to-data-dir {given}: {e}")))
+}
+
+/// Returns the error of the member's `--check-config`. Fails if the member has peers, which it would contact.
+async fn check_configuration(flags: &Parsed, dir: &Path) -> CommandResult<Option<String>> {
+    let mut command = command(&offline::program()?, dir, flags, &cluster(flags)?, Stdio::piped());
+    let output = command.arg("--check-config").stdout(Stdio::piped()).output().await?;
+    let [summary, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    if summary.contains("\nother members: ") {
+        return Err(failure::error(format!("{} holds a member of a larger cluster: name another directory", dir.display())));
+    }
+    Ok((!output.status.success()).then(|| errors.lines().last().unwrap_or_default().to_owned()))
+}
+
+/// Copies a stopped member. RocksDB never changes its table files, so those become symbolic links.
+fn copy_member(from: &Path, to: &Path) -> std::io::Result<()> {
+    if from.is_dir() {
+        std::fs::create_dir(to)?;
+        std::fs::read_dir(from)?
+            .try_for_each(|entry| entry.and_then(|entry| copy_member(&entry.path(), &to.join(entry.file_name()))))
+    } else if from.extension().is_some_and(|extension| extension == "sst" || extension == "blob") {
+        std::os::unix::fs::symlink(from, to)
+    } else {
+        std::fs::copy(from, to).map(drop)
+    }
+}
+
 impl LocalMember {
     /// Makes a member in the directory that `--to-data-dir` names, or goes on with the one that an earlier command made there.
     ///
     /// # Errors
     /// When the directory is another's or in use, or the program is not there.
     pub async fn start(flags: &Parsed) -> CommandResult<Self> {
+        let dir = directory(flags)?;
+        if dir.join("member").exists() {
+            // The start reports the other errors itself, after waiting for an earlier command's member.
+            check_configuration(flags, &dir).await?;
+        }
+        Self::start_in(flags, dir).await
+    }
+
+    /// Checks that [`Self::start`] would succeed, without changing the member. If the directory holds
+    /// one, starts a copy of it in the returned temporary directory.
+    pub async fn rehearse(flags: &Parsed) -> CommandResult<Option<(Self, TempDir)>> {
+        let dir = directory(flags)?;
+        if let Some(error) = check_configuration(flags, &dir).await? {
+            return Err(failure::error(format!("no member can start in {}: {error}", dir.display())));
+        }
+        if !dir.join("member").exists() {
+            return Ok(None);
+        }
+        let scratch = tempfile::tempdir().or_else(|_| tempfile::tempdir_in(&dir))?;
+        let lock = File::open(dir.join("member/wal/lock"))?;
+        lock.try_lock().map_err(|_| failure::error(format!("a member is running in {}", dir.display())))?;
+        copy_member(&dir.join("member"), &scratch.path().join("member"))?;
+        Ok(Some((Self::start_in(flags, scratch.path().to_owned()).await?, scratch)))
+    }
+
+    async fn start_in(flags: &Parsed, dir: PathBuf) -> CommandResult<Self> {
         let cluster = cluster(flags)?;
-        let given = Path::new(flags.text("to-data-dir"));
-        let dir = std::path::absolute(given).map_err(|e| failure::bad_args(format!("--to-data-dir {}: {e}", given.display())))?;
         let fails = |e: std::io::Error| failure::error(format!("{}: {e}", dir.display()));
         DirBuilder::new().recursive(true).mode(0o700).create(&dir).map_err(fails)?;
         let program = offline::program()?;
@@ -94,9 +149,9 @@ impl LocalMember {
         }
     }
 
-    /// Where it is reached.
-    pub fn endpoint(&self) -> String {
-        format!("unix://{}", self.dir.join(SOCKET).display())
+    /// Returns `base`, changed to reach this member.
+    pub fn config(&self, base: Config) -> Config {
+        Config { endpoints: vec![format!("unix://{}", self.dir.join(SOCKET).display())], credentials: None, tls: None, ..base }
     }
 
     /// Returns when it ends by itself, which is a failure.
@@ -131,7 +186,7 @@ async fn responds(socket: &Path) -> std::io::Result<()> {
     stream.read_u8().await.map(drop)
 }
 
-fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File) -> Command {
+fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: impl Into<Stdio>) -> Command {
     let socket = |name| format!("unix://{}", dir.join(name).display());
     let (client, peer) = (socket(SOCKET), socket(PEER_SOCKET));
     let mut command = Command::new(program);
@@ -168,7 +223,9 @@ fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: File)
         command.pre_exec(|| {
             // Only the owner may connect to the sockets.
             rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
-            Ok(set_parent_process_death_signal(Some(Signal::TERM))?)
+            #[cfg(target_os = "linux")]
+            rustix::process::set_parent_process_death_signal(Some(Signal::TERM))?;
+            Ok(())
         });
     }
     command

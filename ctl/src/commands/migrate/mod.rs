@@ -6,6 +6,7 @@
 //! [`replay`] what follows, [`leases`] the leases, [`hand_over`] the end, [`takeover`] another end, when the first cluster is gone.
 //! Invariant: nothing is kept here. Where the destination is, is read off both clusters; so a command that was cut short is given again.
 
+mod check;
 mod cluster;
 mod copy;
 mod hand_over;
@@ -61,7 +62,7 @@ pub const FLAGS: &[Flag] = &[
     ),
     flag("initial-cluster-token", Kind::Text, "token that distinguishes the cluster in --to-data-dir from others")
         .or("etcd-cluster"),
-    flag("check", Kind::Bool, "only report whether the migration can start; change nothing"),
+    flag("check", Kind::Bool, "only report whether the migration can start; change no data"),
     flag("cutover", Kind::Bool, "cut over as soon as the destination has caught up"),
     flag(
         "failover",
@@ -118,17 +119,10 @@ pub async fn run(mut cx: Context) -> CommandResult {
     let (here, config) = clusters(&mut cx)?;
     let from = contact(here.clone()).await;
     if cx.flags.bool("check") {
-        let from = from?;
-        let mut report = preflight(&cx.flags, (&from, &here), &config).await?;
-        if cx.flags.given("to") {
-            report.add(starting_point(&from, Config { endpoints: cx.flags.list("to"), ..config }).await);
-        }
-        return report.print(cx.flags.text("write-out") == "json");
+        return check::run(&cx.flags, from, &here, config).await;
     }
-    // An interrupted hand-over must be completed or undone, and a failover must not wait for a repair.
     if let Ok(from) = &from
-        && !cx.flags.bool("failover")
-        && !matches!(cluster::is_closed(from).await, Ok(true))
+        && is_preflight_enforced(&cx.flags, from).await
     {
         preflight(&cx.flags, (from, &here), &config).await?.enforce()?;
     }
@@ -142,21 +136,30 @@ pub async fn run(mut cx: Context) -> CommandResult {
     }
     let mut member = LocalMember::start(&cx.flags).await?;
     let next = format!("the member that is started on {}", cx.flags.text("to-data-dir"));
-    let there = Config { endpoints: vec![member.endpoint()], credentials: None, tls: None, ..config };
+    let there = member.config(config);
     let done = migrate(&cx.flags, from, there, next, member.ended()).await;
     let stopped = member.stop().await;
     done.and(stopped)
+}
+
+/// An interrupted hand-over must be completed or undone, and a failover must not wait for a repair.
+async fn is_preflight_enforced(flags: &Parsed, from: &Client) -> bool {
+    !flags.bool("failover") && !matches!(cluster::is_closed(from).await, Ok(true))
 }
 
 /// Checks the source and the destination, which `config` reaches but for its endpoints.
 async fn preflight(flags: &Parsed, (from, here): (&Client, &Config), config: &Config) -> CommandResult<Report> {
     let mut report = Report::of_source(from, here, &spool_dir(flags)).await?;
     if flags.given("to") {
-        let to = cluster::reached("destination", client(Config { endpoints: flags.list("to"), ..config.clone() }).await)?;
+        let there = Config { endpoints: flags.list("to"), ..config.clone() };
+        let to = cluster::reached("destination", client(there.clone()).await)?;
         if cluster::reached("destination", cluster::id(&to).await)? == cluster::id(from).await? {
             return Err(failure::bad_args("--from and --to name the same cluster"));
         }
         report.add_destination(&to).await?;
+        if !report.has_failed() && users::is_enabled(from).await? && matches!(cluster::revision(&to).await, Ok(..=1)) {
+            report.add(users::check_access_after_copy((from, here), &there, flags.text("dest-cert")).await);
+        }
     } else {
         report.add_data_dir(Path::new(flags.text("to-data-dir")));
     }
@@ -166,27 +169,6 @@ async fn preflight(flags: &Parsed, (from, here): (&Client, &Config), config: &Co
 /// Returns the directory for the source's changes. A member's directory has room where `TMPDIR` may not.
 fn spool_dir(flags: &Parsed) -> PathBuf {
     Some(PathBuf::from(flags.text("to-data-dir"))).filter(|dir| dir.is_dir()).unwrap_or_else(std::env::temp_dir)
-}
-
-/// Describes where a migration into the cluster `there` would begin, for `--check`.
-async fn starting_point(from: &Client, there: Config) -> CommandResult<String> {
-    let to = client(there.clone()).await?;
-    match cluster::revision(&to).await {
-        Err(error) if error.etcd() == Some(EtcdError::Corrupt) => Ok("the destination is loading a copy".into()),
-        Ok(..=1) if !is_quorate(&there).await && cluster::revision(from).await? > 1 => Err(failure::error(copy::PREPARE)),
-        Ok(..=1) => Ok("the destination is empty".into()),
-        revision => verify_copy(from, &to, revision?).await,
-    }
-}
-
-/// Returns true if a member serves Quorate's debug page.
-async fn is_quorate(config: &Config) -> bool {
-    for endpoint in &config.endpoints {
-        if quorate_client::page(config, endpoint, "/debug/quorate").await.is_ok() {
-            return true;
-        }
-    }
-    false
 }
 
 /// Moves everything; fails when the other cluster is `gone`.
@@ -243,15 +225,9 @@ async fn catch_up(
     if flags.given("to") && ids.0 == ids.1 {
         return Err(failure::bad_args("--from and --to name the same cluster"));
     }
-    let copied = takeover::taken_over_at(&to).await?;
-    if copied > 0 && flags.bool("failover") {
+    if let Some(copied) = takeover::check_repeated(flags, takeover::taken_over_at(&to).await?)? {
         takeover::close(&from, copied, &mut progress).await?;
         return Ok(None);
-    }
-    if copied > 0 {
-        return Err(failure::error(format!(
-            "the destination took over at revision {copied}, when the source was gone: --failover closes the source now that it is back"
-        )));
     }
     let closed = cluster::is_closed(&from).await?;
     let Some(start) = begin((&from, &to), closed, &spool_dir(flags), &mut progress).await? else {
@@ -305,24 +281,48 @@ async fn begin(
         Err(error) if error.etcd() == Some(EtcdError::Corrupt) => copy::complete(to).await?,
         there => there?,
     };
-    // After the destination's, which another command may be taking further: a copy is never ahead of what the source has by then.
-    let (member, newest) = cluster::current_member(from).await?;
-    if there > newest && closed {
-        return Ok(None);
-    }
-    if there <= 1 && (newest > 1 || (!closed && !users::are_equal(from, to).await?)) {
-        if closed {
-            cluster::open(from).await?;
+    match find_start((from, to), there, closed).await? {
+        Start::HandedOver => Ok(None),
+        Start::Copy { member, newest } => {
+            if closed {
+                cluster::open(from).await?;
+            }
+            // The snapshot of `member` includes `newest`, so no revision lies between it and the watch.
+            let spool = Spool::open(from, newest + 1, dir).await?;
+            let copied = copy::run(&member, to, progress).await?;
+            progress.say(&format!("copied everything up to revision {copied}"))?;
+            Ok(Some((copied, spool)))
         }
-        // The snapshot of `member` includes `newest`, so no revision lies between it and the watch.
-        let spool = Spool::open(from, newest + 1, dir).await?;
-        let copied = copy::run(&member, to, progress).await?;
-        progress.say(&format!("copied everything up to revision {copied}"))?;
-        return Ok(Some((copied, spool)));
+        Start::Resume => {
+            let spool = Spool::open(from, there + 1, dir).await?;
+            progress.say(&format!("{}: resuming from there", verify_copy(from, to, there).await?))?;
+            Ok(Some((there, spool)))
+        }
     }
-    let spool = Spool::open(from, there + 1, dir).await?;
-    progress.say(&format!("{}: resuming from there", verify_copy(from, to, there).await?))?;
-    Ok(Some((there, spool)))
+}
+
+/// How a migration begins.
+enum Start {
+    HandedOver,
+    /// With a snapshot of `member`, which has reached the revision `newest`.
+    Copy {
+        member: Client,
+        newest: i64,
+    },
+    Resume,
+}
+
+/// `there` is the destination's revision. It must be read first, so that a copy is never ahead of the source.
+async fn find_start((from, to): (&Client, &Client), there: i64, closed: bool) -> CommandResult<Start> {
+    let (member, newest) = cluster::current_member(from).await?;
+    Ok(if there > newest && closed {
+        Start::HandedOver
+    } else if there <= 1 && (newest > 1 || (!closed && !users::are_equal(from, to).await?)) {
+        copy::check_unused(to).await?;
+        Start::Copy { member, newest }
+    } else {
+        Start::Resume
+    })
 }
 
 /// Fails unless the destination, at the revision `there`, equals the source and can follow it.

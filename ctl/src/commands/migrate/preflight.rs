@@ -1,9 +1,11 @@
 //! The preconditions of a migration. Checking them changes neither cluster.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use quorate_client::proto::etcdserverpb::{AlarmType, AuthUserListRequest, StatusRequest, StatusResponse};
-use quorate_client::{Client, Config};
+use quorate_client::{Client, Config, EtcdError};
 use serde_json::{Value, json};
 
 use super::cluster::{self, answered};
@@ -14,6 +16,7 @@ use crate::go_format::size;
 use crate::print;
 
 const OLDEST_SOURCE: [u64; 2] = [3, 4];
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,6 +44,27 @@ impl Report {
             .push(result.map_or_else(|error| (Outcome::Failed, error.message.unwrap_or_default()), |text| (Outcome::Ok, text)));
     }
 
+    pub fn has_failed(&self) -> bool {
+        !self.texts(Outcome::Failed).is_empty()
+    }
+
+    /// Fails the report if the endpoints that respond belong to several clusters.
+    async fn check_endpoints(&mut self, which: &str, client: &Client) {
+        let mut clusters = BTreeMap::new();
+        for (endpoint, member) in client.endpoints().filter_map(|endpoint| Some((endpoint, client.only(endpoint)?))) {
+            match member.timeout(Some(STATUS_TIMEOUT)).status(StatusRequest {}).await {
+                Ok(status) => clusters.extend(status.header.map(|header| (header.cluster_id, endpoint))),
+                Err(error) => self.warn(format!("{endpoint} of the {which} does not respond: {error}")),
+            }
+        }
+        if clusters.len() > 1 {
+            self.fail(format!(
+                "the {which}'s endpoints {} belong to different clusters",
+                Vec::from_iter(clusters.into_values()).join(" and ")
+            ));
+        }
+    }
+
     fn warn(&mut self, text: impl Into<String>) {
         self.findings.push((Outcome::Warning, text.into()));
     }
@@ -65,6 +89,7 @@ impl Report {
             report.fail(format!("the source needs a user with the role root: {error}"));
             return Ok(report);
         }
+        report.check_endpoints("source", from).await;
         let watch = async { Spool::open(from, cluster::revision(from).await? + 1, spool_dir).await };
         report.add(watch.await.map(|_| format!("the source's changes can be buffered in {}", spool_dir.display())));
         for alarm in cluster::alarms(from).await? {
@@ -84,8 +109,24 @@ impl Report {
         Ok(report)
     }
 
+    /// Checks a running destination, but not the source.
+    pub async fn of_destination(from: &Client, to: &Client) -> CommandResult<Self> {
+        let mut report =
+            Self { findings: Vec::new(), source_bytes: used_bytes(&answered(async || from.status(StatusRequest {}).await).await?) };
+        report.add_destination(to).await.map(|()| report)
+    }
+
     /// Checks a running destination.
     pub async fn add_destination(&mut self, to: &Client) -> CommandResult {
+        self.check_endpoints("destination", to).await;
+        match answered(async || to.user_list(AuthUserListRequest {}).await).await {
+            // The destination rejects this call while it loads a copy.
+            Err(error) if error.etcd() != Some(EtcdError::Corrupt) => {
+                self.fail(format!("the destination needs a user with the role root: {error}"));
+                return Ok(());
+            }
+            _ => {}
+        }
         self.add(cluster::leader(to).await.map(|_| "the destination's leader is among its endpoints".into()));
         if cluster::is_closed(to).await? || cluster::alarms(to).await?.iter().any(|alarm| alarm.alarm() == AlarmType::Corrupt) {
             self.fail("the destination has a CORRUPT alarm, and would reject writes");
@@ -95,7 +136,7 @@ impl Report {
         let is_empty = status.header.is_none_or(|header| header.revision <= 1);
         let needed = if is_empty { self.source_bytes } else { used_bytes(&status) };
         match u64::try_from(status.db_size_quota) {
-            Ok(quota) if quota > 0 && needed >= quota => {
+            Ok(quota) if quota > 0 && needed >= cluster::usable_bytes(quota) => {
                 self.fail(format!(
                     "the data takes {}, and the destination's quota is {}: raise its --quota-backend-bytes",
                     size(needed),
@@ -140,7 +181,7 @@ impl Report {
             };
             print::line(if is_json { json!({"result": result, "check": text}).to_string() } else { format!("{result}: {text}") })?;
         }
-        if self.texts(Outcome::Failed).is_empty() { Ok(()) } else { Err(failure::error("the migration cannot start")) }
+        if self.has_failed() { Err(failure::error("the migration cannot start")) } else { Ok(()) }
     }
 
     /// Prints the warnings to standard error, or fails with the preconditions that do not hold.

@@ -52,8 +52,11 @@ impl Queue {
             (self.released, self.read, self.written) = (0, 0, 0);
         } else if self.read - self.released >= RELEASE_BYTES {
             // Without support for holes, the space is freed when the queue is empty.
-            let flags = rustix::fs::FallocateFlags::PUNCH_HOLE | rustix::fs::FallocateFlags::KEEP_SIZE;
-            let _ = rustix::fs::fallocate(&self.file, flags, 0, self.read);
+            #[cfg(target_os = "linux")]
+            {
+                let flags = rustix::fs::FallocateFlags::PUNCH_HOLE | rustix::fs::FallocateFlags::KEEP_SIZE;
+                let _ = rustix::fs::fallocate(&self.file, flags, 0, self.read);
+            }
             self.released = self.read;
         }
         Ok(Some(WatchResponse::decode(Bytes::from(record))?))

@@ -11,6 +11,7 @@ use super::progress::Progress;
 use super::{HOLD, ask_leader, cluster, copy};
 use crate::context::client;
 use crate::failure::{self, CommandError, CommandResult};
+use crate::flags::Parsed;
 
 /// Has a destination that follows its source wait for it, if it can be reached.
 pub async fn wait(there: Config) {
@@ -22,14 +23,31 @@ pub async fn wait(there: Config) {
     let _ = timeout(cluster::CONTACT, wait).await;
 }
 
-/// Up to which revision the destination had everything when it took over without its source; 0 when it never did. Leases that it keeps it goes on
-/// to keep.
-pub async fn taken_over_at(to: &Client) -> CommandResult<i64> {
+/// Returns the revision at which the destination took over without its source, or 0. Returns `None` if
+/// it has no migration API. Renews an existing hold of its leases.
+pub async fn taken_over_at(to: &Client) -> CommandResult<Option<i64>> {
     let again = HoldRequest { seconds: HOLD, only_again: true };
     match ask_leader(to, async |leader| leader.migration_hold(again).await).await? {
-        Ok(answer) => Ok(answer.taken_over_at),
-        Err(error) if error.code() == Some(Code::Unimplemented) => Ok(0),
+        Ok(answer) => Ok(Some(answer.taken_over_at)),
+        Err(error) if error.code() == Some(Code::Unimplemented) => Ok(None),
         Err(error) => Err(failure::error(format!("the destination cannot hold its leases: {error}"))),
+    }
+}
+
+/// Returns true if the destination follows a source. Only then does it decode a replayed transaction,
+/// and this one is malformed.
+pub async fn is_following(to: &Client) -> CommandResult<bool> {
+    let replayed = ask_leader(to, async |leader| leader.migration_replay(&vec![0xff].into()).await).await?;
+    Ok(replayed.is_err_and(|error| error.code() == Some(Code::InvalidArgument)))
+}
+
+/// Returns the revision of an earlier takeover. After one, only `--failover` may continue.
+pub fn check_repeated(flags: &Parsed, taken_over_at: Option<i64>) -> CommandResult<Option<i64>> {
+    match taken_over_at.filter(|copied| *copied > 0) {
+        Some(copied) if !flags.bool("failover") => Err(failure::error(format!(
+            "the destination took over at revision {copied}, when the source was gone: --failover closes the source now that it is back"
+        ))),
+        copied => Ok(copied),
     }
 }
 

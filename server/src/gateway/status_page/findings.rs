@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 use quorate_cli::go_format::size;
 
+use super::finding::{Finding, Severity, finding};
 use super::{Alarm, ClusterView, MemberView};
 
 /// A member that has more entries to apply than this is behind; a busy one always has some.
@@ -14,38 +15,6 @@ const HISTORY: i64 = 10_000_000;
 /// The part of a disk, and of a certificate's lifetime, that should be left, in percent.
 const DISK_LEFT: u64 = 10;
 const TIME_LEFT: i64 = 10;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
-    /// Clients are refused, or will be served wrong.
-    Critical,
-    /// Clients are served, and it will not stay so.
-    Warning,
-    /// Something is unfinished.
-    Notice,
-}
-
-impl Severity {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Critical => "Critical",
-            Self::Warning => "Warning",
-            Self::Notice => "Notice",
-        }
-    }
-}
-
-/// One thing to see to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    pub severity: Severity,
-    pub what: String,
-    pub to_do: String,
-}
-
-pub(super) fn finding(severity: Severity, what: impl Into<String>, to_do: impl Into<String>) -> Finding {
-    Finding { severity, what: what.into(), to_do: to_do.into() }
-}
 
 /// All there are, the worst first.
 pub fn findings(view: &ClusterView) -> Vec<Finding> {

@@ -3,6 +3,7 @@
 //! In: a [`ClusterView`], the cluster as one member sees it. Out: a page of plain HTML without scripts, which needs no network beyond this one
 //! answer. [`findings`] judges the view, [`page`] writes it down. Invariant: names, addresses and errors come from others, and stay text.
 
+mod finding;
 mod findings;
 mod page;
 mod space;

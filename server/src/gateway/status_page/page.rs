@@ -4,7 +4,8 @@ use jiff::{Timestamp, Unit};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use quorate_cli::go_format::size;
 
-use super::findings::{Finding, Severity, findings};
+use super::finding::{Finding, Severity};
+use super::findings::findings;
 use super::{ClusterView, MemberView};
 
 /// Slow calls that are listed.

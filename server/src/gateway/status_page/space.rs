@@ -7,7 +7,7 @@ use quorate_cli::go_format::size;
 use quorate_insight::listing::shown;
 
 use super::ClusterView;
-use super::findings::{Finding, Severity, finding};
+use super::finding::{Finding, Severity, finding};
 use crate::space::{Forecast, QuotaUsage};
 
 /// The page warns if the store reaches its quota sooner than this.

@@ -1,4 +1,5 @@
-use super::findings::{Finding, Severity, findings};
+use super::finding::{Finding, Severity};
+use super::findings::findings;
 use super::page::page;
 use super::*;
 use std::time::Duration;

@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
+use quorate_client::proxy::{self, Route};
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpSocket, TcpStream, UnixStream};
+use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
 
 use super::server::CertificateReloader;
@@ -75,7 +76,7 @@ fn build(settings: &TlsSettings) -> Result<ClientConfig, TlsError> {
         builder.with_no_client_auth()
     } else {
         let (chain, der) = (material::certificates(cert)?, material::key(key)?);
-        builder.with_client_auth_cert(chain, der).map_err(|e| TlsError::Pair(cert.clone(), key.clone(), e))?
+        builder.with_client_auth_cert(chain, der).map_err(|e| TlsError::of_pair(cert, key, e))?
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     // In a resumed session the server's certificate is not looked at.
@@ -92,6 +93,7 @@ pub struct TlsDialer {
     tls: Option<Arc<ClientTls>>,
     counts: Arc<ByteCounts>,
     from: Option<IpAddr>,
+    route: Route,
     timeout: Duration,
 }
 
@@ -108,12 +110,19 @@ impl TlsDialer {
         if address.tls && tls.is_none() {
             return Err(TlsError::Rules(format!("{address} needs TLS, but no certificate or CA is configured for it")));
         }
-        Ok(Self { place: address.place.clone(), tls: tls.filter(|_| address.tls), counts, from: None, timeout: DIAL_TIMEOUT })
+        Ok(Self {
+            place: address.place.clone(),
+            tls: tls.filter(|_| address.tls),
+            counts,
+            from: None,
+            route: Route::Client,
+            timeout: DIAL_TIMEOUT,
+        })
     }
 
-    /// Connects from this address of ours, which the other side may look for in our certificate; `None` lets the kernel choose.
-    pub fn from(self, from: Option<IpAddr>) -> Self {
-        Self { from, ..self }
+    /// Makes this a dialer of a peer, from the local address `from`. With `None`, the kernel chooses it.
+    pub fn for_peer(self, from: Option<IpAddr>) -> Self {
+        Self { from, route: Route::Peer { is_tls: self.tls.is_some() }, ..self }
     }
 
     /// Raises the timeout of [`TlsDialer::dial`] to at least `timeout`.
@@ -132,11 +141,7 @@ impl TlsDialer {
         match &self.place {
             HostOrPath::Unix(path) => self.secure("localhost", UnixStream::connect(path).await?).await,
             HostOrPath::Tcp { host, port } => {
-                let stream = match self.from {
-                    None => TcpStream::connect((host.as_str(), *port)).await?,
-                    Some(from) => connect_from(from, host, *port).await?,
-                };
-                stream.set_nodelay(true)?;
+                let stream = proxy::connect(host, *port, self.from, self.route).await?;
                 keep_alive(&stream)?;
                 self.secure(host, stream).await
             }
@@ -149,19 +154,6 @@ impl TlsDialer {
             Some(tls) => Ok(Box::new(tls.connect(host, stream).await?)),
         }
     }
-}
-
-async fn connect_from(from: IpAddr, host: &str, port: u16) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, format!("{host} has no address of the same family as {from}"));
-    for to in tokio::net::lookup_host((host, port)).await?.filter(|to| to.is_ipv4() == from.is_ipv4()) {
-        let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        socket.bind((from, 0).into())?;
-        match socket.connect(to).await {
-            Ok(stream) => return Ok(stream),
-            Err(e) => last = e,
-        }
-    }
-    Err(last)
 }
 
 impl tower::Service<Uri> for TlsDialer {

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use quorate_client::trust::TrustStore;
 use rustls::SupportedProtocolVersion;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
@@ -59,9 +59,9 @@ const FOREIGN_SUITES: [&str; 11] = [
     "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
 ];
 
-/// Ring's algorithms, cut to the suites asked for.
+/// Returns the provider, limited to the TLS 1.2 suites in `suites` if there are any.
 pub(super) fn provider(suites: &[String]) -> Result<Arc<CryptoProvider>, TlsError> {
-    let mut provider = ring::default_provider();
+    let mut provider = aws_lc_rs::default_provider();
     if suites.is_empty() {
         return Ok(provider.into());
     }

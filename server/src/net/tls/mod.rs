@@ -7,6 +7,7 @@ mod client;
 mod lookup;
 mod material;
 mod self_signed;
+pub mod self_test;
 mod server;
 #[cfg(test)]
 pub(in crate::net) mod testing;
@@ -17,12 +18,13 @@ pub use client::{ClientTls, TlsConnection, TlsDialer};
 #[cfg(test)]
 pub(in crate::net) use lookup::Lookup;
 pub use material::TlsVersion;
+pub(in crate::net) use quorate_client::certificate_names::common_name;
 pub use self_signed::{SelfSigned, self_signed};
 pub use server::ServerTls;
 pub use validity::Validity;
-pub(in crate::net) use verify::{common_name, leads_to};
+pub(in crate::net) use verify::leads_to;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Files and rules of one kind of TLS traffic (client or peer), as etcd's flags name them.
 #[derive(Clone, Debug, Default)]
@@ -74,6 +76,8 @@ pub enum TlsError {
     Parse(PathBuf, &'static str, String),
     #[error("certificate {0} and key {1} do not match: {2}")]
     Pair(PathBuf, PathBuf, rustls::Error),
+    #[error("cannot use certificate {0} with key {1}: {2}")]
+    Unsupported(PathBuf, PathBuf, String),
     #[error("unexpected TLS cipher suite {0:?}")]
     Suite(String),
     #[error("this server supports none of the configured TLS cipher suites")]
@@ -84,4 +88,13 @@ pub enum TlsError {
     Rules(String),
     #[error("cannot make a certificate: {0}")]
     SelfSigned(String),
+}
+
+impl TlsError {
+    fn of_pair(cert: &Path, key: &Path, error: rustls::Error) -> Self {
+        match error {
+            rustls::Error::InconsistentKeys(_) => Self::Pair(cert.into(), key.into(), error),
+            _ => Self::Unsupported(cert.into(), key.into(), quorate_client::trust::with_remedy(&error)),
+        }
+    }
 }

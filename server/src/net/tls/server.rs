@@ -84,8 +84,7 @@ fn build(settings: &TlsSettings) -> Result<Loaded, TlsError> {
     };
     let (chain, key) = (material::certificates(&settings.cert)?, material::key(&settings.key)?);
     let validity = Validity::of(&chain);
-    let mut config =
-        builder.with_single_cert(chain, key).map_err(|e| TlsError::Pair(settings.cert.clone(), settings.key.clone(), e))?;
+    let mut config = builder.with_single_cert(chain, key).map_err(|e| TlsError::of_pair(&settings.cert, &settings.key, e))?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     if asks {
         // A resumed session takes over the certificate of its first connection, and no rule is asked again, not even its end.

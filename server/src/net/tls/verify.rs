@@ -4,13 +4,14 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use quorate_client::certificate_names::{common_name, matches_host, subject_names};
 use quorate_client::trust::{Role, TrustStore};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::lookup::Lookup;
 use super::material::serial;
@@ -53,7 +54,7 @@ impl AllowedNames {
         }
         if !self.hostnames.is_empty() {
             let (names, ips) = subject_names(leaf).map_err(refused)?;
-            if !self.hostnames.iter().any(|allowed| carries(&names, &ips, allowed)) {
+            if !self.hostnames.iter().any(|allowed| matches_host(&names, &ips, allowed)) {
                 return Err(name_not_allowed(names.into_iter().chain(ips.iter().map(IpAddr::to_string)).collect()));
             }
         }
@@ -173,7 +174,7 @@ impl ServerCertVerifier for ServerRules {
 }
 
 /// Believes any server: members that made their own certificates have no authority in common. The traffic is still encrypted. Whoever can show
-/// any certificate can sign for it as well, so signatures are not looked at: that lets in the P-521 keys that etcd makes for itself.
+/// any certificate can sign for it as well, so signatures are not looked at.
 #[derive(Debug)]
 pub(super) struct NoServerVerification(pub(super) Arc<CryptoProvider>);
 
@@ -208,20 +209,12 @@ impl ServerCertVerifier for NoServerVerification {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let mut schemes = self.0.signature_verification_algorithms.supported_schemes();
-        schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
-        schemes
+        self.0.signature_verification_algorithms.supported_schemes()
     }
 }
 
 fn parse<'a>(cert: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> {
     X509Certificate::from_der(cert).map(|(_, c)| c).map_err(|_| Error::InvalidCertificate(CertificateError::BadEncoding))
-}
-
-/// The subject's common name: of several the last, as in Go; empty when there is none, or none that can be read.
-pub(in crate::net) fn common_name(cert: &CertificateDer<'_>) -> String {
-    let name = |cert: X509Certificate<'_>| cert.subject().iter_common_name().last()?.as_str().ok().map(str::to_owned);
-    parse(cert).ok().and_then(name).unwrap_or_default()
 }
 
 /// Whether the certificate's names lead to `remote`, as etcd asks of peers: an IP in it equals the address, the address is known by a DNS name
@@ -246,63 +239,4 @@ pub(in crate::net) async fn leads_to(cert: &CertificateDer<'_>, remote: IpAddr, 
         "tls: \"{remote}\" does not match any of DNSNames {names:?} or IPs {ips:?}, looked up in both directions; \
          --peer-skip-client-san-verification leaves this check out"
     ))
-}
-
-/// The DNS names and the addresses that a certificate is good for.
-fn subject_names(cert: &CertificateDer<'_>) -> Result<(Vec<String>, Vec<IpAddr>), String> {
-    let (mut names, mut ips) = (Vec::new(), Vec::new());
-    let parsed = parse(cert).map_err(|e| e.to_string())?;
-    let san = parsed.subject_alternative_name().map_err(|e| e.to_string())?;
-    for name in san.iter().flat_map(|ext| &ext.value.general_names) {
-        match name {
-            GeneralName::DNSName(name) => names.push((*name).to_owned()),
-            GeneralName::IPAddress(raw) => ips.extend(ip_of(raw)),
-            _ => {}
-        }
-    }
-    Ok((names, ips))
-}
-
-/// Whether one of the certificate's names stands for `allowed`, by Go's rules: an address must be listed; a name equals one
-/// of the names, a wildcard among them as written, or fills the star of one, which stands for exactly one label.
-fn carries(names: &[String], ips: &[IpAddr], allowed: &str) -> bool {
-    let bare = allowed.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(allowed);
-    if let Ok(ip) = bare.parse::<IpAddr>() {
-        return ips.contains(&ip.to_canonical());
-    }
-    let host = allowed.strip_suffix('.').unwrap_or(allowed);
-    names.iter().any(|name| {
-        let fills = || {
-            let (label, rest) = host.split_once('.')?;
-            let plain = !label.is_empty() && !host.contains('*');
-            Some(plain && name.strip_prefix("*.")?.eq_ignore_ascii_case(rest))
-        };
-        !host.is_empty() && (name.eq_ignore_ascii_case(host) || fills().unwrap_or(false))
-    })
-}
-
-fn ip_of(raw: &[u8]) -> Option<IpAddr> {
-    <[u8; 4]>::try_from(raw).map(IpAddr::from).ok().or_else(|| <[u8; 16]>::try_from(raw).map(IpAddr::from).ok())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A name allowed meets the names of a certificate as in Go: literally first, then under a star of one label.
-    #[test]
-    fn allowed_names() {
-        let (names, ips) = (["a.example", "*.foo.example", "*.example"].map(String::from), ["10.0.0.1".parse().expect("ip")]);
-        for yes in
-            ["a.example", "A.Example", "a.example.", "*.foo.example", "x.foo.example", "bob.example", "10.0.0.1", "*.example"]
-        {
-            assert!(carries(&names, &ips, yes), "{yes}");
-        }
-        for no in
-            ["", ".", "foo.example.org", "x.y.foo.example", "*.bar.example.org", ".example", "*.*.example", "10.0.0.2", "example"]
-        {
-            assert!(!carries(&names, &ips, no), "{no}");
-        }
-        assert!(!carries(&[], &[], "a.example"));
-    }
 }

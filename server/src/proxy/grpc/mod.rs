@@ -48,10 +48,10 @@ use self::{
     recipes::Recipes,
 };
 use self::{pages::Sources, rights::Rights, upstream::PassThrough, upstream::Upstream, watch::Hub, watch::Watch};
-use super::flags::Flags;
 use super::{connections, discovery};
 use crate::net::{Address, ConnInfo, ConnectionLimit, ListenerConfig, ListenerSet, NetThreads, ServerTls};
 use crate::startup::{ExitError, client_account, notify_ready};
+use quorate_cli::flags::Parsed;
 
 /// How long finite calls may take to end when the proxy stops: a member's default request timeout.
 const DRAIN: Duration = Duration::from_secs(7);
@@ -66,7 +66,7 @@ fn failed(why: impl std::fmt::Display) -> ExitError {
 ///
 /// # Errors
 /// Flags that do not fit together, files that cannot be read, addresses that are taken.
-pub async fn run(flags: &Flags, stop: impl Future<Output = ()>) -> Result<(), ExitError> {
+pub async fn run(flags: &Parsed, stop: impl Future<Output = ()>) -> Result<(), ExitError> {
     let endpoints = discovery::endpoints(flags, "cacert").await.map_err(failed)?;
     let options = Options::read(flags, endpoints).map_err(failed)?;
     let home = Handle::current();

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_client::{Config, Pem, TlsConfig};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -11,11 +12,10 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 use super::cluster::Advertised;
 use super::upstream::Dialing;
 use crate::net::{Http2, TlsSettings, TlsVersion, tls};
-use crate::proxy::flags::{Flag, Flags, Kind};
 
 macro_rules! flags {
     ($($name:literal $kind:ident $default:literal $text:literal)*) => {
-        pub const FLAGS: &[Flag] = &[$(Flag { name: $name, kind: Kind::$kind, default: $default, text: $text },)*];
+        pub const FLAGS: &[Flag] = &[$(flag($name, Kind::$kind, $text).or($default),)*];
     };
 }
 
@@ -44,8 +44,8 @@ flags! {
     "metrics-addr" Text "" "Additional URL to listen on for /metrics, /health, /proxy/metrics and /proxy/health"
     "max-concurrent-streams" Count "4294967295" "Maximum number of concurrent streams on one client connection"
     "memory-limit" Text "0" "Memory budget from which client buffers are sized, such as 512MiB; 0 uses the cgroup's limit or the host's memory"
-    "max-send-bytes" Count "1572864" "Maximum size of a request sent to a member, in bytes"
-    "max-recv-bytes" Count "2147483647" "Maximum size of a response received from a member, in bytes"
+    "max-send-bytes" Bytes "1572864" "Maximum size of a request sent to a member, in bytes"
+    "max-recv-bytes" Bytes "2147483647" "Maximum size of a response received from a member, in bytes"
     "dial-keepalive-time" Duration "0s" "Interval between keepalive pings to a member while RPCs are open; 0 uses the proxy's built-in interval"
     "dial-keepalive-timeout" Duration "20s" "Time to wait for a member to respond to a keepalive ping"
     "permit-without-stream" Bool "" "Send keepalive pings to members even when no RPC is open"
@@ -84,7 +84,7 @@ pub struct Options {
 
 impl Options {
     /// Checks the flags; makes the certificate that `--auto-tls` asks for. `endpoints` are the members', listed or discovered.
-    pub fn read(flags: &Flags, endpoints: Vec<String>) -> Result<Self, String> {
+    pub fn read(flags: &Parsed, endpoints: Vec<String>) -> Result<Self, String> {
         let dialing = dialing(flags)?;
         Ok(Self {
             follow: Some(flags.duration("endpoints-auto-sync-interval")).filter(|every| !every.is_zero()),
@@ -110,16 +110,16 @@ impl Options {
     }
 }
 
-fn memory_limit(flags: &Flags) -> Result<Option<u64>, String> {
+fn memory_limit(flags: &Parsed) -> Result<Option<u64>, String> {
     let text = flags.text("memory-limit");
-    match crate::config::parse_bytes(text).map_err(|why| format!("invalid argument {text:?} for --memory-limit: {why}"))? {
+    match quorate_cli::scalar::parse_bytes(text).map_err(|why| format!("invalid argument {text:?} for --memory-limit: {why}"))? {
         0 => Ok(None),
         bytes if bytes < 64 << 20 => Err(format!("--memory-limit: {bytes} bytes is below the minimum of 64MiB")),
         bytes => Ok(Some(bytes)),
     }
 }
 
-fn advertised(flags: &Flags) -> Result<Advertised, String> {
+fn advertised(flags: &Parsed) -> Result<Advertised, String> {
     let (url, ttl) = (flags.text("advertise-client-url").to_owned(), flags.count("resolver-ttl"));
     match (flags.some("resolver-prefix"), ttl) {
         (None, 0) => Ok(Advertised { url, listed: None }),
@@ -130,7 +130,7 @@ fn advertised(flags: &Flags) -> Result<Advertised, String> {
     }
 }
 
-fn pair(flags: &Flags, cert: &str, key: &str) -> Result<Option<(PathBuf, PathBuf)>, String> {
+fn pair(flags: &Parsed, cert: &str, key: &str) -> Result<Option<(PathBuf, PathBuf)>, String> {
     match (flags.some(cert), flags.some(key)) {
         (None, None) => Ok(None),
         (Some(cert), Some(key)) => Ok(Some((cert.into(), key.into()))),
@@ -156,7 +156,10 @@ fn refuse_named(cert: &Path) -> Result<(), String> {
 }
 
 /// How members are dialed.
-fn dialing(flags: &Flags) -> Result<Dialing, String> {
+fn dialing(flags: &Parsed) -> Result<Dialing, String> {
+    if let Some(name) = ["max-send-bytes", "max-recv-bytes"].into_iter().find(|name| flags.text(name).starts_with('-')) {
+        return Err(format!("--{name} must not be negative"));
+    }
     let pair = pair(flags, "cert", "key")?;
     if let Some((cert, _)) = &pair {
         refuse_named(cert)?;
@@ -173,12 +176,12 @@ fn dialing(flags: &Flags) -> Result<Dialing, String> {
         keep_alive: flags.duration("dial-keepalive-time"),
         keep_alive_timeout: flags.duration("dial-keepalive-timeout"),
         while_idle: flags.bool("permit-without-stream"),
-        max_send_bytes: flags.count("max-send-bytes") as usize,
-        max_receive_bytes: flags.count("max-recv-bytes") as usize,
+        max_send_bytes: flags.bytes("max-send-bytes"),
+        max_receive_bytes: flags.bytes("max-recv-bytes"),
     })
 }
 
-fn client(flags: &Flags, endpoints: &[String]) -> Config {
+fn client(flags: &Parsed, endpoints: &[String]) -> Config {
     let file = |name: &str| flags.some(name).map(|path| Pem::File(path.into()));
     let tls = TlsConfig {
         authorities: file("cacert"),
@@ -190,12 +193,12 @@ fn client(flags: &Flags, endpoints: &[String]) -> Config {
     Config { tls: wants_tls.then_some(tls), ..Config::new(endpoints.to_vec()) }
 }
 
-fn version(flags: &Flags, name: &str) -> Result<Option<TlsVersion>, String> {
+fn version(flags: &Parsed, name: &str) -> Result<Option<TlsVersion>, String> {
     flags.some(name).map(|text| text.parse().map_err(|e| format!("{name} is invalid: {e}"))).transpose()
 }
 
 /// What clients are shown; None serves them in the clear.
-fn listener_tls(flags: &Flags) -> Result<Option<TlsSettings>, String> {
+fn listener_tls(flags: &Parsed) -> Result<Option<TlsSettings>, String> {
     let (min, max) = (version(flags, "tls-min-version")?, version(flags, "tls-max-version")?);
     if let (Some(low), Some(high)) = (min, max)
         && low > high
@@ -229,7 +232,7 @@ mod tests {
     use super::*;
 
     fn read(line: &str) -> Result<Options, String> {
-        let flags = Flags::read(FLAGS, line.split_whitespace().map(Into::into))?;
+        let flags = crate::proxy::read_flags(FLAGS, line.split_whitespace().map(Into::into))?;
         Options::read(&flags, flags.list("endpoints"))
     }
 

@@ -60,7 +60,13 @@ pub struct Exporter {
 /// When the address cannot be one.
 pub fn start(settings: &Settings, metrics: &Arc<Metrics>) -> Result<(Arc<Tracer>, Exporter), String> {
     let endpoint = Endpoint::from_shared(format!("http://{}", settings.address)).map_err(|e| e.to_string())?;
-    let channel = endpoint.connect_timeout(CONNECT).timeout(CALL).connect_lazy();
+    let connector = tower::service_fn(|uri: http::Uri| async move {
+        let (host, port) = (uri.host().unwrap_or_default().trim_matches(['[', ']']), uri.port_u16().unwrap_or(80));
+        quorate_client::proxy::connect(host, port, None, quorate_client::proxy::Route::Client)
+            .await
+            .map(hyper_util::rt::TokioIo::new)
+    });
+    let channel = endpoint.connect_timeout(CONNECT).timeout(CALL).connect_with_connector_lazy(connector);
     let (finished, queue) = mpsc::channel(QUEUE);
     let (stop, stopped) = watch::channel(false);
     let threshold = (u128::from(settings.samples_per_million) << 63) / 1_000_000;

@@ -37,6 +37,15 @@ impl Wish {
         !self.key.is_empty() && !self.key.ends_with(b"/")
     }
 
+    /// Returns true if `pair` looks like an object of the namespace that another API server stores.
+    fn is_under_other_prefix(&self, pair: &KeyValue) -> bool {
+        !self.namespace.is_empty()
+            && pair.key.starts_with(&self.key)
+            && pair.key.rsplit(|byte| *byte == b'/').nth(1) == Some(self.namespace.as_bytes())
+            && self.grouping.group(&pair.key).and_then(|group| self.grouping.resource(group)).is_none()
+            && !matches!(read(&pair.value, 0), Stored::Other)
+    }
+
     /// Whether a key is meant. A namespace's own object comes with it.
     fn means(&self, key: &[u8]) -> bool {
         if self.is_one() {
@@ -101,6 +110,12 @@ fn objects(store: &Store, wish: &Wish) -> Result<Vec<String>, ReadError> {
         for pair in page.kvs {
             let pair = pair.decode().map_err(|e| ReadError::Corrupt(e.to_string()))?;
             if !wish.means(&pair.key) {
+                if wish.is_under_other_prefix(&pair) {
+                    eprintln!(
+                        "{} is left out: it is outside --etcd-prefix. Run this command again with its prefix",
+                        shown(&pair.key)
+                    );
+                }
                 continue;
             }
             let reason = match read(&pair.value, pair.mod_revision) {

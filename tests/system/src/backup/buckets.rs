@@ -121,7 +121,7 @@ fn port(url: &str) -> &str {
 /// Starts a server and waits until it listens.
 async fn serve(mut command: Command, log: &Path, url: &str) -> Process {
     // The clients of buckets want one, though nothing here is encrypted. Another test may have been first.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let process = Process::spawn(&mut command, log).expect("the object store starts");
     let began = Instant::now();
     while tokio::net::TcpStream::connect(address(url)).await.is_err() {
@@ -138,8 +138,8 @@ async fn create_container(address: &str) {
     let headers = format!("x-ms-date:{date}\nx-ms-version:2021-08-06\n");
     // Nothing but the method, our own headers and the address is signed; between them are eleven others, which this request lacks.
     let signed = format!("PUT{}{headers}/{account}/{account}/{BUCKET}\nrestype:container", "\n".repeat(12));
-    let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &BASE64_STANDARD.decode(key).expect("a key"));
-    let signature = BASE64_STANDARD.encode(ring::hmac::sign(&key, signed.as_bytes()));
+    let key = aws_lc_rs::hmac::Key::new(aws_lc_rs::hmac::HMAC_SHA256, &BASE64_STANDARD.decode(key).expect("a key"));
+    let signature = BASE64_STANDARD.encode(aws_lc_rs::hmac::sign(&key, signed.as_bytes()));
     let request = format!(
         "PUT /{account}/{BUCKET}?restype=container HTTP/1.1\r\nContent-Length: 0\r\nx-ms-date: {date}\r\nx-ms-version: 2021-08-06\r\n\
             Authorization: SharedKey {account}:{signature}\r\nHost: {address}\r\nConnection: close\r\n\r\n"

@@ -98,7 +98,7 @@ async fn read_state(server: &Server) -> Value {
     for kv in &range.kvs {
         let kv = kv.decode().unwrap();
         let value = if kv.value.len() > MAX_LITERAL_BYTES {
-            format!("sha256={}", BASE64_STANDARD.encode(ring::digest::digest(&ring::digest::SHA256, &kv.value)))
+            format!("sha256={}", BASE64_STANDARD.encode(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &kv.value)))
         } else {
             format!("value={}", kv.value.escape_ascii())
         };

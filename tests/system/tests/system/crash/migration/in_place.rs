@@ -175,7 +175,11 @@ fn member_of_a_larger_etcd_is_neither_converted_nor_joined() {
     let mut group = Group::new(2);
     serve(&mut group, etcd("etcd"), &[LAZY_DATABASE]);
     let check = |group: &Group, flags: &[&str]| {
-        let output = offline(&[&["--check-config", "--data-dir", text(group.dir(0))], flags].concat());
+        let output = {
+            let (client, peer) = (&group.places[0].client, &group.places[0].peer);
+            let urls = ["--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer];
+            offline(&[&["--check-config", "--data-dir", text(group.dir(0))], &urls[..], flags].concat())
+        };
         format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
     };
     assert!(check(&group, &[CONVERT]).contains("a running etcd"));

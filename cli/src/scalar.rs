@@ -71,7 +71,21 @@ pub fn parse_signed_duration(text: &str) -> Result<(Duration, bool), String> {
 
 /// A Go duration such as `100ms`, `1h30m` or `1.5s`. Negative ones are refused.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    const FORM: &str = "expected a duration such as 100ms, 5m or 1h30m";
+    read_duration(text).map_err(|error| match error {
+        DurationError::Unit("") => "the unit is missing (ns, us, ms, s, m or h)".to_owned(),
+        DurationError::Unit(unit) => format!("unknown unit {unit:?} (ns, us, ms, s, m or h)"),
+        DurationError::Other(reason) => reason.to_owned(),
+    })
+}
+
+pub(crate) enum DurationError<'a> {
+    /// The unit is unknown or empty.
+    Unit(&'a str),
+    Other(&'static str),
+}
+
+pub(crate) fn read_duration(text: &str) -> Result<Duration, DurationError<'_>> {
+    const FORM: DurationError<'_> = DurationError::Other("expected a duration such as 100ms, 5m or 1h30m");
     let body = match text.strip_prefix('+') {
         Some(rest) => rest,
         None => text,
@@ -80,14 +94,14 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         return Ok(Duration::ZERO);
     }
     if let Some(rest) = body.strip_prefix('-') {
-        return match parse_duration(rest) {
+        return match read_duration(rest) {
             Ok(Duration::ZERO) => Ok(Duration::ZERO),
-            Ok(_) => Err("the duration must not be negative".to_owned()),
+            Ok(_) => Err(DurationError::Other("the duration must not be negative")),
             Err(reason) => Err(reason),
         };
     }
     if body.is_empty() {
-        return Err(FORM.to_owned());
+        return Err(FORM);
     }
     let mut rest = body;
     let mut total: u128 = 0;
@@ -103,19 +117,18 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
             "s" => 1_000_000_000,
             "m" => 60_000_000_000,
             "h" => u128::from(NANOS_PER_HOUR),
-            "" => return Err("the unit is missing (ns, us, ms, s, m or h)".to_owned()),
-            _ => return Err(format!("unknown unit {unit:?} (ns, us, ms, s, m or h)")),
+            _ => return Err(DurationError::Unit(unit)),
         };
-        total = total.saturating_add(scaled(number, unit_nanos).ok_or_else(|| FORM.to_owned())?);
+        total = total.saturating_add(scaled(number, unit_nanos).ok_or(FORM)?);
         rest = tail;
     }
     if total > i64::MAX as u128 {
-        return Err("the duration is longer than 292 years".to_owned());
+        return Err(DurationError::Other("the duration is longer than 292 years"));
     }
     Ok(Duration::from_nanos(total as u64))
 }
 
-/// `number` (digits with at most one point) times `unit`, cut to whole nanoseconds; `None` if it is no number.
+/// `number` (digits with at most one point) times `unit`, rounded down; `None` if it is no number.
 fn scaled(number: &str, unit: u128) -> Option<u128> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') {
@@ -130,21 +143,45 @@ fn scaled(number: &str, unit: u128) -> Option<u128> {
     Some(nanos)
 }
 
-/// Bytes: a plain integer, or one with KiB, MiB, GiB, TiB (powers of 1024).
+/// Parses a size such as `1024`, `1.5GiB`, `512Mi`, `2 GB` or `1e9`, in any case. Units with an `i` are
+/// powers of 1024, and the others are powers of 1000.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    let lower = text.to_ascii_lowercase();
-    let suffixes = [("kib", 1u64 << 10), ("mib", 1 << 20), ("gib", 1 << 30), ("tib", 1 << 40)];
-    for (suffix, factor) in suffixes {
-        if let Some(number) = lower.strip_suffix(suffix) {
-            let n: u64 = number.trim_end().parse().map_err(|_| byte_form())?;
-            return n.checked_mul(factor).ok_or_else(|| "value does not fit 64 bits".to_owned());
-        }
+    const FORM: &str = "expected a size such as 1048576, 512MiB, 1.5Gi or 2GB";
+    let text = text.trim().to_ascii_lowercase();
+    let text = text.strip_prefix('+').unwrap_or(&text);
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let power = |letter: &u8| b"kmgtp".iter().zip(1..).find_map(|(known, power)| (known == letter).then_some(power));
+    let factor = match unit.trim_start().as_bytes() {
+        [] | [b'b'] => Some(1).filter(|_| !number.contains('.')),
+        [b'e', ..] => unit.trim_start()[1..].parse().ok().filter(|exponent| *exponent < 20).map(|exponent| 10_u128.pow(exponent)),
+        [letter] | [letter, b'b'] => power(letter).map(|power| 1000_u128.pow(power)),
+        [letter, b'i'] | [letter, b'i', b'b'] => power(letter).map(|power| 1024_u128.pow(power)),
+        _ => None,
+    };
+    let bytes = factor.and_then(|factor| scaled(number, factor)).ok_or(FORM)?;
+    // Most settings take 0 for no limit.
+    if bytes == 0 && !number.trim_matches(['0', '.']).is_empty() {
+        return Err("the size is below one byte".to_owned());
     }
-    lower.parse().map_err(|_| byte_form())
+    u64::try_from(bytes).map_err(|_| "value does not fit 64 bits".to_owned())
 }
 
-fn byte_form() -> String {
-    "expected bytes, or a whole number with KiB, MiB, GiB or TiB".to_owned()
+/// Parses the value of one of etcd's size flags: an integer as in [`parse_int`], or a size.
+pub fn parse_int_or_bytes(text: &str) -> Result<i64, String> {
+    parse_int(text).or_else(|_| i64::try_from(parse_bytes(text)?).map_err(|_| "value does not fit 64 bits".to_owned()))
+}
+
+/// Parses an integer as in [`parse_uint`], or a size.
+pub fn parse_uint_or_bytes(text: &str) -> Result<u64, String> {
+    parse_uint(text, u64::MAX).or_else(|_| parse_bytes(text))
+}
+
+/// Parses a number of `unit`s: an integer, or a duration that is a multiple of `unit`.
+pub fn parse_count_of(unit: Duration, text: &str) -> Result<u64, String> {
+    parse_uint(text, u64::MAX).or_else(|error| match parse_duration(text) {
+        Ok(time) if time.as_nanos().is_multiple_of(unit.as_nanos()) => Ok((time.as_nanos() / unit.as_nanos()) as u64),
+        _ => Err(format!("{error}, or a duration such as 2s")),
+    })
 }
 
 /// A duration in Go's form with the largest units that leave no fraction, for messages and help.
@@ -233,11 +270,14 @@ mod tests {
     }
 
     #[test]
-    fn byte_sizes_take_binary_suffixes() {
+    fn sizes_take_binary_and_decimal_units() {
         assert_eq!(parse_bytes("512MiB"), Ok(512 << 20));
         assert_eq!(parse_bytes("2 gib"), Ok(2 << 30));
         assert_eq!(parse_bytes("1024"), Ok(1024));
-        for bad in ["", "MiB", "-1", "1.5GiB", "1GB", "99999999999TiB"] {
+        assert_eq!(["1.5GiB", "1536Mi", "1.5 gi"].map(parse_bytes), [(); 3].map(|()| Ok(3 << 29)));
+        assert_eq!(["2GB", "2G", "2e9", "2.0e+09"].map(parse_bytes), [(); 4].map(|()| Ok(2_000_000_000)));
+        assert_eq!((parse_bytes("010"), parse_int_or_bytes("010"), parse_int_or_bytes("-1")), (Ok(10), Ok(8), Ok(-1)));
+        for bad in ["", "MiB", "-1", "1.5", "0.0001k", "1,5GiB", "1.2.3k", "1Gbit", "1e99", "1é", "99999999999TiB"] {
             assert!(parse_bytes(bad).is_err(), "{bad:?}");
         }
     }

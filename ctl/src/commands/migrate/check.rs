@@ -1,0 +1,76 @@
+//! `migrate --check`: makes the decisions of a migration, and reports them instead of acting.
+
+use quorate_client::{Client, Config, EtcdError};
+
+use super::member::LocalMember;
+use super::preflight::Report;
+use super::{Start, cluster, copy, find_start, is_preflight_enforced, preflight, takeover, users};
+use crate::context::client;
+use crate::failure::{self, CommandResult};
+use crate::flags::Parsed;
+
+/// Prints the report. `there` is the destination's configuration, without its endpoints.
+pub async fn run(flags: &Parsed, from: CommandResult<Client>, here: &Config, there: Config) -> CommandResult {
+    let from = if flags.bool("failover") { from.ok() } else { Some(from?) };
+    let mut report = match &from {
+        Some(from) if is_preflight_enforced(flags, from).await => preflight(flags, (from, here), &there).await?,
+        _ => Report::default(),
+    };
+    if !report.has_failed() {
+        report.add(describe_destination(flags, from.as_ref(), there).await);
+    }
+    report.print(flags.text("write-out") == "json")
+}
+
+async fn describe_destination(flags: &Parsed, from: Option<&Client>, there: Config) -> CommandResult<String> {
+    if flags.given("to") {
+        return describe(flags, from, Config { endpoints: flags.list("to"), ..there }).await;
+    }
+    let Some((member, _scratch)) = LocalMember::rehearse(flags).await? else {
+        return from.map(|_| EMPTY.into()).ok_or_else(|| failure::error(NO_COPY));
+    };
+    let described = describe(flags, from, member.config(there)).await;
+    member.stop().await.and(described)
+}
+
+const EMPTY: &str = "the destination is empty";
+const NO_COPY: &str = "the source cannot be reached, and the destination has no copy with which it could take over";
+
+async fn describe(flags: &Parsed, from: Option<&Client>, there: Config) -> CommandResult<String> {
+    let to = cluster::reached("destination", client(there).await)?;
+    let id = cluster::reached("destination", cluster::id(&to).await)?;
+    let revision = match cluster::revision(&to).await {
+        Err(error) if error.etcd() == Some(EtcdError::Corrupt) => return Ok("the destination is loading a copy".into()),
+        revision => revision?,
+    };
+    let taken_over_at = takeover::taken_over_at(&to).await?;
+    let Some(from) = from else {
+        let text = format!("the source cannot be reached; the destination would take over at revision {revision}");
+        return if taken_over_at > Some(0) || (revision > 1 && takeover::is_following(&to).await?) {
+            Ok(text)
+        } else {
+            Err(failure::error(NO_COPY))
+        };
+    };
+    if flags.given("to") && id == cluster::id(from).await? {
+        return Err(failure::bad_args("--from and --to name the same cluster"));
+    }
+    if let Some(copied) = takeover::check_repeated(flags, taken_over_at)? {
+        return Ok(format!("the destination took over at revision {copied}; the source would be closed"));
+    }
+    let start = find_start((from, &to), revision, cluster::is_closed(from).await?).await?;
+    // Without the preflight, the hand-over still needs a writable destination.
+    if !matches!(start, Start::HandedOver) && !is_preflight_enforced(flags, from).await {
+        Report::of_destination(from, &to).await?.enforce()?;
+    }
+    match start {
+        Start::HandedOver => Ok("already handed over".into()),
+        Start::Copy { .. } if taken_over_at.is_none() => Err(failure::error(copy::PREPARE)),
+        Start::Copy { .. } => Ok(EMPTY.into()),
+        Start::Resume if revision <= 1 => Ok(EMPTY.into()),
+        Start::Resume => {
+            let verified = super::verify_copy(from, &to, revision).await?;
+            users::compare(from, &to).await.map(|()| verified)
+        }
+    }
+}

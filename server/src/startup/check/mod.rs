@@ -1,0 +1,102 @@
+//! `--check-config`: runs the steps of a start that need no other member, and leaves no file behind.
+
+mod connections;
+mod paths;
+mod summary;
+
+use super::{ExitError, join, leader_priority, node_settings, observers, sign_in, traces};
+use crate::config::{ClusterState, Config, Url};
+use crate::env::files::RealFiles;
+use crate::membership::bootstrap_config::BootstrapConfig;
+use crate::membership::{bootstrap, removal};
+use crate::node::{self, StartError};
+use crate::telemetry::Metrics;
+
+/// Reports a finding that does not keep the server from working.
+type Warn<'a> = &'a dyn Fn(String);
+
+/// What the data directory holds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Contents {
+    Nothing,
+    EtcdData,
+    StoppedMember,
+    RunningMember,
+}
+
+fn failed(error: impl std::fmt::Display) -> ExitError {
+    ExitError::new(1, error)
+}
+
+/// Passes a summary of the configuration to `print`. `check_etcd_data` returns the other members' peer URLs if
+/// the start would convert etcd's data.
+///
+/// # Errors
+/// Returns the first reason why the server would not start, or could not communicate.
+pub async fn check(
+    config: &Config,
+    check_etcd_data: impl FnOnce(&Config) -> Result<Option<Vec<String>>, ExitError>,
+    warn: Warn<'_>,
+    print: impl FnOnce(&str),
+) -> Result<(), ExitError> {
+    sign_in::sign_in(config)?;
+    let (rules, warnings) = observers::read_quota_file(config)?;
+    warnings.iter().for_each(|warning| warn(format!("prefix-quota-file: {warning}")));
+    config.leader_priority_file.as_deref().map(leader_priority::read).transpose().map_err(failed)?;
+    traces::start(config, &Metrics::new(false))?;
+    paths::check_outputs(config)?;
+    let mut own_urls = config.advertise_peer_urls.clone();
+    let (contents, peer_urls) = match check_etcd_data(config)? {
+        Some(peer_urls) => (Contents::EtcdData, peer_urls),
+        None => check_member(config, &mut own_urls)?,
+    };
+    print(&summary::describe(config, contents, &peer_urls, &rules));
+    connections::check_urls(config, &own_urls, &peer_urls, contents == Contents::RunningMember, warn).await?;
+    connections::check_listeners(config, contents == Contents::RunningMember)
+}
+
+/// Returns the contents of the data directory and the other members' peer URLs. Replaces `own_urls`
+/// with the stored ones, because an existing member ignores its flag.
+fn check_member(config: &Config, own_urls: &mut Vec<Url>) -> Result<(Contents, Vec<String>), ExitError> {
+    let (settings, files) = (node_settings(config, &Metrics::new(false)), RealFiles::shared());
+    let listed = config.bootstrap_config.as_deref().map(BootstrapConfig::read).transpose().map_err(failed)?;
+    let listed_urls = match (&listed, &config.discovery) {
+        (_, Some(discovery)) => crate::discovery::check(config, discovery).map(|()| Vec::new()).map_err(failed),
+        (Some(listed), None) => bootstrap::plan_of_ticket(listed, config).map(|plan| plan.others).map_err(failed),
+        (None, None) => bootstrap::plan_of_flags(config).map(|plan| plan.others).map_err(failed),
+    }
+    .map(|others| others.into_iter().flat_map(|(_, urls)| urls).collect());
+    let removed = || ExitError::new(removal::EXIT_CODE, removal::notice(&config.data_dir));
+    if removal::is_marked(&config.data_dir) {
+        return Err(removed());
+    }
+    let Some((identity, stamp)) = node::read_stamped(&config.data_dir)? else {
+        node::check_new_member(&settings, &files)?;
+        let urls: Vec<String> = listed_urls?;
+        if urls.is_empty()
+            && listed.is_none()
+            && config.discovery.is_none()
+            && config.initial_cluster_state == ClusterState::Existing
+        {
+            return Err(failed("--initial-cluster-state is existing, but --initial-cluster lists no other member to join"));
+        }
+        return Ok((Contents::Nothing, urls));
+    };
+    join::check_stamp(config, &stamp)?;
+    paths::check_member_files(config)?;
+    match node::check_member(&settings, identity, &files) {
+        Err(error) if error.is_in_use() => Ok((Contents::RunningMember, listed_urls.unwrap_or_default())),
+        Err(StartError::HalfRecovered { .. }) if listed.is_some_and(|listed| listed.recover.is_some()) => {
+            Ok((Contents::StoppedMember, Vec::new()))
+        }
+        Err(error) => Err(error.into()),
+        Ok(members) => {
+            let members = members.ok_or_else(removed)?;
+            if let Some(own) = members.iter().find(|member| member.id == identity.member) {
+                *own_urls = own.peer_urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
+            }
+            let others = members.into_iter().filter(|member| member.id != identity.member && !config.force_new_cluster);
+            Ok((Contents::StoppedMember, others.flat_map(|member| member.peer_urls).collect()))
+        }
+    }
+}

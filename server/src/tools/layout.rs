@@ -1,0 +1,38 @@
+//! Finds the mounts and links that keep a data directory from being converted in place.
+//!
+//! A conversion builds the new member beside `member` and renames both. Data on another disk would
+//! move off it, and a mount would later hide the new files.
+
+use std::path::Path;
+
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+
+use crate::startup::ExitError;
+
+/// Fails if `member` is on another mount than `dir`, or if it contains a mount or a symbolic link.
+pub(super) fn check(dir: &Path) -> Result<(), ExitError> {
+    let Some(found) = find(&dir.join("member"), mount_of(dir), 0) else { return Ok(()) };
+    let text = format!(
+        "cannot convert {} in place: {found}; nothing was changed. Copy the directory with `cp -aL` to a new one on the disk that \
+         should hold the data, and convert the copy",
+        dir.display()
+    );
+    Err(ExitError { text, code: 4 })
+}
+
+/// Returns the mount ID. Linux before 5.8 has none, so a directory's device stands for it there.
+fn mount_of(path: &Path) -> Option<u64> {
+    let status = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID)
+        .ok()
+        .filter(|status| status.stx_mask & StatxFlags::MNT_ID.bits() != 0);
+    status.map(|status| status.stx_mnt_id).or_else(|| Some(rustix::fs::stat(path).ok().filter(|_| path.is_dir())?.st_dev))
+}
+
+fn find(path: &Path, mount: Option<u64>, depth: u32) -> Option<String> {
+    let is_elsewhere = mount_of(path).is_some_and(|own| Some(own) != mount);
+    match path.read_link() {
+        Ok(target) if is_elsewhere || depth > 0 => Some(format!("{} is a symbolic link to {}", path.display(), target.display())),
+        _ if is_elsewhere => Some(format!("{} is a mount point", path.display())),
+        _ => std::fs::read_dir(path).ok()?.flatten().find_map(|entry| find(&entry.path(), mount, depth + 1)),
+    }
+}
