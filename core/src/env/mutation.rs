@@ -112,11 +112,13 @@ pub enum Mutation {
     TransferSentOnce = 55,
     /// A leader that cannot send accepts clients while the others elect its successor.
     ElectionEndsOutage = 56,
+    /// A leader removes a member that still accepts writes.
+    RemovalWithoutDrain = 57,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 53] = [
+    pub const ALL: [Mutation; 54] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -170,6 +172,7 @@ impl Mutation {
         Mutation::LostProposalsIgnored,
         Mutation::TransferSentOnce,
         Mutation::ElectionEndsOutage,
+        Mutation::RemovalWithoutDrain,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

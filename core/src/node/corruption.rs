@@ -136,8 +136,16 @@ impl CorruptionMonitor {
     }
 
     /// What is due at a tick: the commands to propose, which count only while this member leads.
-    pub fn tick(&mut self, driver: &mut RaftDriver, inner: &Inner, peers: &PeerReports, now: Duration) -> Vec<Op> {
-        self.mend(driver, inner, now);
+    /// `eligible` lists the possible targets of a leadership transfer, with their match indexes.
+    pub fn tick(
+        &mut self,
+        driver: &mut RaftDriver,
+        inner: &Inner,
+        peers: &PeerReports,
+        eligible: &[(MemberId, u64)],
+        now: Duration,
+    ) -> Vec<Op> {
+        self.mend(driver, inner, eligible, now);
         if !driver.is_leader() {
             if std::mem::take(&mut self.leading) {
                 self.comparison.clear();
@@ -149,11 +157,11 @@ impl CorruptionMonitor {
             return Vec::new();
         }
         self.leading = true;
-        self.leave_slow_disk(driver, inner, now);
+        self.leave_slow_disk(driver, eligible, now);
         if !driver.may_serve_reads() || inner.is_fenced() {
             return Vec::new();
         }
-        self.follow_priorities(driver, inner, now);
+        self.follow_priorities(driver, inner, eligible, now);
         let mut ops = if driver.voters().is_empty() { Vec::new() } else { self.hash_when_due(now) };
         self.judge(driver, inner, now, &mut ops);
         self.take_back(driver, inner, now, &mut ops);
@@ -287,9 +295,8 @@ impl CorruptionMonitor {
         may
     }
 
-    fn leave_slow_disk(&mut self, driver: &mut RaftDriver, inner: &Inner, now: Duration) {
-        let sound = sound_voters(driver, inner);
-        let to = self.slow.tick(now, driver.owed(), driver.committed(), sound.into_iter());
+    fn leave_slow_disk(&mut self, driver: &mut RaftDriver, eligible: &[(MemberId, u64)], now: Duration) {
+        let to = self.slow.tick(now, driver.owed(), driver.committed(), eligible.iter().copied());
         if let Some(to) = to.filter(|_| !driver.transferring()) {
             let member_id = format!("{to:016x}");
             tracing::warn!(to = member_id, "log disk stalled; transferring leadership");
@@ -298,9 +305,9 @@ impl CorruptionMonitor {
         }
     }
 
-    fn follow_priorities(&mut self, driver: &mut RaftDriver, inner: &Inner, now: Duration) {
+    fn follow_priorities(&mut self, driver: &mut RaftDriver, inner: &Inner, eligible: &[(MemberId, u64)], now: Duration) {
         let priority = inner.gauges.leader_priority.load(Ordering::Relaxed);
-        let to = self.placement.tick(now, priority, driver.committed(), &sound_voters(driver, inner));
+        let to = self.placement.tick(now, priority, driver.committed(), eligible);
         if let Some(to) = to.filter(|_| !driver.transferring()) {
             tracing::info!(to = format!("{to:016x}"), "another voter has a higher leader priority; transferring leadership");
             driver.transfer(to);
@@ -310,11 +317,11 @@ impl CorruptionMonitor {
     // === the fenced member ===
 
     /// Gets this member's rows replaced when it is fenced.
-    fn mend(&mut self, driver: &mut RaftDriver, inner: &Inner, now: Duration) {
+    fn mend(&mut self, driver: &mut RaftDriver, inner: &Inner, eligible: &[(MemberId, u64)], now: Duration) {
         let fenced = inner.shared.fenced_at(inner.member_id);
         let damaged = fenced.filter(|since| inner.standing.rebuilt_at() < *since);
         if fenced.is_some() && driver.is_leader() {
-            let best = sound_voters(driver, inner).into_iter().map(|(id, has)| (has, id)).max();
+            let best = eligible.iter().map(|(id, has)| (*has, *id)).max();
             if let Some((_, to)) = best.filter(|_| !driver.transferring()) {
                 tracing::warn!(to = format!("{to:016x}"), "this member's data may be corrupt; transferring leadership");
                 driver.transfer(to);
@@ -368,13 +375,6 @@ impl SnapshotWait {
         }
         now.saturating_sub(self.seen.1)
     }
-}
-
-/// The other voters that are not fenced, and how far their logs are durable.
-fn sound_voters(driver: &RaftDriver, inner: &Inner) -> Vec<(MemberId, u64)> {
-    let mut voters = driver.voters();
-    voters.retain(|(id, _)| inner.shared.fenced_at(*id).is_none());
-    voters
 }
 
 fn fence(action: FenceAction, member: MemberId, since: u64) -> Op {

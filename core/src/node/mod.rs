@@ -21,6 +21,7 @@ mod defragment;
 mod digest_report;
 #[cfg(test)]
 mod disk_stall_tests;
+mod drain;
 mod driver;
 mod force_new_cluster;
 mod forwarding;

@@ -18,6 +18,8 @@ pub enum OutageCause {
     PeersLost,
     #[error("it is behind the other members")]
     Behind,
+    #[error("it is being removed from the cluster")]
+    Leaving,
 }
 
 /// How long an outage has lasted.
@@ -38,9 +40,9 @@ pub struct Outage {
 }
 
 impl Outage {
-    /// Returns true if health checks fail. They do not during an ordinary election.
+    /// Returns true if health checks fail. They do not during an ordinary election or removal.
     pub fn is_reported(self) -> bool {
-        self.cause != OutageCause::PeersLost || self.is_confirmed()
+        !matches!(self.cause, OutageCause::PeersLost | OutageCause::Leaving) || self.is_confirmed()
     }
 
     pub fn is_confirmed(self) -> bool {
@@ -58,6 +60,7 @@ pub(super) struct Symptoms {
     pub has_backlog: bool,
     pub is_disk_full: bool,
     pub is_corrupt: bool,
+    pub is_leaving: bool,
     /// This member cannot reach a quorum that the other voters may form.
     pub is_isolated: bool,
 }
@@ -121,6 +124,7 @@ impl OutageDetector {
         }
         let causes = [
             (symptoms.is_corrupt, OutageCause::Corrupt),
+            (symptoms.is_leaving, OutageCause::Leaving),
             (is_stuck && symptoms.is_disk_full, OutageCause::DiskFull),
             (is_stuck && symptoms.has_backlog, OutageCause::Stalled),
             (symptoms.is_isolated, OutageCause::PeersLost),

@@ -321,7 +321,8 @@ impl RaftLoop {
         self.tick_leases(now);
         self.drop_old_view(now);
         self.enfranchise();
-        for op in self.integrity.tick(&mut self.driver, &self.inner, &self.health.peers, now) {
+        let eligible = self.eligible_leaders();
+        for op in self.integrity.tick(&mut self.driver, &self.inner, &self.health.peers, &eligible, now) {
             self.propose_own(op);
         }
     }

@@ -3,7 +3,8 @@
 //! Heartbeats do not wait for the disk, so the followers would not notice. A disk is *stalled* if one
 //! write has waited for an election timeout, and a voter has had its entries for half of that. It is
 //! *slow* if the followers keep committing entries at least a tick before it has synced them.
-//! Equally slow disks are neither. A leader makes no transfer soon after its election or its last one.
+//! Equally slow disks are neither. One write can need several syncs, so a stall must last twice as long
+//! if recent writes were slow. A leader makes no transfer soon after its election or its last one.
 
 use crate::env::paths::{self, Path};
 use crate::types::MemberId;
@@ -37,12 +38,16 @@ pub(super) struct StallDetector {
     /// The time for which the followers were ahead, minus half of the other time.
     deficit: Duration,
     last_tick: Duration,
+    /// When a write last had waited for 10% of the election timeout.
+    delayed_at: Option<Duration>,
+    /// The wait of `owed` that counts as a stall.
+    stall_timeout: Duration,
 }
 
 impl StallDetector {
     /// `election` is the election timeout.
     pub fn new(election: Duration) -> Self {
-        Self { election, ..Self::default() }
+        Self { election, stall_timeout: election, ..Self::default() }
     }
 
     /// This member does not lead.
@@ -72,6 +77,12 @@ impl StallDetector {
         if owed.number != self.owed.0 {
             self.owed = (owed.number, now);
             self.has.clear();
+            let was_delayed = self.delayed_at.is_some_and(|at| now.saturating_sub(at) < self.election * 2);
+            self.stall_timeout = if was_delayed { self.election * 2 } else { self.election };
+        }
+        let waited = now.saturating_sub(self.owed.1);
+        if waited >= self.election / 10 {
+            self.delayed_at = Some(now);
         }
         let mut best = Vec::new();
         for (voter, durable) in voters {
@@ -80,7 +91,7 @@ impl StallDetector {
                 best.push((durable, voter));
             }
         }
-        let waits = now.saturating_sub(self.owed.1) >= self.election;
+        let waits = waited >= self.stall_timeout;
         let rested = now.saturating_sub(changed) >= self.election * REST;
         let is_slow = self.deficit >= self.election * 2;
         if !(waits || is_slow) || !rested {
@@ -143,6 +154,12 @@ mod tests {
         let after_a_while = |at: u32| vec![(2, if at % 1500 >= 1200 { 50 } else { 49 })];
         assert_eq!(first(&mut disk(), 0, all_slow, after_a_while), None, "every disk takes more than a second");
         assert_eq!(first(&mut disk(), 0, |_| owed(1), |_| vec![(2, 50)]), Some((3000, 2)), "it has led for a while by then");
+    }
+
+    #[test]
+    fn stall_after_slow_writes_takes_twice_as_long() {
+        let writes = |at: u32| owed(1 + at.min(6000) / 300);
+        assert_eq!(first(&mut disk(), 0, writes, |_| vec![(2, 50), (3, 49)]), Some((8000, 2)));
     }
 
     #[test]

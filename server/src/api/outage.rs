@@ -80,7 +80,7 @@ impl CallClass {
             // Other clients get etcd's error for corrupt data.
             OutageCause::Corrupt => self.is_retried,
             // The leader renews leases, so a renewal needs only a connection to it.
-            cause if self.is_keep_alive && cause != OutageCause::PeersLost => false,
+            OutageCause::DiskFull | OutageCause::Stalled | OutageCause::Behind if self.is_keep_alive => false,
             _ => !self.is_serializable && (self.is_retried || outage.stage == OutageStage::Prolonged),
         }
     }

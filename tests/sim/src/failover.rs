@@ -9,8 +9,8 @@ use crate::net::Kind;
 use crate::ops::Response;
 use crate::simulation::{MS, SECOND, Simulation};
 use crate::{Settings, Time};
-use quorate::env::paths::{self, Path};
 use quorate::node::sim::SteppedNode;
+use quorate_proto::state::{Member, MemberChange, MemberChangeKind};
 
 const STEP: Time = 50 * MS;
 
@@ -32,6 +32,8 @@ pub enum Fault {
     FollowerWithoutAppends,
     /// A follower's writes commit without its knowledge. It then gets a snapshot from another leader.
     FollowerNeedsSnapshot,
+    /// Every write that a follower admits before its removal must succeed.
+    FollowerRemoved,
     Transfers,
     /// The target of a transfer briefly receives no request to campaign.
     TransferLost,
@@ -41,7 +43,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::LeaderKilled,
         Self::LeaderFirewalled,
         Self::LeaderWithoutAppends,
@@ -51,6 +53,7 @@ impl Fault {
         Self::LeaderLossy,
         Self::FollowerWithoutAppends,
         Self::FollowerNeedsSnapshot,
+        Self::FollowerRemoved,
         Self::Transfers,
         Self::TransferLost,
         Self::LeaderCannotSend,
@@ -74,14 +77,18 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
         Fault::ZoneWithoutAppends => (vec![leader, follower], 1..=1),
         Fault::TransferLost => (vec![], 1..=1),
         Fault::Transfers => (vec![], 1..=10),
-        Fault::Reconnections | Fault::AllDisksSlow => (vec![], 0..=0),
+        Fault::Reconnections | Fault::AllDisksSlow | Fault::FollowerRemoved => (vec![], 0..=0),
         // Each member resigns after 2, 4, 8, 16 and 32 s.
         Fault::NoLinkCarriesAppends => ((0..size).collect(), 0..=4 * size + 1),
         _ => (vec![leader], 1..=2),
     };
-    let (mut healthy_writes, stalls) = (Vec::new(), paths::hits(Path::StalledLeaderTransfer));
+    let removed = (fault == Fault::FollowerRemoved).then_some(follower);
+    let mut healthy_writes = Vec::new();
     for step in 0..140 {
         for at in (0..size).filter(|at| fault != Fault::IdleLeaderWithoutAppends || *at != leader) {
+            if removed == Some(at) && node(&sim, at).is_none_or(|node| node.handle().outage().is_some()) {
+                continue;
+            }
             sim.clients.push(Client::at(at));
             let operation = sim.probe(sim.clients.len() - 1, at, true);
             healthy_writes.extend((!victims.contains(&at)).then_some(operation));
@@ -97,7 +104,10 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
             sim.violation("the old leader accepts clients, although it cannot send".to_string());
         }
     }
-    for at in 0..size {
+    if removed.is_some_and(|at| !sim.ledger.is_removed(sim.members[at].id)) {
+        sim.violation("the follower was not removed".to_string());
+    }
+    for at in (0..size).filter(|at| removed != Some(*at)) {
         let is_cut_off = matches!(fault, Fault::LeaderWithoutAppends | Fault::FollowerWithoutAppends);
         let is_confirmed = node(&sim, at).and_then(|node| node.handle().outage()).is_some_and(|outage| outage.is_confirmed());
         if if victims.contains(&at) { is_cut_off && !is_confirmed } else { is_confirmed } {
@@ -107,9 +117,7 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
     sim.run_until(sim.now + if fault == Fault::NoLinkCarriesAppends { 100 * SECOND } else { 5 * SECOND });
     let failed = healthy_writes.iter().filter(|operation| !matches!(sim.operations[**operation].told, Response::Answer(_))).count();
     let changes = sim.leaders.len() - elections;
-    // On a slow disk, an entry can wait behind the syncs of log truncations for an election timeout.
-    let is_one_stall = fault == Fault::AllDisksSlow && changes == 1 && paths::hits(Path::StalledLeaderTransfer) > stalls;
-    if failed > 0 || !(leader_changes.contains(&changes) || is_one_stall) {
+    if failed > 0 || !leader_changes.contains(&changes) {
         sim.violation(format!("{failed} writes through healthy members failed, and the leader changed {changes} times"));
     }
     let found = check::clients(&Seen { history: &sim.history, operations: &sim.operations, leases: &sim.leases.all });
@@ -148,6 +156,12 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
         (Fault::FollowerNeedsSnapshot, 5) => sim.set_inbound_cut(follower, true),
         (Fault::FollowerNeedsSnapshot, 60) => transfer(sim, 2),
         (Fault::FollowerNeedsSnapshot, 70) => sim.net.heal(),
+        (Fault::FollowerRemoved, 5) => {
+            sim.net.set_slow(follower, leader, STEP);
+            let member = Some(Member { id: sim.members[follower].id, ..Member::default() });
+            let change = MemberChange { kind: MemberChangeKind::Remove.into(), member, ..MemberChange::default() };
+            sim.inside(leader, sim.members[leader].life, |node| drop(node.change_members(change)));
+        }
         (Fault::Transfers, _) if step.is_multiple_of(14) => transfer(sim, 1),
         (Fault::Reconnections, _) if step.is_multiple_of(10) => {
             // The follower reconnects before it learns of the commit.

@@ -186,8 +186,7 @@ impl RaftLoop {
         }
         let has_failed = self.failover.lossy_links.take_failed_transfer() && !mutation::is(Mutation::FailedTransferKeepsLeader);
         let is_lossy = |id| self.failover.lossy_links.is_lossy(health.now, health.timeout, id);
-        let is_reachable = |id| !health.peers.is_silent(id, health.timeout) && !self.peers.link(id).is_refused;
-        if !self.driver.is_quorum(|id| (has_failed || is_lossy(id)) && is_reachable(id)) {
+        if !self.driver.is_quorum(|id| (has_failed || is_lossy(id)) && self.is_reachable(id, health.timeout)) {
             return;
         }
         if has_failed {

@@ -2,6 +2,7 @@
 
 use super::RaftLoop;
 use crate::env::mutation::{self, Mutation};
+use crate::node::drain::Drain;
 use crate::node::handle::RequestLimits;
 use crate::node::outage::{Outage, OutageDetector, Symptoms};
 use crate::node::peer_reports::{PeerReports, Report, carries_report};
@@ -9,18 +10,6 @@ use crate::types::MemberId;
 use raft::eraftpb::Message;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-
-/// Covers the next heartbeat, the member's next tick, and the commit of its last writes.
-const DRAIN_TICKS: u32 = 4;
-/// A longer drain could outlast the client's timeout, so it is skipped.
-const MAX_DRAIN: Duration = Duration::from_secs(1);
-
-pub(super) enum Drain {
-    Pending,
-    Done,
-    /// Another voter has failed, so the removal must be checked again.
-    Interrupted,
-}
 
 pub(super) struct Health {
     /// The election timeout, but at least 1 s. Ordinary syncs would exceed a fraction of a shorter one.
@@ -36,8 +25,7 @@ pub(super) struct Health {
     partial_reads: u64,
     /// This member lost its quorum as the leader, and has no evidence that its messages arrive again.
     is_cut_off: bool,
-    /// The member whose removal this leader is about to propose, and since when.
-    pub leaving: Option<(MemberId, Duration)>,
+    pub drain: Drain,
 }
 
 impl Health {
@@ -53,7 +41,7 @@ impl Health {
             connected_at: Duration::ZERO,
             partial_reads: 0,
             is_cut_off: false,
-            leaving: None,
+            drain: Drain::default(),
         }
     }
 
@@ -70,8 +58,7 @@ impl RaftLoop {
             let report = Report {
                 applied: self.inner.shared.applied_index(),
                 is_recipient_silent,
-                is_recipient_leaving: self.health.leaving.is_some_and(|(id, _)| id == message.to),
-                is_idle: self.health.own.is_idle && self.driver.writing() == 0,
+                is_recipient_leaving: self.health.drain.is_leaving(message.to),
                 ..self.health.own
             };
             report.attach(message);
@@ -87,7 +74,7 @@ impl RaftLoop {
         }
         self.health.is_cut_off = self.is_cut_off();
         if !self.driver.is_leader() || (self.changes.is_empty() && !self.driver.is_changing()) {
-            self.health.leaving = None;
+            self.health.drain.clear();
         }
         let is_receiving = std::mem::replace(&mut self.health.partial_reads, link.partial_reads) != link.partial_reads;
         let (applied, has_corrupt_block) = (self.inner.shared.applied_index(), self.inner.store.has_corrupt_block());
@@ -99,8 +86,8 @@ impl RaftLoop {
             has_backlog: self.driver.writing() > 0 || self.driver.committed() > applied,
             is_disk_full: self.inner.waits_for_space(),
             is_corrupt: self.inner.is_fenced() || (has_corrupt_block && has_healthy_voter() && self.can_others_serve()),
-            is_isolated: self.health.report_of(self.driver.leader()).is_recipient_leaving
-                || ((self.health.is_cut_off || self.has_lost_peers()) && self.can_others_serve()),
+            is_leaving: self.health.report_of(self.driver.leader()).is_recipient_leaving,
+            is_isolated: (self.health.is_cut_off || self.has_lost_peers()) && self.can_others_serve(),
         };
         let outage = self.health.detector.tick(self.health.now, symptoms);
         self.health.own = Report {
@@ -118,28 +105,9 @@ impl RaftLoop {
         }
     }
 
-    /// Asks `member` to send its clients away before its removal. A removed member cannot learn the
-    /// outcome of the writes that it has forwarded.
-    pub(super) fn drain_before_removal(&mut self, member: MemberId) -> Drain {
-        if self.driver.is_changing() {
-            return Drain::Pending;
-        }
-        let is_up = |id| !self.peers.link(id).is_refused && !self.health.peers.is_silent(id, self.health.timeout / 2);
-        // The member may stop during the drain, so the removal must be able to commit without it.
-        let has_quorum = self.driver.is_quorum(|id| id != member && (id == self.inner.member_id || is_up(id)));
-        let duration = self.tick * DRAIN_TICKS;
-        match self.health.leaving.filter(|(id, _)| *id == member) {
-            None if has_quorum && duration <= MAX_DRAIN && is_up(member) => {
-                self.health.leaving = Some((member, self.health.now));
-                Drain::Pending
-            }
-            Some(_) if !has_quorum => {
-                self.health.leaving = None;
-                Drain::Interrupted
-            }
-            Some((_, since)) if self.health.now - since < duration => Drain::Pending,
-            _ => Drain::Done,
-        }
+    /// Returns true if peer `id` accepts connections, and has sent a message within `limit`.
+    pub(super) fn is_reachable(&self, id: MemberId, limit: Duration) -> bool {
+        !self.peers.link(id).is_refused && !self.health.peers.is_silent(id, limit)
     }
 
     /// A leader that can only receive still sees the next election, which must not end its outage.

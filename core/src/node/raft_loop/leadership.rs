@@ -16,12 +16,23 @@ impl RaftLoop {
         self.transfer = Some((to, sequence));
     }
 
-    /// Returns the voters that could take over at once, by priority and then by match index.
+    fn can_lead(&self, id: MemberId) -> bool {
+        !self.peers.link(id).is_refused && self.inner.shared.fenced_at(id).is_none()
+    }
+
+    /// Returns the targets of a transfer that can wait for a removal to end, with their match indexes.
+    pub(super) fn eligible_leaders(&self) -> Vec<(MemberId, u64)> {
+        let mut voters = self.driver.voters();
+        voters.retain(|(id, _)| self.can_lead(*id) && !self.health.drain.is_leaving(*id));
+        voters
+    }
+
+    /// Returns the voters that could take over at once, by priority and then by match index. A leaving voter is last.
     pub(super) fn transfer_candidates(&self) -> Vec<MemberId> {
         let mut candidates = self.driver.heirs();
-        candidates.retain(|id| !self.peers.link(*id).is_refused);
-        candidates.sort_by_key(|id| std::cmp::Reverse(self.integrity.placement.priority_of(*id)));
-        candidates.sort_by_key(|id| self.health.leaving.is_some_and(|(leaving, _)| leaving == *id));
+        candidates.retain(|id| self.can_lead(*id));
+        candidates
+            .sort_by_key(|id| (self.health.drain.is_leaving(*id), std::cmp::Reverse(self.integrity.placement.priority_of(*id))));
         candidates
     }
 

@@ -4,8 +4,8 @@
 //! An entry costs every member a message, a write and some wake-ups, whatever is in it. So one of many proposals is followed by a pause in
 //! which those of the next gather.
 
-use super::health::Drain;
 use super::*;
+use crate::node::drain::{DrainState, Removal};
 use crate::node::forwarding::sequence_of;
 use crate::node::proposal_claim::SendClaim;
 
@@ -245,18 +245,28 @@ impl RaftLoop {
             return true;
         }
         match (change.kind() == MemberChangeKind::Remove).then(|| self.drain_before_removal(id)) {
-            Some(Drain::Pending) => return false,
-            Some(Drain::Interrupted) => {
+            Some(DrainState::Pending) => return false,
+            Some(DrainState::Interrupted) => {
                 self.inner.ports.answer([(change.sequence, Reply::NotProposed(ProposeError::NotLeader))]);
                 return true;
             }
-            Some(Drain::Done) | None => {}
+            Some(DrainState::Done) | None => {}
         }
         let mut single = ConfChangeSingle { node_id: id, ..Default::default() };
         single.set_change_type(self.step_of(change.kind(), id));
         let mut v2 = ConfChangeV2 { context: change.encode_to_vec().into(), ..Default::default() };
         v2.set_changes(vec![single]);
         self.driver.propose_change(&v2)
+    }
+
+    fn drain_before_removal(&mut self, member: MemberId) -> DrainState {
+        if self.driver.is_changing() {
+            return DrainState::Pending;
+        }
+        let is_reachable = |id| self.is_reachable(id, self.health.timeout / 2);
+        let others_have_quorum = self.driver.is_quorum(|id| id != member && (id == self.inner.member_id || is_reachable(id)));
+        let removal = Removal { member, is_reachable: is_reachable(member), others_have_quorum };
+        self.health.drain.advance(self.health.now, self.tick, removal)
     }
 
     fn refuse_change(&self, change: &MemberChange, e: ApplyError) {

@@ -188,19 +188,15 @@ fn merge_that_rocksdb_ends_early_is_not_an_error() {
 
 #[test]
 fn failed_rewrite_is_an_error() {
-    // RocksDB can delete the links while it recovers from the error, so each call gets its own store.
-    for is_one_step in [true, false] {
-        let dir = tempfile::tempdir().unwrap();
-        let fixture = Fixture::filled(dir.path(), 2);
-        fixture.put(1..2 * FILE_VALUES, 1);
-        fixture.sweep();
-        for number in 1..200 {
-            let _ = std::os::unix::fs::symlink("/dev/full", dir.path().join(format!("{number:06}.sst")));
-        }
-        assert!(if is_one_step {
-            fixture.engine.reclaim_step(ReclaimScope::All).is_err()
-        } else {
-            fixture.engine.reclaim().is_err()
-        });
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 2);
+    fixture.put(1..2 * FILE_VALUES, 1);
+    fixture.sweep();
+    // RocksDB deletes unknown table files while it recovers from an error.
+    fixture.engine.db.disable_file_deletions().unwrap();
+    for number in 1..200 {
+        let _ = std::os::unix::fs::symlink("/dev/full", dir.path().join(format!("{number:06}.sst")));
     }
+    assert!(fixture.engine.reclaim_step(ReclaimScope::All).is_err());
+    assert!(fixture.engine.reclaim().is_err());
 }
