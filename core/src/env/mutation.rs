@@ -114,11 +114,13 @@ pub enum Mutation {
     ElectionEndsOutage = 56,
     /// A leader removes a member that still accepts writes.
     RemovalWithoutDrain = 57,
+    /// A leader that cannot commit starts its wait again whenever a heartbeat response is late.
+    PauseEndsBlockage = 58,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 54] = [
+    pub const ALL: [Mutation; 55] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -173,6 +175,7 @@ impl Mutation {
         Mutation::TransferSentOnce,
         Mutation::ElectionEndsOutage,
         Mutation::RemovalWithoutDrain,
+        Mutation::PauseEndsBlockage,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

@@ -27,7 +27,7 @@ paths! {
     ReadIndexWithoutRound,
     /// A follower sent a batch again after a reconnection.
     BatchResent,
-    /// A leader started a transfer because one write had waited for its disk for an election timeout.
+    /// A leader started a transfer because one write had waited for its disk for one or two election timeouts.
     StalledLeaderTransfer,
     /// A proposal was lost with its leader, and queued again.
     ProposalResubmitted,

@@ -26,7 +26,8 @@ struct Link {
 pub(super) struct LossyLinks {
     links: BTreeMap<MemberId, Link>,
     next_transfer: Duration,
-    is_transferring: bool,
+    /// When this member began a transfer in its current term.
+    transferred_at: Option<Duration>,
     last_index: Option<u64>,
     /// When the pauses last left the leader without a quorum.
     stalled_at: Option<Duration>,
@@ -36,7 +37,7 @@ impl LossyLinks {
     /// Forgets the pauses. Call this while the member does not lead.
     pub fn clear(&mut self) {
         self.links.clear();
-        (self.is_transferring, self.last_index) = (false, None);
+        (self.transferred_at, self.last_index) = (None, None);
     }
 
     /// Records the leader's last index, and the match index and state of each follower.
@@ -73,16 +74,16 @@ impl LossyLinks {
 
     /// Records a transfer and returns true, unless the last one was too recent.
     pub fn begin_transfer(&mut self, now: Duration, election: Duration) -> bool {
-        self.is_transferring = now >= self.next_transfer;
-        if self.is_transferring {
-            self.next_transfer = now + election * TRANSFER_INTERVAL;
+        let is_allowed = now >= self.next_transfer;
+        if is_allowed {
+            (self.transferred_at, self.next_transfer) = (Some(now), now + election * TRANSFER_INTERVAL);
         }
-        self.is_transferring
+        is_allowed
     }
 
-    /// Returns true, once, if the member has kept leading since [`Self::begin_transfer`].
-    pub fn take_failed_transfer(&mut self) -> bool {
-        std::mem::take(&mut self.is_transferring)
+    /// Returns true if the member has kept leading since a recent [`Self::begin_transfer`].
+    pub fn has_failed_transfer(&self, now: Duration, election: Duration) -> bool {
+        self.transferred_at.is_some_and(|at| now - at < election * WINDOW)
     }
 }
 
@@ -116,11 +117,18 @@ mod tests {
     }
 
     #[test]
+    fn failed_transfer_is_remembered_while_a_follower_reconnects() {
+        let mut links = LossyLinks::default();
+        assert!(links.begin_transfer(SECOND, SECOND));
+        assert_eq!([2, 5, 11].map(|second| links.has_failed_transfer(SECOND * second, SECOND)), [true, true, false]);
+    }
+
+    #[test]
     fn transfers_are_limited_across_terms() {
         let mut links = LossyLinks::default();
         let transfers = (10..700).filter(|second| {
             links.clear();
-            !links.take_failed_transfer() && links.begin_transfer(SECOND * *second, SECOND)
+            !links.has_failed_transfer(SECOND * *second, SECOND) && links.begin_transfer(SECOND * *second, SECOND)
         });
         assert!(transfers.eq([10, 610]));
     }

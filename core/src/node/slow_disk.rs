@@ -4,7 +4,8 @@
 //! write has waited for an election timeout, and a voter has had its entries for half of that. It is
 //! *slow* if the followers keep committing entries at least a tick before it has synced them.
 //! Equally slow disks are neither. One write can need several syncs, so a stall must last twice as long
-//! if recent writes were slow. A leader makes no transfer soon after its election or its last one.
+//! if a recent write was slow on the followers too.
+//! A leader makes no transfer soon after its election or its last one.
 
 use crate::env::paths::{self, Path};
 use crate::types::MemberId;
@@ -13,6 +14,8 @@ use std::time::Duration;
 
 /// Election timeouts between two hand-overs.
 const REST: u32 = 3;
+/// For this many election timeouts, a write that was slow on the followers too doubles the stall timeout.
+const DELAY_MEMORY: u32 = 10;
 
 /// The log's oldest write that is not durable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,7 +41,7 @@ pub(super) struct StallDetector {
     /// The time for which the followers were ahead, minus half of the other time.
     deficit: Duration,
     last_tick: Duration,
-    /// When a write last had waited for 10% of the election timeout.
+    /// When a write was last neither durable nor committed after 10% of the election timeout.
     delayed_at: Option<Duration>,
     /// The wait of `owed` that counts as a stall.
     stall_timeout: Duration,
@@ -77,12 +80,8 @@ impl StallDetector {
         if owed.number != self.owed.0 {
             self.owed = (owed.number, now);
             self.has.clear();
-            let was_delayed = self.delayed_at.is_some_and(|at| now.saturating_sub(at) < self.election * 2);
+            let was_delayed = self.delayed_at.is_some_and(|at| now.saturating_sub(at) < self.election * DELAY_MEMORY);
             self.stall_timeout = if was_delayed { self.election * 2 } else { self.election };
-        }
-        let waited = now.saturating_sub(self.owed.1);
-        if waited >= self.election / 10 {
-            self.delayed_at = Some(now);
         }
         let mut best = Vec::new();
         for (voter, durable) in voters {
@@ -90,6 +89,10 @@ impl StallDetector {
                 self.has.entry(voter).or_insert(now);
                 best.push((durable, voter));
             }
+        }
+        let waited = now.saturating_sub(self.owed.1);
+        if waited >= self.election / 10 && owed.index > committed {
+            self.delayed_at = Some(now);
         }
         let waits = waited >= self.stall_timeout;
         let rested = now.saturating_sub(changed) >= self.election * REST;
@@ -157,9 +160,11 @@ mod tests {
     }
 
     #[test]
-    fn stall_after_slow_writes_takes_twice_as_long() {
+    fn stall_takes_twice_as_long_only_if_the_followers_were_slow_too() {
         let writes = |at: u32| owed(1 + at.min(6000) / 300);
         assert_eq!(first(&mut disk(), 0, writes, |_| vec![(2, 50), (3, 49)]), Some((8000, 2)));
+        let one_slow_write = |at| writes(at).filter(|_| at >= 5700);
+        assert_eq!(first(&mut disk(), 0, one_slow_write, |_| vec![(2, 50), (3, 50)]), Some((7000, 3)));
     }
 
     #[test]

@@ -14,7 +14,7 @@ use quorate_proto::state::{Member, MemberChange, MemberChangeKind};
 
 const STEP: Time = 50 * MS;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Fault {
     LeaderKilled,
     /// A firewall refuses all connections of the running leader.
@@ -24,6 +24,8 @@ pub enum Fault {
     LeaderWithoutAppends,
     /// The same, but no client uses the leader, so it has nothing to commit.
     IdleLeaderWithoutAppends,
+    /// The leader's entries are lost, and some heartbeat responses are late.
+    LeaderWithoutAppendsWithPauses,
     /// The leader reaches only a minority with its entries.
     ZoneWithoutAppends,
     LeaderSlowDisk,
@@ -42,31 +44,14 @@ pub enum Fault {
     NoLinkCarriesAppends,
 }
 
-impl Fault {
-    pub const ALL: [Self; 16] = [
-        Self::LeaderKilled,
-        Self::LeaderFirewalled,
-        Self::LeaderWithoutAppends,
-        Self::IdleLeaderWithoutAppends,
-        Self::ZoneWithoutAppends,
-        Self::LeaderSlowDisk,
-        Self::LeaderLossy,
-        Self::FollowerWithoutAppends,
-        Self::FollowerNeedsSnapshot,
-        Self::FollowerRemoved,
-        Self::Transfers,
-        Self::TransferLost,
-        Self::LeaderCannotSend,
-        Self::Reconnections,
-        Self::AllDisksSlow,
-        Self::NoLinkCarriesAppends,
-    ];
-}
-
 /// Returns the violations.
 pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
     let mut sim = Simulation::new(Settings { seconds: 0, ..settings });
     let size = settings.members;
+    if fault == Fault::IdleLeaderWithoutAppends {
+        // A hash check is an entry, so the leader would not be idle.
+        sim.members.iter_mut().for_each(|member| member.hash_check_interval = None);
+    }
     (0..size).for_each(|at| sim.start(at));
     sim.run_until(8 * SECOND);
     let Some(leader) = sim.leader() else { return vec!["no leader after 8 s".into()] };
@@ -130,6 +115,7 @@ fn node(sim: &Simulation, at: usize) -> Option<&SteppedNode> {
 
 fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower: usize) {
     let size = sim.members.len();
+    let pause = if step % 30 >= 27 { 750 * MS } else { 0 };
     match (fault, step) {
         (Fault::LeaderKilled, 5) => sim.kill(leader, false),
         (Fault::LeaderFirewalled, 5) => {
@@ -138,6 +124,10 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
             (0..size).for_each(|to| sim.net.set_cut(leader, to, true));
         }
         (Fault::LeaderWithoutAppends | Fault::IdleLeaderWithoutAppends, 5) => sim.net.without_appends.push(vec![leader]),
+        (Fault::LeaderWithoutAppendsWithPauses, 5..) => {
+            sim.net.without_appends = vec![vec![leader]];
+            (1..=size / 2).for_each(|offset| sim.net.set_slow((leader + offset) % size, leader, pause));
+        }
         (Fault::LeaderCannotSend, 5) => (0..size).for_each(|to| sim.net.set_slow(leader, to, 60 * SECOND)),
         (Fault::TransferLost, 5) => {
             sim.net.drops_transfers = true;
@@ -149,9 +139,7 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
         (Fault::NoLinkCarriesAppends, 5) => sim.net.without_appends.extend((0..size).map(|at| vec![at])),
         (Fault::LeaderSlowDisk, 5) => sim.members[leader].slow_disk = 600,
         (Fault::LeaderLossy, 5) => sim.net.drops_transfers = sim.chance.chance(50),
-        (Fault::LeaderLossy, _) => {
-            (0..size).for_each(|to| sim.net.set_slow(leader, to, if step % 30 >= 27 { 750 * MS } else { 0 }))
-        }
+        (Fault::LeaderLossy, _) => (0..size).for_each(|to| sim.net.set_slow(leader, to, pause)),
         (Fault::AllDisksSlow, 5) => sim.members.iter_mut().for_each(|member| member.slow_disk = 300),
         (Fault::FollowerNeedsSnapshot, 5) => sim.set_inbound_cut(follower, true),
         (Fault::FollowerNeedsSnapshot, 60) => transfer(sim, 2),

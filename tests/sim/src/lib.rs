@@ -124,10 +124,17 @@ pub fn run(settings: Settings) -> Report {
         }
     }
     if settings.members >= 3 && sim.chance.chance(25) {
-        let fault = sim.chance.pick(&failover::Fault::ALL);
+        let fault = sim.chance.pick(clap::ValueEnum::value_variants());
         sim.violations.extend(failover::run(settings, fault));
     }
     sim.report(Path::ALL.iter().zip(hits_before).map(|(path, before)| paths::hits(*path) - before).collect())
+}
+
+/// Runs only the single `fault`, which [`run`] adds to some seeds.
+pub fn run_fault(settings: Settings, fault: failover::Fault) -> Report {
+    let mut sim = Simulation::new(settings);
+    sim.violations = failover::run(Settings { members: settings.members.max(3), ..settings }, fault);
+    sim.report(vec![0; Path::ALL.len()])
 }
 
 /// Asks the members at rest, and looks at how it all ended once they rest again.

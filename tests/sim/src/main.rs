@@ -25,6 +25,9 @@ struct Arguments {
     /// Seeds run at the same time.
     #[arg(long, default_value_t = 2)]
     threads: usize,
+    /// Runs only this fault under steady writes, on at least three members.
+    #[arg(long, conflicts_with_all = ["twice", "require_all_paths"])]
+    fault: Option<sim::failover::Fault>,
     /// Prints what happens.
     #[arg(long)]
     trace: bool,
@@ -84,7 +87,8 @@ fn run_all(arguments: &Arguments, stop_at_first: bool) -> (Vec<Report>, Totals) 
                     if seed > *arguments.seeds.end() || enough {
                         return;
                     }
-                    let mut report = run(arguments.settings(seed));
+                    let settings = arguments.settings(seed);
+                    let mut report = arguments.fault.map_or_else(|| run(settings), |fault| sim::run_fault(settings, fault));
                     if arguments.twice && report.violations.is_empty() {
                         let again = run(arguments.settings(seed));
                         if again.hash != report.hash {

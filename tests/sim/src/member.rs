@@ -177,6 +177,7 @@ pub struct Member {
     /// Its disk takes this many times as long.
     pub slow_disk: u64,
     pub leader_priority: i32,
+    pub hash_check_interval: Option<Duration>,
     pub election_timeout: Time,
     /// A bit that was flipped and must be flipped back before the member can start.
     pub flipped: Option<(std::path::PathBuf, u64, u8)>,
@@ -263,6 +264,7 @@ impl Member {
             paused_until: None,
             deferred: Vec::new(),
             slow_disk: 1,
+            hash_check_interval: settings().check_history,
             leader_priority: 0,
             election_timeout: ELECTION,
             flipped: None,
@@ -315,6 +317,7 @@ impl Member {
                 lease_checkpoints,
                 thresholds,
                 election: Duration::from_micros(self.election_timeout),
+                check_history: self.hash_check_interval,
                 ..settings()
             },
             Identity { cluster: CLUSTER, member: self.id },

@@ -1,5 +1,6 @@
 //! Runs each single fault, which only some seeds of the program `sim` choose.
 
+use clap::ValueEnum;
 use sim::Settings;
 use sim::failover::{self, Fault};
 
@@ -9,7 +10,7 @@ fn check(fault: Fault, seed: u64, members: usize) {
 
 #[test]
 fn healthy_members_serve_during_each_fault() {
-    for fault in Fault::ALL {
+    for &fault in Fault::value_variants() {
         check(fault, 1, 3);
         check(fault, 2, 5);
     }

@@ -124,7 +124,10 @@ impl RaftLoop {
     fn find_stuck_voters(&mut self) -> Vec<MemberId> {
         let (state, health, last) = (&mut self.failover, &self.health, self.driver.last().0);
         let before = std::mem::replace(&mut state.matched, self.driver.voters());
-        let is_stuck = |voter: &&(MemberId, u64)| voter.1 < last && before.contains(voter) && health.report_of(voter.0).is_idle;
+        // Packet loss also delays the reports. A stopped follower's report expires before the leader resigns.
+        let max_age = if mutation::is(Mutation::PauseEndsBlockage) { health.timeout / 2 } else { health.timeout * 3 / 2 };
+        let is_stuck =
+            |voter: &&(MemberId, u64)| voter.1 < last && before.contains(voter) && health.peers.get(voter.0, max_age).is_idle;
         state.matched.iter().filter(is_stuck).map(|(id, _)| *id).collect()
     }
 
@@ -184,7 +187,8 @@ impl RaftLoop {
         if self.driver.transferring() || mutation::is(Mutation::LossyLeaderStays) {
             return;
         }
-        let has_failed = self.failover.lossy_links.take_failed_transfer() && !mutation::is(Mutation::FailedTransferKeepsLeader);
+        let has_failed = self.failover.lossy_links.has_failed_transfer(health.now, health.timeout)
+            && !mutation::is(Mutation::FailedTransferKeepsLeader);
         let is_lossy = |id| self.failover.lossy_links.is_lossy(health.now, health.timeout, id);
         if !self.driver.is_quorum(|id| (has_failed || is_lossy(id)) && self.is_reachable(id, health.timeout)) {
             return;
