@@ -81,9 +81,10 @@ impl LossyLinks {
         is_allowed
     }
 
-    /// Returns true if the member has kept leading since a recent [`Self::begin_transfer`].
+    /// Returns true if the member has kept leading since a recent [`Self::begin_transfer`], and pauses still delay commits.
     pub fn has_failed_transfer(&self, now: Duration, election: Duration) -> bool {
         self.transferred_at.is_some_and(|at| now - at < election * WINDOW)
+            && self.stalled_at.is_some_and(|at| now - at < election * 3)
     }
 }
 
@@ -117,10 +118,13 @@ mod tests {
     }
 
     #[test]
-    fn failed_transfer_is_remembered_while_a_follower_reconnects() {
+    fn failed_transfer_counts_while_it_and_a_stall_are_recent() {
         let mut links = LossyLinks::default();
         assert!(links.begin_transfer(SECOND, SECOND));
-        assert_eq!([2, 5, 11].map(|second| links.has_failed_transfer(SECOND * second, SECOND)), [true, true, false]);
+        for (stalled_at, now, has_failed) in [(1, 2, true), (1, 5, false), (5, 6, true), (11, 11, false)] {
+            links.stalled_at = Some(SECOND * stalled_at);
+            assert_eq!(links.has_failed_transfer(SECOND * now, SECOND), has_failed, "at {now} s");
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! write has waited for an election timeout, and a voter has had its entries for half of that. It is
 //! *slow* if the followers keep committing entries at least a tick before it has synced them.
 //! Equally slow disks are neither. One write can need several syncs, so a stall must last twice as long
-//! if a recent write was slow on the followers too.
+//! after a slow write that the followers did not commit either.
 //! A leader makes no transfer soon after its election or its last one.
 
 use crate::env::paths::{self, Path};
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Election timeouts between two hand-overs.
 const REST: u32 = 3;
-/// For this many election timeouts, a write that was slow on the followers too doubles the stall timeout.
+/// For this many election timeouts, a slow commit doubles the stall timeout.
 const DELAY_MEMORY: u32 = 10;
 
 /// The log's oldest write that is not durable.

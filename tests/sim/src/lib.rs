@@ -132,6 +132,7 @@ pub fn run(settings: Settings) -> Report {
 
 /// Runs only the single `fault`, which [`run`] adds to some seeds.
 pub fn run_fault(settings: Settings, fault: failover::Fault) -> Report {
+    quorate::env::abort::unwind_here();
     let mut sim = Simulation::new(settings);
     sim.violations = failover::run(Settings { members: settings.members.max(3), ..settings }, fault);
     sim.report(vec![0; Path::ALL.len()])

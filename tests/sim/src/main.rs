@@ -165,6 +165,10 @@ fn main() -> ExitCode {
     }
     let began = Instant::now();
     let (bad, t) = run_all(&arguments, false);
+    if arguments.fault.is_some() {
+        println!("{} passed, {} failed", t.seeds - bad.len(), bad.len());
+        return ExitCode::from(u8::from(!bad.is_empty()));
+    }
     println!(
         "{} operations ({} answered), {} revisions, {} faults, {} leader changes, {} snapshots, {} members rebuilt, {} changes of members, {} joined, {} events watched, {} bookmarks, {} renewals",
         t.operations,

@@ -1,7 +1,9 @@
 //! Simulated clusters on flapping and slow links.
 
+use clap::ValueEnum;
 use sim::Settings;
 use sim::check::{self, Seen};
+use sim::failover::Fault;
 use sim::ops::Response;
 use sim::simulation::{MS, SECOND, Simulation};
 
@@ -73,9 +75,18 @@ fn every_member_serves_reads_and_writes_under_constant_high_latency() {
 #[test]
 fn healthy_members_serve_every_write_through_each_single_fault() {
     quorate::env::abort::unwind_here();
-    for fault in sim::failover::Fault::ALL {
+    for &fault in Fault::value_variants() {
         for (seed, members) in [(1, 3), (2, 3), (3, 5)] {
             assert_eq!(sim::failover::run(Settings { seed, members, seconds: 0, trace: false }, fault), [""; 0], "seed {seed}");
         }
+    }
+}
+
+/// These seeds make one write of the leader take longer than the election timeout.
+#[test]
+fn equally_slow_disks_keep_their_leader() {
+    for seed in [8331, 8718] {
+        let report = sim::run_fault(Settings { seed, members: 5, seconds: 0, trace: false }, Fault::AllDisksSlow);
+        assert_eq!(report.violations, [""; 0], "seed {seed}");
     }
 }

@@ -120,11 +120,11 @@ impl RaftLoop {
         }
     }
 
-    /// Returns the followers that are idle, although they lack entries and have acknowledged none since the last tick.
+    /// Returns the followers that last reported being idle, although they lack entries and have acknowledged none since the last tick.
     fn find_stuck_voters(&mut self) -> Vec<MemberId> {
         let (state, health, last) = (&mut self.failover, &self.health, self.driver.last().0);
         let before = std::mem::replace(&mut state.matched, self.driver.voters());
-        // Packet loss also delays the reports. A stopped follower's report expires before the leader resigns.
+        // Packet loss also delays the reports.
         let max_age = if mutation::is(Mutation::PauseEndsBlockage) { health.timeout / 2 } else { health.timeout * 3 / 2 };
         let is_stuck =
             |voter: &&(MemberId, u64)| voter.1 < last && before.contains(voter) && health.peers.get(voter.0, max_age).is_idle;
@@ -133,13 +133,14 @@ impl RaftLoop {
 
     /// Returns true if this leader must resign, because a quorum of followers has long been `stuck`.
     fn check_blocked(&mut self, stuck: &[MemberId]) -> bool {
+        let can_elect = self.driver.is_quorum(|id| stuck.contains(&id) && self.is_reachable(id, self.health.timeout / 2));
         let (state, health, last) = (&mut self.failover, &self.health, self.driver.last().0);
         let is_blocked = self.driver.committed() < last && self.driver.is_quorum(|id| stuck.contains(&id));
         state.blocked_for = if is_blocked { state.blocked_for + self.tick } else { Duration::ZERO };
         if health.now > state.abstains_until + health.timeout * BACKOFF_RESET || mutation::is(Mutation::ResignWithoutBackoff) {
             state.doublings = 0;
         }
-        if state.blocked_for < health.timeout * (2 << state.doublings) || mutation::is(Mutation::BlockedLeaderStays) {
+        if !can_elect || state.blocked_for < health.timeout * (2 << state.doublings) || mutation::is(Mutation::BlockedLeaderStays) {
             return false;
         }
         tracing::warn!(duration = ?state.blocked_for, "the followers receive heartbeats but acknowledge no entries; giving up leadership. Check the network's MTU");
@@ -194,6 +195,7 @@ impl RaftLoop {
             return;
         }
         if has_failed {
+            tracing::warn!("the transfer failed, and the links to the followers keep pausing; giving up leadership");
             self.failover.abstain(health);
             self.resign(|_| false);
         } else if let Some(to) = self.transfer_candidates().into_iter().find(|id| is_lossy(*id) && health.report_of(*id).is_healthy)

@@ -59,7 +59,7 @@ impl RaftLoop {
                 applied: self.inner.shared.applied_index(),
                 is_recipient_silent,
                 is_recipient_leaving: self.health.drain.is_leaving(message.to),
-                // With a stale value, a slow sync would look like a pause of the link.
+                // `own` is up to one tick old, so a slow sync would look like a pause of the link.
                 is_idle: self.health.own.is_idle && self.driver.writing() == 0,
                 ..self.health.own
             };
