@@ -1,11 +1,11 @@
 //! Connects through the proxy that `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` select, by Go's rules.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use http::Uri;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
@@ -18,8 +18,11 @@ use crate::tcp;
 
 const MAX_RESPONSE_BYTES: usize = 8 << 10;
 
-/// If one of these refuses a connection, it has stopped. A member must learn that at once, to replace its leader.
-static REACHED_DIRECTLY: Mutex<BTreeSet<(String, u16)>> = Mutex::new(BTreeSet::new());
+/// For this long, a refusal means that a peer has stopped, which a member must learn at once to replace its leader.
+const REFUSAL_TRUST: Duration = Duration::from_secs(3);
+
+/// The addresses that accepted a direct connection, each with the time of the first refusal since.
+static REACHED_DIRECTLY: Mutex<BTreeMap<(String, u16), Option<Instant>>> = Mutex::new(BTreeMap::new());
 static IS_DISABLED: AtomicBool = AtomicBool::new(false);
 
 /// Makes [`connect`] ignore the proxy variables in this process.
@@ -93,8 +96,11 @@ pub async fn connect(host: &str, port: u16, source: Option<IpAddr>, route: Route
             let connected = tcp::connect(&host, port, source).await;
             let mut reached = REACHED_DIRECTLY.lock();
             match connected.as_ref().map_err(io::Error::kind) {
-                Ok(_) => _ = reached.insert((host, port)),
-                Err(io::ErrorKind::ConnectionRefused) => has_stopped.store(reached.contains(&(host, port)), Ordering::Relaxed),
+                Ok(_) => _ = reached.insert((host, port), None),
+                Err(io::ErrorKind::ConnectionRefused) => {
+                    let since = reached.get_mut(&(host, port)).map(|since| *since.get_or_insert_with(Instant::now));
+                    has_stopped.store(since.is_some_and(|since| since.elapsed() < REFUSAL_TRUST), Ordering::Relaxed);
+                }
                 Err(_) => {}
             }
             connected

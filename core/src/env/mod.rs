@@ -13,4 +13,5 @@ pub mod in_progress;
 pub mod memory;
 pub mod mutation;
 pub mod paths;
+pub mod real_path;
 pub mod scheduling;

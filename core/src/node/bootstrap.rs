@@ -11,7 +11,7 @@ use crate::env::failpoint::{self, Failpoint};
 use crate::env::files::Files;
 use crate::mvcc::Store;
 use crate::state::StateMachine;
-use crate::wal::{Group, HardState as LogHardState, Identity, SnapshotMark, Wal};
+use crate::wal::{Group, HardState as LogHardState, Identity, Replay, SnapshotMark, Wal};
 use prost::Message as _;
 use quorate_proto::state::Member;
 use raft::eraftpb::ConfState;
@@ -90,6 +90,14 @@ pub(super) fn found_in_place(
     found_rows(store, founding, &conf, EMPTY_INDEX)
 }
 
+/// Fails if the WAL in `dir` holds more than an interrupted [`found`] at `index` leaves.
+pub(super) fn check_leftover_wal(dir: &Path, replay: &Replay, index: u64) -> Result<(), StartError> {
+    match replay.last.is_some() || replay.snapshot.as_ref().is_some_and(|mark| mark.index > index) {
+        true => Err(StartError::OrphanedWal { dir: dir.to_owned() }),
+        false => Ok(()),
+    }
+}
+
 /// Writes a founding member's files and gives the folder its name. `rows` may put rows into the folder it is told first.
 /// The log starts after a snapshot at `index`.
 pub(super) fn found(
@@ -112,10 +120,7 @@ pub(super) fn found(
         // A log in a folder of its own is not under the name that comes last: one without entries was left by a start cut short.
         Some(_) if Wal::exists(&new.wal, files).map_err(io(&new.wal))? => {
             let (wal, replay) = Wal::open(&new.wal, identity, files.clone())?;
-            if replay.last.is_some() {
-                let why = "it holds the write-ahead log of a member whose data directory is missing".into();
-                return Err(StartError::BadIdentity { path: new.wal.clone(), why });
-            }
+            check_leftover_wal(&new.wal, &replay, index)?;
             wal
         }
         _ => Wal::create(&new.wal, identity, files.clone())?,

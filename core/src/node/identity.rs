@@ -119,8 +119,13 @@ pub fn read_stamped(data_dir: &Path) -> Result<Option<(Identity, VolumeOwner)>, 
                 return Err(StartError::EtcdData { dir: data_dir.to_path_buf() });
             }
             if member.exists() {
-                let why = "the directory has data but no identity file (does another program use it?)".into();
-                return Err(StartError::BadIdentity { path, why });
+                let why = match member.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
+                    true => {
+                        "`member` is empty. Check that its disk is mounted; a new member needs a data directory without `member`"
+                    }
+                    false => "the directory has data but no identity file (does another program use it?)",
+                };
+                return Err(StartError::BadIdentity { path, why: why.into() });
             }
             Ok(None)
         }

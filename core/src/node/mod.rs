@@ -71,6 +71,6 @@ pub use restore::{open_damaged_snapshot, open_snapshot, restore, verify_snapshot
 pub use salvage::{SalvagedMember, salvage_member};
 pub use settings::NodeSettings;
 pub use start::{Node, NodeBuilder};
-pub use start_check::{check_member, check_new_member, check_wal_location};
+pub use start_check::{check_member, check_new_wal, check_wal_location};
 pub use start_error::{REPLACEMENT_ADVICE, StartError};
 pub use timeline::Phase;

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use quorate_proto::state::Member;
 
-use super::neighbours::refuse_foreign;
+use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, RESTORED_INDEX, check_leftover_wal};
 use super::open::{open_read_only, refuse_half_recovered};
 use super::settings::{NodeSettings, Paths};
 use super::start_error::{StartError, io, no_log};
 use crate::env::files::Files;
-use crate::wal::{Identity, Wal, replace};
+use crate::env::real_path::real_path;
+use crate::wal::{Identity, Wal, WalError, replace};
 
 /// Reads the WAL and the database of a stopped member. Returns the members at its last checkpoint,
 /// or `None` if it was removed.
@@ -28,20 +29,27 @@ pub fn check_member(
     Ok((!machine.shared().is_removed(identity.member)).then(|| machine.shared().members().to_vec()))
 }
 
-/// Checks a data directory that holds no member.
+/// Checks the WAL directory of a member that does not exist yet. `plan` is `None` if other members supply its IDs.
 ///
 /// # Errors
-/// Fails if the directories hold another program's data, or another member's WAL.
-pub fn check_new_member(settings: &NodeSettings, files: &Arc<dyn Files>) -> Result<(), StartError> {
-    refuse_foreign(settings)?;
-    let new = Paths::of(settings, "member.new");
+/// Fails if the directory is misplaced, or holds another member's WAL.
+pub fn check_new_wal(
+    settings: &NodeSettings,
+    plan: Option<&BootstrapPlan>,
+    is_restored: bool,
+    files: &Arc<dyn Files>,
+) -> Result<(), StartError> {
     check_wal_location(settings)?;
-    // An interrupted first start leaves both.
-    if !new.dir.exists() && Wal::exists(&new.wal, files).map_err(io(&new.wal))? {
-        let why = "it holds the write-ahead log of a member whose data directory is missing".into();
-        return Err(StartError::BadIdentity { path: new.wal, why });
+    let dir = Paths::of(settings, "member.new").wal;
+    if settings.wal_dir.is_none() || !Wal::exists(&dir, files).map_err(io(&dir))? {
+        return Ok(());
     }
-    Ok(())
+    let (cluster, member) = plan.map_or((0, 0), |plan| (plan.cluster_id, plan.member_id));
+    let (replay, _lock) = match replace::inspect(&dir, Identity { cluster, member }, files) {
+        Err(WalError::Foreign { found, .. }) if plan.is_none() => replace::inspect(&dir, found, files),
+        inspected => inspected,
+    }?;
+    check_leftover_wal(&dir, &replay, if is_restored { RESTORED_INDEX } else { EMPTY_INDEX })
 }
 
 /// Checks the WAL directory of a new member, whose directory `member` appears in one rename.
@@ -49,8 +57,7 @@ pub fn check_new_member(settings: &NodeSettings, files: &Arc<dyn Files>) -> Resu
 /// # Errors
 /// Fails if the WAL directory is inside `member`.
 pub fn check_wal_location(settings: &NodeSettings) -> Result<(), StartError> {
-    let absolute = |path: &std::path::Path| std::path::absolute(path).map_err(io(path));
-    if absolute(&Paths::of(settings, "member.new").wal)?.starts_with(absolute(&settings.data_dir)?.join("member")) {
+    if real_path(&Paths::of(settings, "member.new").wal).starts_with(real_path(&settings.data_dir).join("member")) {
         return Err(StartError::Raft("--wal-dir must be outside the data directory's `member`; omit it to use member/wal".into()));
     }
     Ok(())

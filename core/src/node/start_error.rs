@@ -51,6 +51,12 @@ pub enum StartError {
         dir.display()
     )]
     NoLog { dir: PathBuf },
+    #[error(
+        "{} holds the write-ahead log of a member whose data directory is missing: check --data-dir, and that its disk is mounted. A \
+            new or restored member needs another --wal-dir",
+        dir.display()
+    )]
+    OrphanedWal { dir: PathBuf },
     #[error("{0}")]
     Snapshot(#[from] SnapshotError),
     #[error("{0}")]
@@ -71,6 +77,7 @@ impl StartError {
             | StartError::NewerIdentity { .. }
             | StartError::LostData { .. }
             | StartError::NoLog { .. }
+            | StartError::OrphanedWal { .. }
             | StartError::Snapshot(SnapshotError::Damaged(_)) => 4,
             _ => 5,
         }

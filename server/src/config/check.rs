@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::path::{PathBuf, absolute};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::cluster::join;
@@ -14,6 +14,7 @@ use super::model::{AllowList, AutoCompaction, ClusterState, Config, Keepalive};
 use super::settings::Settings;
 use super::url::{ListenUrl, Url};
 use super::{auth, discovery, feature_gates, log, tls, tracing};
+use crate::env::real_path::real_path;
 use quorate_cli::scalar::show_duration;
 
 const KIB: u64 = 1 << 10;
@@ -82,8 +83,9 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
     }
 
     let data_dir = s.path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd")));
+    check_audit_path(s, &data_dir)?;
     Ok(Config {
-        wal_dir: s.path("wal-dir").filter(|dir| absolute(dir).ok() != absolute(data_dir.join("member/wal")).ok()),
+        wal_dir: s.path("wal-dir").filter(|dir| real_path(dir) != real_path(&data_dir.join("member/wal"))),
         data_dir,
         name,
         snapshot_count: or_default(s.uint("snapshot-count")?, 10_000),
@@ -172,6 +174,19 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         bootstrap_config: s.path("bootstrap-config"),
         snapshot_rate_bytes_per_second: Some(s.uint("snapshot-rate")?).filter(|rate| *rate > 0),
     })
+}
+
+/// Rejects an audit log whose creation would keep the member from creating its directories.
+fn check_audit_path(s: &Settings, data_dir: &Path) -> Result<(), ConfigError> {
+    let Some(path) = s.path("audit-log-path").filter(|path| path != Path::new("-")).map(|path| real_path(&path)) else {
+        return Ok(());
+    };
+    let member = real_path(data_dir).join("member");
+    let is_wal_dir = s.path("wal-dir").is_some_and(|dir| real_path(&dir).starts_with(&path));
+    if is_wal_dir || member.starts_with(&path) || (path.starts_with(&member) && !member.exists()) {
+        return Err(ConfigError::refused("audit-log-path", "must be a file outside the member's own directories"));
+    }
+    Ok(())
 }
 
 /// Says which flags change nothing, and refuses those whose meaning must not be dropped in silence.

@@ -188,6 +188,9 @@ fn put(settings: &mut Settings, label: &str, name: &str, value: &Value, warnings
         warnings.push(Warning::note(label, "has no effect: there is no v2 store to deprecate"));
         return Ok(());
     }
+    if matches!(flag.kind, Kind::Duration) && value.as_u64().is_some_and(|nanos| (1..1_000_000).contains(&nanos)) {
+        warnings.push(Warning::warn(label, "a number without a unit means nanoseconds; write a duration such as 20s"));
+    }
     settings.set(flag, text(flag.kind)?, Origin::File, label)
 }
 

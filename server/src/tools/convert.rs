@@ -39,6 +39,13 @@ fn database(dir: &Path) -> PathBuf {
     dir.join("member/snap/db")
 }
 
+/// etcd locks its database exclusively, so it cannot start while the returned file is open.
+fn lock_database(dir: &Path) -> Result<File, ExitError> {
+    let lock = File::open(database(dir)).map_err(|e| refused(dir, &e.to_string()))?;
+    lock.try_lock_shared().map_err(|_| ExitError { code: 3, ..refused(dir, "etcd is running on it") })?;
+    Ok(lock)
+}
+
 fn is_due(config: &Config) -> bool {
     // Several members that etcdutl has just restored need no conversion in place.
     let is_restored = || snapshot::founding(&config.data_dir).is_some_and(|cluster| cluster.members.len() > 1);
@@ -51,9 +58,11 @@ fn is_due(config: &Config) -> bool {
 /// # Errors
 /// As [`convert_etcd_data`] and [`super::take_up`].
 pub fn check_etcd_data(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
+    Exchange::check_access(&config.data_dir)?;
     if !is_due(config) {
         return super::take_up::rehearse(config);
     }
+    let _lock = lock_database(&config.data_dir)?;
     let (cluster, _) = inspect(config)?;
     Exchange::begin(&config.data_dir)?
         .rehearse(|staging| check_exchange(staging).and_then(|()| build(config, cluster, staging).map(drop)))?;
@@ -99,9 +108,7 @@ pub fn convert_etcd_data(config: &Config) -> Result<(), ExitError> {
     if !is_due(config) {
         return Ok(());
     }
-    // etcd locks its database exclusively, so it cannot start during the conversion.
-    let lock = File::open(database(dir)).map_err(|e| refused(dir, &e.to_string()))?;
-    lock.try_lock_shared().map_err(|_| ExitError { code: 3, ..refused(dir, "etcd is running on it") })?;
+    let _lock = lock_database(dir)?;
     let (cluster, bytes) = inspect(config)?;
     if let Some(warning) = source::v2_warning(dir) {
         tracing::warn!("{warning}");

@@ -10,14 +10,14 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use quorate_cli::go_format::size;
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::fs::{Access, AtFlags, CWD, RenameFlags, accessat, renameat_with};
 
 use crate::env::failpoint::{self, Failpoint};
 use crate::startup::ExitError;
 
 /// Space for the write-ahead log and for the first writes.
 const SPARE_BYTES: u64 = 128 << 20;
-/// The staging directory of a check. It never holds an original.
+/// The prefix of the staging directory of a check, which never holds an original.
 const REHEARSAL: &str = ".checking";
 
 /// The program that the data is converted for.
@@ -43,24 +43,32 @@ pub(super) struct Exchange {
 impl Exchange {
     /// Returns true if a conversion of `dir` is running or was interrupted.
     pub fn is_pending(dir: &Path) -> bool {
-        [TO_QUORATE.staging, TO_ETCD.staging, REHEARSAL].iter().any(|name| dir.join(name).exists())
+        [TO_QUORATE.staging, TO_ETCD.staging].iter().any(|name| dir.join(name).exists()) || rehearsals(dir).next().is_some()
+    }
+
+    /// Fails if this user may not clean up after an interrupted conversion.
+    pub fn check_access(dir: &Path) -> Result<(), ExitError> {
+        [TO_QUORATE, TO_ETCD].map(|direction| dir.join(direction.staging)).iter().try_for_each(|staging| {
+            let is_empty = staging.read_dir().is_ok_and(|mut entries| entries.next().is_none());
+            match accessat(CWD, staging, Access::WRITE_OK, AtFlags::EACCESS) {
+                Err(error) if staging.exists() && !is_empty => Err(cleanup_error(staging, &error.into())),
+                _ => Ok(()),
+            }
+        })
     }
 
     /// Locks `dir` and cleans up after an interrupted conversion.
     pub fn begin(dir: &Path) -> Result<Self, ExitError> {
         let lock = File::open(dir).map_err(|e| disk_error(dir, &e))?;
         lock.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", dir.display()), code: 3 })?;
-        // Another user may have run the check.
-        let _ = fs::remove_dir_all(dir.join(REHEARSAL));
+        for path in rehearsals(dir) {
+            if let Err(error) = fs::remove_dir_all(&path) {
+                tracing::warn!(path = %path.display(), %error, "cannot remove the files of an interrupted check");
+            }
+        }
         let exchange = Self { dir: dir.to_path_buf(), lock };
         for direction in [TO_QUORATE, TO_ETCD] {
-            exchange.clean_up(direction).map_err(|e| ExitError {
-                text: format!(
-                    "cannot clean up {} after an interrupted conversion: {e}; check its owner",
-                    dir.join(direction.staging).display()
-                ),
-                code: 5,
-            })?;
+            exchange.clean_up(direction).map_err(|error| cleanup_error(&dir.join(direction.staging), &error))?;
         }
         Ok(exchange)
     }
@@ -96,7 +104,8 @@ impl Exchange {
 
     /// Works like [`Self::replace`], but discards the converted member.
     pub fn rehearse(&self, build: impl FnOnce(&Path) -> Result<(), ExitError>) -> Result<(), ExitError> {
-        let staging = self.dir.join(REHEARSAL);
+        // The files of another user's check may remain.
+        let staging = self.dir.join(format!("{REHEARSAL}-{}", rustix::process::geteuid().as_raw()));
         fs::create_dir(&staging).map_err(|e| disk_error(&staging, &e))?;
         build(&staging).and(fs::remove_dir_all(&staging).map_err(|e| disk_error(&staging, &e)))
     }
@@ -162,6 +171,20 @@ fn set_owner(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
         fs::read_dir(path)?.try_for_each(|entry| set_owner(&entry?.path(), uid, gid))?;
     }
     if (found.uid(), found.gid()) == (uid, gid) { Ok(()) } else { lchown(path, Some(uid), Some(gid)) }
+}
+
+fn rehearsals(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    let is_rehearsal =
+        |name: &str| name.split_once('-').is_some_and(|(prefix, user)| prefix == REHEARSAL && user.parse::<u32>().is_ok());
+    let entries = dir.read_dir().into_iter().flatten().flatten();
+    entries.filter(move |entry| entry.file_name().to_str().is_some_and(is_rehearsal)).map(|entry| entry.path())
+}
+
+fn cleanup_error(staging: &Path, error: &io::Error) -> ExitError {
+    ExitError {
+        text: format!("cannot clean up {} after an interrupted conversion: {error}; check its owner", staging.display()),
+        code: 5,
+    }
 }
 
 fn disk_error(dir: &Path, error: &io::Error) -> ExitError {

@@ -28,9 +28,8 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
     if found.is_none() && !aside.exists() {
         return Ok(());
     }
-    if found.is_some() {
-        super::layout::check(dir)?;
-        node::check_wal_location(&startup::node_settings(config, &Metrics::new(false)))?;
+    if let Some(found) = &found {
+        check_directories(config, found)?;
     }
     std::fs::create_dir_all(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
@@ -40,7 +39,11 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
     }
     if node::read_identity(dir)?.is_none() {
         let unreadable = || ExitError { text: format!("{}: it is damaged; restore the snapshot again", aside.display()), code: 4 };
-        make_member(config, &aside, founding(&aside).ok_or_else(unreadable)?)?;
+        if let Err(error) = make_member(config, &aside, founding(&aside).ok_or_else(unreadable)?) {
+            // Without `member`, etcd would start an empty cluster here. If this fails, the next start continues.
+            let _ = std::fs::rename(aside.join("member"), dir.join("member")).and_then(|()| std::fs::remove_dir(&aside));
+            return Err(error);
+        }
     }
     std::fs::remove_dir_all(&aside).map_err(|e| fail(&aside, e))
 }
@@ -49,12 +52,17 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
 pub(super) fn rehearse(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
     let dir = &config.data_dir;
     let Some(found) = founding(dir) else { return Ok(None) };
-    super::layout::check(dir)?;
-    node::check_new_member(&startup::node_settings(config, &Metrics::new(false)), &RealFiles::shared())?;
+    check_directories(config, &found)?;
     let peer_urls = found.members.iter().filter(|(id, _)| *id != found.member).flat_map(|(_, urls)| urls.clone()).collect();
     let build = |staging: &Path| make_member(&Config { data_dir: staging.into(), wal_dir: None, ..config.clone() }, dir, found);
     Exchange::begin(dir)?.rehearse(build)?;
     Ok(Some(peer_urls))
+}
+
+fn check_directories(config: &Config, found: &Founding) -> Result<(), ExitError> {
+    super::layout::check(&config.data_dir)?;
+    let plan = BootstrapPlan { cluster_id: found.cluster, member_id: found.member, ..Default::default() };
+    Ok(node::check_new_wal(&startup::node_settings(config, &Metrics::new(false)), Some(&plan), true, &RealFiles::shared())?)
 }
 
 fn make_member(config: &Config, from: &Path, founding: Founding) -> Result<(), ExitError> {

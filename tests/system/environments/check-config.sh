@@ -33,18 +33,35 @@ row "a killed member" one works "serve 1; ctl 1 put a b; stop 1 KILL"
 row "a member with a stale member list" one works existing --initial-cluster other=http://127.0.0.1:9
 row "a member without its WAL" one "log of this member is missing" "existing --wal-dir wal"
 row "a WAL without its member" one "data directory is missing" "existing --wal-dir wal; rm -r d1" --wal-dir wal
+row "a WAL without its member, after a failed start" one "data directory is missing" \
+  "existing --wal-dir wal; rm -r d1; fails serve 1 --wal-dir wal" --wal-dir wal
+restored() {
+  serve 1 && ctl 1 snapshot save backup && stop 1 && rm -r d1
+  quorate snapshot restore backup --name m1 --data-dir d1 --initial-cluster m1=http://127.0.0.1:1380 \
+    --initial-advertise-peer-urls http://127.0.0.1:1380 "$@"
+}
+row "a restored WAL without its member" one "data directory is missing" "restored --wal-dir wal; rm -r d1" --wal-dir wal
+interrupted='QUORATE_FAILPOINT=found-log=kill:1 fails serve 1 --wal-dir wal; rm -r d1'
+row "the WAL of an interrupted first start" one works "$interrupted" --wal-dir wal
+row "such a WAL of another cluster" one "belongs to" "$interrupted" --wal-dir wal --initial-cluster-token other
+row "the default WAL directory through a link" one works "mkdir real; ln -s real d1" --wal-dir real/member/wal
+row "the default WAL directory through its parent" one works : --wal-dir d1/../d1/member/wal
+row "an empty member directory" one "is empty" "mkdir -p d1/member"
+row "an interrupted conversion by root" one "check its owner" "existing; chown -R 65534 d1; mkdir -p d1/converting-to-etcd/member; $nobody"
 row "a WAL directory that is a file" one wal-dir "touch wal" --wal-dir wal
 row "the default WAL directory by name" one works : --wal-dir ./d1/member/wal
 row "another WAL directory inside the member" one "must be outside" : --wal-dir d1/member/log
 row "a backup of another user in the member" one works "existing; chown -R 65534 d1; mkdir d1/member/wal.bak; $nobody"
 row "a full disk" one "No space" "mount --mkdir -t tmpfs -o size=4k none d1; echo >d1/filler"
-row "an interrupted check by root" one works "existing; chown -R 65534 d1; mkdir -p d1/.checking/member; $nobody"
+row "an interrupted check by root" one works "existing; chown -R 65534 d1; mkdir -p d1/.checking-0/member; $nobody"
 row "a damaged database" one CURRENT "existing; rm d1/member/db/CURRENT"
 row "a removed member" one removed "existing; touch d1/member/removed"
 row "an audit log in a new directory" one works : --audit-log-path a/b/audit
 row "an audit log on a device" one works : --audit-log-path /dev/null
 row "an audit log that is a directory" one audit-log-path "mkdir audit" --audit-log-path audit
 row "an audit log that is the data directory" one audit-log-path : --audit-log-path d1
+row "an audit log inside a new member" one audit-log-path : --audit-log-path d1/member/audit
+row "an audit log that is the WAL directory" one audit-log-path : --audit-log-path w --wal-dir w
 row "an audit log of another user" one "Permission denied" "touch audit; $nobody" --audit-log-path audit
 row "a log in a missing directory" one log-outputs : --log-outputs stderr,absent/log
 row "a rotated log in a missing directory" one works : --log-outputs stderr,absent/log --enable-log-rotation
@@ -72,6 +89,11 @@ row "critical policies" one "not marked critical" "issue a $address certificateP
 
 running() { serve 1 && prints "a running member" check_member 1 && ctl 1 put still serving; }
 row "a running member" running
+running_warns() { serve 1 && prints "$1" check_member 1 "${@:2}"; }
+row "a running member with another peer listener" running_warns "does not include" --listen-peer-urls http://127.0.0.1:1390
+row "a running member's addresses" running_warns "were assumed to belong"
+bare_duration() { echo 'corrupt-check-time: 60' >file && prints nanoseconds quorate --check-config --config-file file; }
+row "a duration without a unit" bare_duration
 unusable_for_clients() {
   eval "$2"
   refused "$1" check_member 1 "${https[@]}" "${@:3}"

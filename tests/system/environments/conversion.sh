@@ -153,4 +153,19 @@ back_from_a_mount() { serve 1; stop 1; mounted d1/member/wal; refused "is a moun
 row "convert-to-etcd with a mounted WAL" back_from_a_mount
 restored_onto_a_link() { etcd 1; restore; linked d1/member; fails serve 1; grep "symbolic link" m1.log; }
 row "a start on a restored directory with a link" restored_onto_a_link
+# rejected_restore SETUP FLAG...: a failed start must leave the restored member where etcd finds it.
+rejected_restore() {
+  local before
+  etcd 1; restore
+  eval "$1"
+  before=$(fingerprint d1/member)
+  fails serve 1 "${@:2}"
+  diff <(echo "$before") <(fingerprint d1/member)
+}
+row "a restored directory with a stale WAL" rejected_restore "serve 2 --wal-dir wal; stop 2" --wal-dir wal
+row "a restored directory with a read-only WAL disk" rejected_restore "mount --mkdir -t tmpfs -o ro none wal" --wal-dir wal
+after_a_check_by_root() { plain; chown -R 65534 .; mkdir -p d1/.checking-0/member; AS_USER=65534 convert --check-config; }
+row "a check after an interrupted check by root" after_a_check_by_root
+while_running() { etcd 1; refused "etcd is running" convert --check-config; }
+row "a check while etcd runs" while_running
 verdict

@@ -52,6 +52,17 @@ behind_a_proxy() {
 }
 refused_directly() { start_proxy; echo '127.0.0.2 refusing.test' >>"$work/hosts"; HTTP_PROXY=127.0.0.1:3128 pair refusing.test; }
 row "members whose direct connections are refused" refused_directly
+refused_later() {
+  start_proxy
+  echo '127.0.0.3 firewalled.test' >>"$work/hosts"
+  nft 'add table ip t; add chain ip t c { type nat hook output priority -100; }; add rule ip t c ip daddr 127.0.0.3 dnat to 127.0.0.1'
+  HTTP_PROXY=127.0.0.1:3128 pair firewalled.test
+  nft 'add chain ip t f { type filter hook output priority -150; }; add rule ip t f ip daddr 127.0.0.3 meta l4proto tcp reject with tcp reset'
+  TIMEOUT=2s within 30 ctl 1 put key value
+  grep 'CONNECT firewalled.test' requests
+  nft delete table ip t
+}
+row "members whose direct connections are refused later" refused_later
 row "members, clients and grpc-proxy behind a proxy" behind_a_proxy
 broken_proxy() { HTTP_PROXY=127.0.0.1:9 HTTPS_PROXY=127.0.0.1:9 through_each_program m1.etcd; }
 row "a proxy that does not reach the members" broken_proxy

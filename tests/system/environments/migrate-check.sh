@@ -4,7 +4,7 @@
 . "$(dirname "$0")/lib.sh"
 etcd=$1
 
-migrate() { timeout 100 quoratectl migrate --from 127.0.0.1:1379 "$@" </dev/null; }
+migrate() { timeout "${LIMIT:-100}" quoratectl migrate --from 127.0.0.1:1379 "$@" </dev/null; }
 # agrees works|ERROR SETUP FLAG...: member 1 is the source, an etcd.
 agrees() {
   local before
@@ -48,6 +48,18 @@ row "a destination with another password" agrees --dest-user "serve 2; enable_au
 row "a destination with the same password" agrees "of its own" "serve 2; enable_auth 1; enable_auth 2" $to $root
 row "a destination with one role" agrees "of its own" "serve 2; ctl 2 role add app" $to
 row "a destination user without the role root" agrees "role root" "serve 2; enable_auth 2" $to --dest-user app:secret
+row "a failover with a mistyped source password" agrees "authentication failed" \
+  "serve 2; enable_auth 1; copy $to $root" $to --user root:typo --dest-user root:secret --failover
+row "a failover without source credentials" agrees "user name is empty" "serve 2; enable_auth 1; copy $to $root" $to --dest-user root:secret --failover
+row "a failover with an unknown destination user" agrees --dest-user "serve 2; enable_auth 1" $to $root --dest-user x:y --failover
+row "a failover without a temporary directory" agrees TMPDIR "serve 2; export TMPDIR=absent" $to --failover
+row "a dead destination endpoint" agrees works "serve 2; LIMIT=55" --to 127.0.0.1:9,127.0.0.1:2379
+outgrown() {
+  SERVER=$etcd serve 1 && ctl 1 put key value && serve 2 --quota-backend-bytes 1MB && copy $to
+  for key in a b c; do printf %0800000d 0 | ctl 1 put $key; done
+  within 30 prints "may not fit" migrate --check $to
+}
+row "a source that outgrew its copy" outgrown
 
 serve_tls() { serve "$@" --{listen,advertise}-client-urls="https://127.0.0.1:${1}379" --cert-file app.crt --key-file app.key --trusted-ca-file ca.crt; }
 by_certificate() {

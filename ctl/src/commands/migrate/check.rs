@@ -4,25 +4,28 @@ use quorate_client::{Client, Config, EtcdError};
 
 use super::member::LocalMember;
 use super::preflight::Report;
+use super::source::SourceError;
 use super::{Start, cluster, copy, find_start, is_preflight_enforced, preflight, takeover, users};
 use crate::context::client;
 use crate::failure::{self, CommandResult};
 use crate::flags::Parsed;
 
 /// Prints the report. `there` is the destination's configuration, without its endpoints.
-pub async fn run(flags: &Parsed, from: CommandResult<Client>, here: &Config, there: Config) -> CommandResult {
-    let from = if flags.bool("failover") { from.ok() } else { Some(from?) };
-    let mut report = match &from {
-        Some(from) if is_preflight_enforced(flags, from).await => preflight(flags, (from, here), &there).await?,
-        _ => Report::default(),
-    };
+pub async fn run(flags: &Parsed, from: Result<Client, SourceError>, here: &Config, there: Config) -> CommandResult {
+    let mut report = Report::default();
+    match &from {
+        Ok(from) if is_preflight_enforced(flags, from).await => report = preflight(flags, (from, here), &there).await?,
+        Ok(_) => {}
+        Err(SourceError { error, allows_failover: true }) => report.warn(error.message.clone().unwrap_or_default()),
+        Err(SourceError { error, .. }) => return Err(error.clone()),
+    }
     if !report.has_failed() {
-        report.add(describe_destination(flags, from.as_ref(), there).await);
+        report.add(describe_destination(flags, from.as_ref().ok().map(|from| (from, here)), there).await);
     }
     report.print(flags.text("write-out") == "json")
 }
 
-async fn describe_destination(flags: &Parsed, from: Option<&Client>, there: Config) -> CommandResult<String> {
+async fn describe_destination(flags: &Parsed, from: Option<(&Client, &Config)>, there: Config) -> CommandResult<String> {
     if flags.given("to") {
         return describe(flags, from, Config { endpoints: flags.list("to"), ..there }).await;
     }
@@ -36,15 +39,15 @@ async fn describe_destination(flags: &Parsed, from: Option<&Client>, there: Conf
 const EMPTY: &str = "the destination is empty";
 const NO_COPY: &str = "the source cannot be reached, and the destination has no copy with which it could take over";
 
-async fn describe(flags: &Parsed, from: Option<&Client>, there: Config) -> CommandResult<String> {
-    let to = cluster::reached("destination", client(there).await)?;
+async fn describe(flags: &Parsed, from: Option<(&Client, &Config)>, there: Config) -> CommandResult<String> {
+    let to = cluster::reached("destination", client(there.clone()).await)?;
     let id = cluster::reached("destination", cluster::id(&to).await)?;
     let revision = match cluster::revision(&to).await {
         Err(error) if error.etcd() == Some(EtcdError::Corrupt) => return Ok("the destination is loading a copy".into()),
         revision => revision?,
     };
     let taken_over_at = takeover::taken_over_at(&to).await?;
-    let Some(from) = from else {
+    let Some((from, here)) = from else {
         let text = format!("the source cannot be reached; the destination would take over at revision {revision}");
         return if taken_over_at > Some(0) || (revision > 1 && takeover::is_following(&to).await?) {
             Ok(text)
@@ -61,7 +64,12 @@ async fn describe(flags: &Parsed, from: Option<&Client>, there: Config) -> Comma
     let start = find_start((from, &to), revision, cluster::is_closed(from).await?).await?;
     // Without the preflight, the hand-over still needs a writable destination.
     if !matches!(start, Start::HandedOver) && !is_preflight_enforced(flags, from).await {
-        Report::of_destination(from, &to).await?.enforce()?;
+        let mut report = Report::of_destination(from, &to).await?;
+        report.add_spool(from, &super::spool_dir(flags)).await;
+        if flags.given("to") {
+            report.add_access((from, here), (&to, &there), flags.text("dest-cert")).await?;
+        }
+        report.enforce()?;
     }
     match start {
         Start::HandedOver => Ok("already handed over".into()),

@@ -5,9 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_client::proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_client::proto::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmType, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, WatchCreateRequest,
+    AlarmMember, AlarmRequest, AlarmType, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, StatusResponse,
+    WatchCreateRequest,
 };
 use quorate_client::{Client, Error};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::failure::{self, CommandError, CommandResult};
@@ -49,10 +51,14 @@ pub fn reached<T>(which: &str, contact: CommandResult<T>) -> CommandResult<T> {
     })
 }
 
+/// Returns the status of any member, or fails within [`CONTACT`].
+pub async fn first_status(client: &Client) -> Result<StatusResponse, Error> {
+    timeout(CONTACT, answered(async || client.status(StatusRequest {}).await)).await.unwrap_or(Err(Error::Timeout))
+}
+
 /// The cluster's id. One that is not there at all is told soon.
 pub async fn id(client: &Client) -> CommandResult<u64> {
-    let answer = timeout(CONTACT, answered(async || client.status(StatusRequest {}).await)).await;
-    let status = answer.unwrap_or(Err(Error::Timeout)).map_err(|error| {
+    let status = first_status(client).await.map_err(|error| {
         let why = client.connect_error().unwrap_or_else(|| error.to_string());
         failure::bad_connection(why)
     })?;
@@ -89,8 +95,10 @@ pub async fn compacted(client: &Client) -> Result<i64, Error> {
 pub async fn leader(client: &Client) -> CommandResult<Client> {
     for _ in 0..TRIES {
         let mut elects = false;
-        for member in client.endpoints().filter_map(|endpoint| client.only(endpoint)) {
-            let status = member.status(StatusRequest {}).await;
+        // A dead endpoint must not delay the others.
+        let members = client.endpoints().filter_map(|endpoint| client.only(endpoint));
+        let mut calls: JoinSet<_> = members.map(|member| async { (member.status(StatusRequest {}).await, member) }).collect();
+        while let Some(Ok((status, member))) = calls.join_next().await {
             if status.as_ref().is_ok_and(|status| status.header.is_some_and(|header| header.member_id == status.leader)) {
                 return Ok(member);
             }

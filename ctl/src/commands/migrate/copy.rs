@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_cli::progress::{Done, Unit};
-use quorate_client::proto::etcdserverpb::{AuthStatusRequest, LeaseLeasesRequest, SnapshotRequest};
+use quorate_client::proto::etcdserverpb::{AuthStatusRequest, LeaseLeasesRequest, SnapshotRequest, StatusRequest};
 use quorate_client::proto::migration::{HoldRequest, ImportRequest};
 use quorate_client::{Client, Code, Error, EtcdError, SnapshotFormat};
 use tokio::sync::mpsc;
@@ -62,6 +62,10 @@ pub async fn complete(to: &Client) -> CommandResult<i64> {
 async fn shown(to: &Client) -> CommandResult<i64> {
     let mut newest = 0;
     for member in to.endpoints().filter_map(|endpoint| to.only(endpoint)) {
+        // Retries would wait a minute for a dead endpoint.
+        if member.status(StatusRequest {}).await.is_err() && member.connect_error().is_some() {
+            continue;
+        }
         newest = loop {
             match cluster::revision(&member).await {
                 Err(error) if error.etcd() == Some(EtcdError::Corrupt) => sleep(PAUSE).await,
@@ -71,7 +75,7 @@ async fn shown(to: &Client) -> CommandResult<i64> {
             }
         };
     }
-    Ok(newest)
+    Ok(if newest > 0 { newest } else { cluster::revision(to).await? })
 }
 
 /// Copies everything; gives the revision up to which it is there.

@@ -17,6 +17,7 @@ mod preflight;
 mod progress;
 mod replay;
 mod revision;
+mod source;
 mod spool;
 mod takeover;
 mod users;
@@ -38,6 +39,7 @@ use self::preflight::Report;
 use self::progress::Progress;
 use self::replay::Replay;
 use self::revision::Change;
+use self::source::SourceError;
 use self::spool::Spool;
 use crate::context::{Context, client};
 use crate::failure::{self, CommandError, CommandResult};
@@ -117,7 +119,7 @@ pub async fn run(mut cx: Context) -> CommandResult {
         ));
     }
     let (here, config) = clusters(&mut cx)?;
-    let from = contact(here.clone()).await;
+    let from = source::connect(here.clone(), cx.flags.bool("failover")).await;
     if cx.flags.bool("check") {
         return check::run(&cx.flags, from, &here, config).await;
     }
@@ -131,8 +133,8 @@ pub async fn run(mut cx: Context) -> CommandResult {
         let next = there.join(",");
         return migrate(&cx.flags, from, Config { endpoints: there, ..config }, next, std::future::pending()).await;
     }
-    if !cx.flags.bool("failover") {
-        from.as_ref().map_err(Clone::clone)?;
+    if let Err(SourceError { error, allows_failover: false }) = from {
+        return Err(error);
     }
     let mut member = LocalMember::start(&cx.flags).await?;
     let next = format!("the member that is started on {}", cx.flags.text("to-data-dir"));
@@ -157,9 +159,7 @@ async fn preflight(flags: &Parsed, (from, here): (&Client, &Config), config: &Co
             return Err(failure::bad_args("--from and --to name the same cluster"));
         }
         report.add_destination(&to).await?;
-        if !report.has_failed() && users::is_enabled(from).await? && matches!(cluster::revision(&to).await, Ok(..=1)) {
-            report.add(users::check_access_after_copy((from, here), &there, flags.text("dest-cert")).await);
-        }
+        report.add_access((from, here), (&to, &there), flags.text("dest-cert")).await?;
     } else {
         report.add_data_dir(Path::new(flags.text("to-data-dir")));
     }
@@ -174,7 +174,7 @@ fn spool_dir(flags: &Parsed) -> PathBuf {
 /// Moves everything; fails when the other cluster is `gone`.
 async fn migrate(
     flags: &Parsed,
-    from: CommandResult<Client>,
+    from: Result<Client, SourceError>,
     there: Config,
     next: String,
     gone: impl Future<Output = CommandError>,
@@ -183,13 +183,13 @@ async fn migrate(
     let mut progress = Progress::new(flags.text("write-out") == "json");
     let from = match from {
         Ok(from) => from,
-        Err(why) if flags.bool("failover") => {
+        Err(SourceError { error: why, allows_failover: true }) => {
             return tokio::select! {
                 done = takeover::run(there, &next, &why, &mut progress) => done,
                 gone = &mut gone => Err(gone),
             };
         }
-        Err(why) => {
+        Err(SourceError { error: why, .. }) => {
             takeover::wait(there).await;
             return Err(why);
         }
@@ -260,13 +260,6 @@ fn clusters(cx: &mut Context) -> CommandResult<(Config, Config)> {
     // The destination decides how large a replayed revision may be.
     let there = Config { tls, credentials, max_send_bytes: i32::MAX as usize, ..config.clone() };
     Ok((config, there))
-}
-
-/// The client for the source, once that answers.
-async fn contact(config: Config) -> CommandResult<Client> {
-    let from = cluster::reached("source", client(config).await)?;
-    cluster::reached("source", cluster::id(&from).await)?;
-    Ok(from)
 }
 
 /// Returns the revision up to which the destination equals the source, and the source's later changes. Copies everything first

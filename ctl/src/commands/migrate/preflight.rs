@@ -65,7 +65,7 @@ impl Report {
         }
     }
 
-    fn warn(&mut self, text: impl Into<String>) {
+    pub fn warn(&mut self, text: impl Into<String>) {
         self.findings.push((Outcome::Warning, text.into()));
     }
 
@@ -90,8 +90,7 @@ impl Report {
             return Ok(report);
         }
         report.check_endpoints("source", from).await;
-        let watch = async { Spool::open(from, cluster::revision(from).await? + 1, spool_dir).await };
-        report.add(watch.await.map(|_| format!("the source's changes can be buffered in {}", spool_dir.display())));
+        report.add_spool(from, spool_dir).await;
         for alarm in cluster::alarms(from).await? {
             match alarm.alarm() {
                 AlarmType::Nospace => report.warn("the source has a NOSPACE alarm, which is cleared at the destination"),
@@ -107,6 +106,19 @@ impl Report {
             report.warn("the source's v2 store has keys or cannot be listed, and is not carried over: copy it through the v2 API");
         }
         Ok(report)
+    }
+
+    pub async fn add_spool(&mut self, from: &Client, dir: &Path) {
+        let watch = async { Spool::open(from, cluster::revision(from).await? + 1, dir).await };
+        self.add(watch.await.map(|_| format!("the source's changes can be buffered in {}", dir.display())));
+    }
+
+    /// Checks that the credentials for an empty destination still work once it has the source's users.
+    pub async fn add_access(&mut self, source: (&Client, &Config), (to, there): (&Client, &Config), cert: &str) -> CommandResult {
+        if !self.has_failed() && users::is_enabled(source.0).await? && matches!(cluster::revision(to).await, Ok(..=1)) {
+            self.add(users::check_access_after_copy(source, there, cert).await);
+        }
+        Ok(())
     }
 
     /// Checks a running destination, but not the source.
@@ -143,6 +155,11 @@ impl Report {
                     size(quota)
                 ));
             }
+            Ok(quota) if quota > 0 && self.source_bytes >= cluster::usable_bytes(quota) => self.warn(format!(
+                "the source now holds {}, which may not fit the destination's quota of {}: raise its --quota-backend-bytes",
+                size(self.source_bytes),
+                size(quota)
+            )),
             _ => self.add(Ok("the data fits the destination's quota".into())),
         }
         Ok(())

@@ -12,8 +12,8 @@ use crate::startup::{ExitError, tls};
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Binds and releases the listen URLs. If `is_running`, the member itself may hold them.
-pub(super) fn check_listeners(config: &Config, is_running: bool) -> Result<(), ExitError> {
-    let (mut bound, mut named) = (Vec::new(), Vec::new());
+pub(super) fn check_listeners(config: &Config, is_running: bool, warn: Warn<'_>) -> Result<(), ExitError> {
+    let (mut bound, mut named, mut untested) = (Vec::new(), Vec::new(), Vec::new());
     for urls in [&config.listen_client_urls, &config.listen_peer_urls, &config.listen_metrics_urls, &config.listen_client_http_urls]
     {
         let (mut free, earlier) = (Vec::new(), named.len());
@@ -28,13 +28,17 @@ pub(super) fn check_listeners(config: &Config, is_running: bool) -> Result<(), E
             match address.bind() {
                 Ok(_) if !is_shared => free.push(address),
                 Ok(_) => {}
-                Err(BindError::InUse(_)) if is_running || is_shared => {}
+                Err(BindError::InUse(_)) if is_shared => {}
+                Err(BindError::InUse(_)) if is_running => untested.push(address.to_string()),
                 Err(BindError::Io(_, error))
                     if error.kind() == std::io::ErrorKind::NotFound && is_beside_data(config, &address) => {}
                 Err(error) => return Err(failed(error)),
             }
         }
         bound.extend(Address::bind_all(&free, false).map_err(failed)?);
+    }
+    if !untested.is_empty() {
+        warn(format!("these addresses are in use, and were assumed to belong to the running member: {}", untested.join(", ")));
     }
     Ok(())
 }
@@ -84,8 +88,16 @@ pub(super) async fn check_urls(
         .map_err(failed)?;
     let mut problems = Vec::new();
     for url in own_urls {
-        // A running member's stored URLs cannot be read, and its flag may be stale.
-        let listened = if is_running { Ok(()) } else { check_listened(url, &config.listen_peer_urls) };
+        let listened = match find_unlistened(url, &config.listen_peer_urls) {
+            // A running member's stored URLs cannot be read, and its flag may be stale.
+            Some(_) if is_running => {
+                warn(format!("--listen-peer-urls does not include {url}; compare it with `quoratectl member list`"));
+                Ok(())
+            }
+            // A forwarder may hold the address.
+            Some(address) if TcpListener::bind(address).is_ok() => Err("--listen-peer-urls does not include it".to_owned()),
+            _ => Ok(()),
+        };
         if let Err(reason) = listened.and(check_peer_url(config, url, peer.as_ref(), &others).await) {
             problems.push(format!(
                 "--initial-advertise-peer-urls: a member with the same peer settings cannot connect to {url}: {reason}"
@@ -113,18 +125,15 @@ fn check_scheme(url: &Url, listeners: &[ListenUrl]) -> Result<(), String> {
     }
 }
 
-/// Fails if `url` has an IP address of this host on which neither the member nor a forwarder listens.
-fn check_listened(url: &Url, listeners: &[ListenUrl]) -> Result<(), String> {
-    let Some((Ok(ip), port)) = url.host_port().map(|(host, port)| (host.parse::<IpAddr>(), port)) else { return Ok(()) };
+/// Returns the address of `url`, if it has an IP address that none of the `listeners` covers.
+fn find_unlistened(url: &Url, listeners: &[ListenUrl]) -> Option<(IpAddr, u16)> {
+    let (host, port) = url.host_port()?;
+    let ip: IpAddr = host.parse().ok()?;
     let covers =
         |host: &str| host.parse().map_or(host.is_empty() || ip.is_loopback(), |own: IpAddr| own == ip || own.is_unspecified());
     let is_listened =
         listeners.iter().filter_map(|listener| listener.url().host_port()).any(|(host, own)| own == port && covers(host));
-    if is_listened || TcpListener::bind((ip, port)).is_err() {
-        Ok(())
-    } else {
-        Err("--listen-peer-urls does not include it".into())
-    }
+    (!is_listened).then_some((ip, port))
 }
 
 /// The clients' CA and certificates are unknown, so this client pins the server's certificate and presents none.

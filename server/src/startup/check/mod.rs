@@ -52,7 +52,7 @@ pub async fn check(
     };
     print(&summary::describe(config, contents, &peer_urls, &rules));
     connections::check_urls(config, &own_urls, &peer_urls, contents == Contents::RunningMember, warn).await?;
-    connections::check_listeners(config, contents == Contents::RunningMember)
+    connections::check_listeners(config, contents == Contents::RunningMember, warn)
 }
 
 /// Returns the contents of the data directory and the other members' peer URLs. Replaces `own_urls`
@@ -60,18 +60,21 @@ pub async fn check(
 fn check_member(config: &Config, own_urls: &mut Vec<Url>) -> Result<(Contents, Vec<String>), ExitError> {
     let (settings, files) = (node_settings(config, &Metrics::new(false)), RealFiles::shared());
     let listed = config.bootstrap_config.as_deref().map(BootstrapConfig::read).transpose().map_err(failed)?;
-    let listed_urls = match (&listed, &config.discovery) {
-        (_, Some(discovery)) => crate::discovery::check(config, discovery).map(|()| Vec::new()).map_err(failed),
-        (Some(listed), None) => bootstrap::plan_of_ticket(listed, config).map(|plan| plan.others).map_err(failed),
-        (None, None) => bootstrap::plan_of_flags(config).map(|plan| plan.others).map_err(failed),
-    }
-    .map(|others| others.into_iter().flat_map(|(_, urls)| urls).collect());
+    let members = match (&listed, &config.discovery) {
+        (_, Some(discovery)) => crate::discovery::check(config, discovery).map(|()| None).map_err(failed),
+        (Some(listed), None) => bootstrap::plan_of_ticket(listed, config).map(Some).map_err(failed),
+        (None, None) => bootstrap::plan_of_flags(config).map(Some).map_err(failed),
+    };
+    let plan = members.as_ref().ok().and_then(|members| members.as_ref()?.form.clone());
+    let listed_urls =
+        members.map(|members| members.into_iter().flat_map(|members| members.others).flat_map(|(_, urls)| urls).collect());
     let removed = || ExitError::new(removal::EXIT_CODE, removal::notice(&config.data_dir));
     if removal::is_marked(&config.data_dir) {
         return Err(removed());
     }
     let Some((identity, stamp)) = node::read_stamped(&config.data_dir)? else {
-        node::check_new_member(&settings, &files)?;
+        node::refuse_foreign(&settings)?;
+        node::check_new_wal(&settings, plan.as_ref(), false, &files)?;
         let urls: Vec<String> = listed_urls?;
         if urls.is_empty()
             && listed.is_none()

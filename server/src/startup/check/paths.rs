@@ -34,7 +34,6 @@ pub(super) fn check_outputs(config: &Config) -> Result<(), ExitError> {
         check_directory(dir, !member.is_dir()).map_err(|e| cannot(5, "wal-dir", dir, e))?;
     }
     match config.audit.as_ref().map(|audit| &audit.path).filter(|path| *path != Path::new("-")) {
-        Some(path) if config.data_dir.starts_with(path) => Err(cannot(1, "audit-log-path", path, ErrorKind::IsADirectory.into())),
         Some(path) => check_file(path, true).map_err(|e| cannot(1, "audit-log-path", path, e)),
         None => Ok(()),
     }
