@@ -118,14 +118,12 @@ pub fn read_stamped(data_dir: &Path) -> Result<Option<(Identity, VolumeOwner)>, 
             if holds_etcd_data(data_dir) {
                 return Err(StartError::EtcdData { dir: data_dir.to_path_buf() });
             }
+            if member.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
+                return Err(StartError::EmptyMember { dir: member });
+            }
             if member.exists() {
-                let why = match member.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
-                    true => {
-                        "`member` is empty. Check that its disk is mounted; a new member needs a data directory without `member`"
-                    }
-                    false => "the directory has data but no identity file (does another program use it?)",
-                };
-                return Err(StartError::BadIdentity { path, why: why.into() });
+                let why = "the directory has data but no identity file (does another program use it?)".into();
+                return Err(StartError::BadIdentity { path, why });
             }
             Ok(None)
         }

@@ -57,6 +57,8 @@ pub enum StartError {
         dir.display()
     )]
     OrphanedWal { dir: PathBuf },
+    #[error("{} is empty: check that its disk is mounted. A new member needs a data directory without `member`", dir.display())]
+    EmptyMember { dir: PathBuf },
     #[error("{0}")]
     Snapshot(#[from] SnapshotError),
     #[error("{0}")]
@@ -78,6 +80,7 @@ impl StartError {
             | StartError::LostData { .. }
             | StartError::NoLog { .. }
             | StartError::OrphanedWal { .. }
+            | StartError::EmptyMember { .. }
             | StartError::Snapshot(SnapshotError::Damaged(_)) => 4,
             _ => 5,
         }
@@ -109,6 +112,8 @@ impl StartError {
                 | StartError::EtcdData { .. }
                 | StartError::HalfRecovered { .. }
                 | StartError::NewerIdentity { .. }
+                | StartError::OrphanedWal { .. }
+                | StartError::EmptyMember { .. }
                 | StartError::Snapshot(_)
                 | StartError::Base(EngineError::Newer(_))
                 | StartError::Wal(WalError::Version { .. })

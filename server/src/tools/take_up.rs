@@ -29,7 +29,7 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
         return Ok(());
     }
     if let Some(found) = &found {
-        check_directories(config, found)?;
+        check_directories(config, dir, found)?;
     }
     std::fs::create_dir_all(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
@@ -51,16 +51,17 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
 /// Works like [`take_up`], but discards the member. Returns the other members' peer URLs.
 pub(super) fn rehearse(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
     let dir = &config.data_dir;
-    let Some(found) = founding(dir) else { return Ok(None) };
-    check_directories(config, &found)?;
+    let from = if dir.join("member").exists() { dir.clone() } else { dir.join(ASIDE) };
+    let Some(found) = founding(&from) else { return Ok(None) };
+    check_directories(config, &from, &found)?;
     let peer_urls = found.members.iter().filter(|(id, _)| *id != found.member).flat_map(|(_, urls)| urls.clone()).collect();
-    let build = |staging: &Path| make_member(&Config { data_dir: staging.into(), wal_dir: None, ..config.clone() }, dir, found);
+    let build = |staging: &Path| make_member(&Config { data_dir: staging.into(), wal_dir: None, ..config.clone() }, &from, found);
     Exchange::begin(dir)?.rehearse(build)?;
     Ok(Some(peer_urls))
 }
 
-fn check_directories(config: &Config, found: &Founding) -> Result<(), ExitError> {
-    super::layout::check(&config.data_dir)?;
+fn check_directories(config: &Config, from: &Path, found: &Founding) -> Result<(), ExitError> {
+    super::layout::check(from)?;
     let plan = BootstrapPlan { cluster_id: found.cluster, member_id: found.member, ..Default::default() };
     Ok(node::check_new_wal(&startup::node_settings(config, &Metrics::new(false)), Some(&plan), true, &RealFiles::shared())?)
 }

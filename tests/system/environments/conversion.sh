@@ -164,6 +164,14 @@ rejected_restore() {
 }
 row "a restored directory with a stale WAL" rejected_restore "serve 2 --wal-dir wal; stop 2" --wal-dir wal
 row "a restored directory with a read-only WAL disk" rejected_restore "mount --mkdir -t tmpfs -o ro none wal" --wal-dir wal
+interrupted_restore() {
+  etcd 1; ctl 1 put key restored; restore
+  QUORATE_FAILPOINT=found-log=kill:1 fails serve 1 --wal-dir wal
+  (run_member 1 --check-config --wal-dir wal)
+  serve 1 --wal-dir wal
+  prints restored ctl 1 get key
+}
+row "an interrupted start on a restored directory" interrupted_restore
 after_a_check_by_root() { plain; chown -R 65534 .; mkdir -p d1/.checking-0/member; AS_USER=65534 convert --check-config; }
 row "a check after an interrupted check by root" after_a_check_by_root
 while_running() { etcd 1; refused "etcd is running" convert --check-config; }

@@ -51,6 +51,10 @@ row "a destination user without the role root" agrees "role root" "serve 2; enab
 row "a failover with a mistyped source password" agrees "authentication failed" \
   "serve 2; enable_auth 1; copy $to $root" $to --user root:typo --dest-user root:secret --failover
 row "a failover without source credentials" agrees "user name is empty" "serve 2; enable_auth 1; copy $to $root" $to --dest-user root:secret --failover
+row "a failover with an invalid token" agrees "correct the credentials" \
+  "serve 2; enable_auth 1; copy $to $root" $to --auth-jwt-token bad.1 --dest-user root:secret --failover
+row "a failover as a user without a password" agrees "correct the credentials" \
+  "serve 2; ctl 1 user add np --no-password; enable_auth 1; copy $to $root" $to --user np:x --dest-user root:secret --failover
 row "a failover with an unknown destination user" agrees --dest-user "serve 2; enable_auth 1" $to $root --dest-user x:y --failover
 row "a failover without a temporary directory" agrees TMPDIR "serve 2; export TMPDIR=absent" $to --failover
 row "a dead destination endpoint" agrees works "serve 2; LIMIT=55" --to 127.0.0.1:9,127.0.0.1:2379
@@ -89,6 +93,15 @@ row "a directory with a member of a larger cluster" agrees larger "start 4 $pair
 if [ "${2:-}" = --slow ]; then
   row "a directory with a running member" agrees running "serve 3 --data-dir new" $dir
   row "a failover with a copy" agrees works "serve 2; copy $to; stop 1" $to --failover
+  row "a failover from a source without a quorum" agrees works \
+    "serve 2; copy $to; ctl 1 member add m4 --peer-urls http://127.0.0.1:4380; within 30 grep 'lost leader' m1.log" $to --failover
+  frozen_endpoint() {
+    SERVER=$etcd serve 1 && ctl 1 put key value && enable_auth 1 && serve 2 && copy $to $root && ctl 1 $root put last written
+    serve 3 && kill -STOP "${pids[3]}"
+    timeout 200 quoratectl migrate --from 127.0.0.1:3379,127.0.0.1:1379 $to $root --failover </dev/null
+    prints written ctl 2 $root get last
+  }
+  row "a failover with one frozen source endpoint" frozen_endpoint
   row "a failover without a copy" agrees "no copy" "serve 2; ctl 2 put other value; stop 1" $to --failover
 fi
 verdict

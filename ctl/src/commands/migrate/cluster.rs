@@ -5,8 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_client::proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_client::proto::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmType, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, StatusResponse,
-    WatchCreateRequest,
+    AlarmMember, AlarmRequest, AlarmType, HashKvRequest, HashKvResponse, RangeRequest, StatusRequest, WatchCreateRequest,
 };
 use quorate_client::{Client, Error};
 use tokio::task::JoinSet;
@@ -19,7 +18,7 @@ const CLOSED_BY: u64 = u64::from_be_bytes(*b"\0migrate");
 /// Pairs to read at a time.
 const PAGE: i64 = 1000;
 /// Pause before a question is put again.
-const PAUSE: Duration = Duration::from_millis(100);
+pub const PAUSE: Duration = Duration::from_millis(100);
 /// How long a cluster may take to answer for the first time.
 pub const CONTACT: Duration = Duration::from_secs(15);
 /// How long a question is put again and again.
@@ -51,14 +50,10 @@ pub fn reached<T>(which: &str, contact: CommandResult<T>) -> CommandResult<T> {
     })
 }
 
-/// Returns the status of any member, or fails within [`CONTACT`].
-pub async fn first_status(client: &Client) -> Result<StatusResponse, Error> {
-    timeout(CONTACT, answered(async || client.status(StatusRequest {}).await)).await.unwrap_or(Err(Error::Timeout))
-}
-
 /// The cluster's id. One that is not there at all is told soon.
 pub async fn id(client: &Client) -> CommandResult<u64> {
-    let status = first_status(client).await.map_err(|error| {
+    let answer = timeout(CONTACT, answered(async || client.status(StatusRequest {}).await)).await;
+    let status = answer.unwrap_or(Err(Error::Timeout)).map_err(|error| {
         let why = client.connect_error().unwrap_or_else(|| error.to_string());
         failure::bad_connection(why)
     })?;
