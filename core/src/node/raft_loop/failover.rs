@@ -86,7 +86,7 @@ impl RaftLoop {
         }
         self.driver.tick();
         let stuck = self.find_stuck_voters();
-        if !self.driver.is_leader() || self.is_quorum_silent(self.health.timeout * 3 / 2) {
+        if !self.driver.is_leader() || self.is_quorum_silent(self.health.timeout * 5 / 4) {
             self.resign(|_| false);
         } else if self.check_blocked(&stuck) {
             self.resign(|id| !stuck.contains(&id));
