@@ -25,6 +25,8 @@ pub enum Kind {
     Count,
     /// A signed number of bytes, or a size with a unit.
     Bytes,
+    /// An unsigned number of bytes, or a size with a unit.
+    UintBytes,
     /// Any text.
     Text,
     /// Texts between commas, in quotes or not; the flag may come more than once.
@@ -39,7 +41,7 @@ impl Kind {
         match self {
             Self::Bool => "",
             Self::Int | Self::Bytes => " int",
-            Self::Uint | Self::Count => " uint",
+            Self::Uint | Self::Count | Self::UintBytes => " uint",
             Self::Text => " string",
             Self::List => " strings",
             Self::Duration => " duration",
@@ -55,6 +57,7 @@ impl Kind {
             Self::List => go_format::fields(value).map(drop),
             Self::Count => scalar::parse_uint(value, u32::MAX.into()).map(drop),
             Self::Bytes => scalar::parse_int_or_bytes(value).map(drop),
+            Self::UintBytes => scalar::parse_uint_or_bytes(value).map(drop),
             Self::Text => Ok(()),
         }
     }
@@ -79,7 +82,7 @@ pub struct Flag {
 pub const fn flag(name: &'static str, kind: Kind, help: &'static str) -> Flag {
     let default = match kind {
         Kind::Bool => "false",
-        Kind::Int | Kind::Uint | Kind::Count | Kind::Bytes => "0",
+        Kind::Int | Kind::Uint | Kind::Count | Kind::Bytes | Kind::UintBytes => "0",
         Kind::Text | Kind::List | Kind::Duration => "",
     };
     Flag { name, short: None, kind, default, help }

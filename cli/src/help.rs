@@ -77,7 +77,7 @@ fn flags(flags: &[&Flag], with_help: bool) -> String {
 fn row(flag: &Flag) -> (String, String) {
     let short = flag.short.map_or("      ".to_string(), |short| format!("  -{short}, "));
     let default = match (flag.kind, flag.default) {
-        (_, "" | "false") | (Kind::Int | Kind::Uint, "0") => String::new(),
+        (_, "" | "false") | (Kind::Int | Kind::Uint | Kind::Count | Kind::Bytes | Kind::UintBytes, "0") => String::new(),
         (Kind::Text, default) => format!(" (default \"{default}\")"),
         (Kind::List, default) => format!(" (default [{default}])"),
         (_, default) => format!(" (default {default})"),

@@ -56,7 +56,7 @@ pub const RESTORE: &[Flag] = &[
     flag("initial-cluster-token", Kind::Text, "token that distinguishes this cluster from others").or("etcd-cluster"),
     flag("initial-advertise-peer-urls", Kind::Text, "this member's peer URLs").or("http://localhost:2380"),
     flag("skip-hash-check", Kind::Bool, "accept a file without a SHA-256 checksum, such as a copy of member/snap/db"),
-    flag("initial-memory-map-size", Kind::Bytes, "accepted for compatibility; has no effect").or("10737418240"),
+    flag("initial-memory-map-size", Kind::UintBytes, "accepted for compatibility; has no effect").or("10737418240"),
     flag("bump-revision", Kind::Uint, "amount to add to the revision; requires --mark-compacted"),
     flag("mark-compacted", Kind::Bool, "mark the bumped revision as compacted, so that watchers list again"),
     flag("incremental", Kind::List, "incremental backup files to apply after the snapshot, or their directory"),

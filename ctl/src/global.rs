@@ -209,7 +209,7 @@ mod tests {
         for flag in FLAGS {
             let (typed, inherited) = match flag.kind {
                 Kind::Bool => ("false", "true"),
-                Kind::Int | Kind::Uint | Kind::Count | Kind::Bytes => ("1", "2"),
+                Kind::Int | Kind::Uint | Kind::Count | Kind::Bytes | Kind::UintBytes => ("1", "2"),
                 Kind::Duration => ("1s", "2s"),
                 Kind::Text | Kind::List => ("typed", "inherited"),
             };

@@ -62,8 +62,8 @@ pub fn check_etcd_data(config: &Config) -> Result<Option<Vec<String>>, ExitError
     if !is_due(config) {
         return super::take_up::rehearse(config);
     }
-    let _lock = lock_database(&config.data_dir)?;
     let (cluster, _) = inspect(config)?;
+    let _lock = lock_database(&config.data_dir)?;
     Exchange::begin(&config.data_dir)?
         .rehearse(|staging| check_exchange(staging).and_then(|()| build(config, cluster, staging).map(drop)))?;
     Ok(Some(Vec::new()))

@@ -174,6 +174,6 @@ interrupted_restore() {
 row "an interrupted start on a restored directory" interrupted_restore
 after_a_check_by_root() { plain; chown -R 65534 .; mkdir -p d1/.checking-0/member; AS_USER=65534 convert --check-config; }
 row "a check after an interrupted check by root" after_a_check_by_root
-while_running() { etcd 1; refused "etcd is running" convert --check-config; }
+while_running() { etcd 1; refused "a running etcd" convert --check-config; }
 row "a check while etcd runs" while_running
 verdict
