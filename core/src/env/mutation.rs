@@ -116,11 +116,15 @@ pub enum Mutation {
     RemovalWithoutDrain = 57,
     /// A leader that cannot commit starts its wait again whenever a heartbeat response is late.
     PauseEndsBlockage = 58,
+    /// A leader that receives nothing waits for Raft's own quorum check.
+    SilentQuorumKeepsLeader = 59,
+    /// A leader resigns although the other voters lack a quorum.
+    ResignWithoutSuccessor = 60,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 55] = [
+    pub const ALL: [Mutation; 57] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -176,6 +180,8 @@ impl Mutation {
         Mutation::ElectionEndsOutage,
         Mutation::RemovalWithoutDrain,
         Mutation::PauseEndsBlockage,
+        Mutation::SilentQuorumKeepsLeader,
+        Mutation::ResignWithoutSuccessor,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

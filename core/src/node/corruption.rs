@@ -234,7 +234,7 @@ impl CorruptionMonitor {
         let (member, _) = peers.recent(self.election).find(|(_, report)| report.has_corrupt_block)?;
         let can_rebuild = !inner.store.has_corrupt_block()
             && inner.shared.fences().values().all(|fence| fence.lifted)
-            && driver.is_quorum(|id| id == inner.member_id || (id != member && !peers.is_silent(id, self.election)));
+            && driver.is_quorum(|id| id == inner.member_id || (id != member && peers.can_store_entries(id, self.election)));
         (can_rebuild && self.may_propose(EVERYBODY, now)).then(|| {
             tracing::error!(member_id = format!("{member:016x}"), "a member has read a corrupt block; isolating and rebuilding it");
             fence(FenceAction::Raise, member, 0)

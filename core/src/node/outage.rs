@@ -124,9 +124,9 @@ impl OutageDetector {
         }
         let causes = [
             (symptoms.is_corrupt, OutageCause::Corrupt),
-            (symptoms.is_leaving, OutageCause::Leaving),
             (is_stuck && symptoms.is_disk_full, OutageCause::DiskFull),
             (is_stuck && symptoms.has_backlog, OutageCause::Stalled),
+            (symptoms.is_leaving, OutageCause::Leaving),
             (symptoms.is_isolated, OutageCause::PeersLost),
             (is_stuck || self.is_lagging, OutageCause::Behind),
         ];
@@ -180,6 +180,11 @@ mod tests {
         let states = changes(|tick| at(tick / 30 * 30, tick));
         let count = |wanted| states.iter().filter(|(_, state)| *state == wanted).count();
         assert_eq!((count(None), count(Some((Stalled, Confirmed)))), (9, 1));
+    }
+
+    #[test]
+    fn removal_does_not_hide_a_stall() {
+        assert_eq!(changes(|tick| Symptoms { is_leaving: tick > 20, ..at(10, tick) }), changes(|tick| at(10, tick)));
     }
 
     #[test]

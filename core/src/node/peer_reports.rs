@@ -124,6 +124,11 @@ impl PeerReports {
         self.find(id, max_age).is_some_and(|report| !report.is_recipient_silent)
     }
 
+    /// Returns true unless `id` is silent, or reports a fault that can keep it from storing entries.
+    pub fn can_store_entries(&self, id: MemberId, max_age: Duration) -> bool {
+        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block || report == Report::default())
+    }
+
     fn find(&self, id: MemberId, max_age: Duration) -> Option<Report> {
         self.0.get(&id).filter(|peer| peer.report_age <= max_age)?.report
     }

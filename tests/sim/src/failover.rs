@@ -21,7 +21,11 @@ pub enum Fault {
     LeaderFirewalled,
     /// The leader receives messages, but its own are lost.
     LeaderCannotSend,
+    /// The leader's messages arrive, but it receives none.
+    LeaderCannotReceive,
     LeaderWithoutAppends,
+    /// The leader's entries are lost for a while, and the followers lose their quorum before it would resign.
+    LeaderWithoutSuccessor,
     /// The same, but no client uses the leader, so it has nothing to commit.
     IdleLeaderWithoutAppends,
     /// The leader's entries are lost, and some heartbeat responses are late.
@@ -60,6 +64,7 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
         Fault::FollowerWithoutAppends => (vec![follower], 0..=0),
         Fault::FollowerNeedsSnapshot => (vec![follower], 1..=1),
         Fault::ZoneWithoutAppends => (vec![leader, follower], 1..=1),
+        Fault::LeaderWithoutSuccessor => ((0..size).collect(), 0..=0),
         Fault::TransferLost => (vec![], 1..=1),
         Fault::Transfers => (vec![], 1..=10),
         Fault::Reconnections | Fault::AllDisksSlow | Fault::FollowerRemoved => (vec![], 0..=0),
@@ -87,6 +92,12 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
         if fault == Fault::LeaderCannotSend && step >= 20 && node(&sim, leader).is_some_and(|node| node.handle().outage().is_none())
         {
             sim.violation("the old leader accepts clients, although it cannot send".to_string());
+        }
+        if fault == Fault::LeaderCannotReceive
+            && step >= 36
+            && node(&sim, leader).is_some_and(|node| node.handle().status().is_leader)
+        {
+            sim.violation("the leader has not resigned after 1.5 s without messages".to_string());
         }
     }
     if removed.is_some_and(|at| !sim.ledger.is_removed(sim.members[at].id)) {
@@ -123,7 +134,12 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
             sim.set_inbound_cut(leader, true);
             (0..size).for_each(|to| sim.net.set_cut(leader, to, true));
         }
-        (Fault::LeaderWithoutAppends | Fault::IdleLeaderWithoutAppends, 5) => sim.net.without_appends.push(vec![leader]),
+        (Fault::LeaderWithoutAppends | Fault::IdleLeaderWithoutAppends | Fault::LeaderWithoutSuccessor, 5) => {
+            sim.net.without_appends.push(vec![leader]);
+        }
+        (Fault::LeaderWithoutSuccessor, 30) => (1..=(size - 1) / 2).for_each(|offset| sim.kill((leader + offset) % size, false)),
+        (Fault::LeaderWithoutSuccessor, 60) => sim.net.heal(),
+        (Fault::LeaderCannotReceive, 5) => (0..size).for_each(|from| sim.net.set_slow(from, leader, 60 * SECOND)),
         (Fault::LeaderWithoutAppendsWithPauses, 5..) => {
             sim.net.without_appends = vec![vec![leader]];
             (1..=size / 2).for_each(|offset| sim.net.set_slow((leader + offset) % size, leader, pause));

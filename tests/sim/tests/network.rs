@@ -90,3 +90,22 @@ fn equally_slow_disks_keep_their_leader() {
         assert_eq!(report.violations, [""; 0], "seed {seed}");
     }
 }
+
+/// Raft's own quorum check ends the term in about half of these phases.
+#[test]
+fn leader_without_a_successor_does_not_resign_early_for_a_pause() {
+    let keeps_leader = |phase: &u64| {
+        let mut sim = cluster(1, 3, 0);
+        (0..3).for_each(|at| sim.start(at));
+        sim.run_until(8 * SECOND);
+        let (leader, elections) = (sim.leader().unwrap(), sim.leaders.len());
+        sim.kill((leader + 1) % 3, false);
+        sim.run_until(10 * SECOND + phase * 100 * MS);
+        sim.net.set_slow((leader + 2) % 3, leader, 1350 * MS);
+        sim.run_until(sim.now + 200 * MS);
+        sim.net.heal();
+        sim.run_until(20 * SECOND);
+        sim.leaders.len() == elections
+    };
+    assert!((0..10).filter(keeps_leader).count() >= 4);
+}

@@ -86,7 +86,7 @@ impl RaftLoop {
         }
         self.driver.tick();
         let stuck = self.find_stuck_voters();
-        if !self.driver.is_leader() || self.is_quorum_silent(self.health.timeout * 5 / 4) {
+        if !self.driver.is_leader() || self.check_silent() {
             self.resign(|_| false);
         } else if self.check_blocked(&stuck) {
             self.resign(|id| !stuck.contains(&id));
@@ -131,9 +131,26 @@ impl RaftLoop {
         state.matched.iter().filter(is_stuck).map(|(id, _)| *id).collect()
     }
 
+    /// Returns true if this leader must resign, because it receives no messages from a quorum. Raft's own
+    /// check takes up to two election timeouts, which is soon enough if no successor can be elected.
+    fn check_silent(&self) -> bool {
+        let must_resign = self.is_quorum_silent(self.health.timeout * 5 / 4)
+            && self.can_elect(|id| !self.peers.link(id).is_refused)
+            && !mutation::is(Mutation::SilentQuorumKeepsLeader);
+        if must_resign {
+            tracing::warn!("no messages arrive from a quorum; giving up leadership");
+        }
+        must_resign
+    }
+
+    /// Returns true if the other voters for which `is_able` holds form a quorum.
+    fn can_elect(&self, is_able: impl Fn(MemberId) -> bool) -> bool {
+        self.driver.is_quorum(|id| id != self.inner.member_id && is_able(id)) || mutation::is(Mutation::ResignWithoutSuccessor)
+    }
+
     /// Returns true if this leader must resign, because a quorum of followers has long been `stuck`.
     fn check_blocked(&mut self, stuck: &[MemberId]) -> bool {
-        let can_elect = self.driver.is_quorum(|id| stuck.contains(&id) && self.is_reachable(id, self.health.timeout / 2));
+        let can_elect = self.can_elect(|id| stuck.contains(&id) && self.is_reachable(id, self.health.timeout / 2));
         let (state, health, last) = (&mut self.failover, &self.health, self.driver.last().0);
         let is_blocked = self.driver.committed() < last && self.driver.is_quorum(|id| stuck.contains(&id));
         state.blocked_for = if is_blocked { state.blocked_for + self.tick } else { Duration::ZERO };

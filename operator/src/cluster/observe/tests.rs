@@ -194,5 +194,6 @@ fn member_without_space_needs_an_empty_volume_only_if_it_has_data() {
     };
     assert_eq!(observe(5000, "SnapshotDoesNotFit: text"), (false, true, false));
     assert_eq!(observe(1, "SnapshotDoesNotFit: text"), (false, false, true));
+    assert_eq!(observe(5000, "NotServing: its disk is full"), (false, false, false));
     assert_eq!(observe(5000, "memberID:7 alarm:NOSPACE"), (true, false, false));
 }

@@ -228,6 +228,18 @@ fn given_certificates_that_end_are_told() {
     }
 }
 
+#[test]
+fn degraded_condition_names_the_cause_of_an_outage() {
+    let mut seen = observed();
+    seen.members.as_mut().unwrap()[1].healthy = false;
+    let errors = vec!["NotServing: its disk is full".into()];
+    let answer = quorate_client::proto::etcdserverpb::StatusResponse { errors, ..Default::default() };
+    let status =
+        told(&ClusterStatus::default(), &seen, &ClusterProbe { answers: [(1, answer)].into(), ..Default::default() }, None);
+    let degraded = status.conditions.iter().find(|condition| condition.type_ == "Degraded").unwrap();
+    assert!(degraded.status == "True" && degraded.message.contains("-1 (its disk is full)"), "{degraded:?}");
+}
+
 /// What moves is looked at often; what has stood still for minutes is not, however bad it is.
 #[test]
 fn the_pace() {

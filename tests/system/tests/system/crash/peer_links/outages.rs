@@ -170,12 +170,16 @@ fn corrupt_a_block(group: &mut Group, at: usize) {
 fn filled(size: usize) -> Group {
     let mut group = Group::new(size);
     group.found();
+    fill(&group);
+    group
+}
+
+fn fill(group: &Group) {
     let client = Client::new(&group.places[0].client);
     for number in 0..8 {
         client.call(client.kv().put(put(&format!("key/{number}"), (0..6000).map(|_| rand::random()).collect()))).unwrap();
     }
     group.places.iter().for_each(|place| assert_eq!(list(&Client::new(&place.client)).unwrap(), 8));
-    group
 }
 
 fn list(client: &Client) -> Result<usize, tonic::Status> {
@@ -197,6 +201,28 @@ fn follower_or_leader_that_reads_a_corrupt_block_is_rebuilt() {
         assert_eq!(until("the rebuild", || list(&client).ok()), 8);
         assert!(group.log(at).lines().any(|line| line.contains("read a corrupt block of") && line.contains(".sst")));
     }
+}
+
+#[test]
+fn corrupt_follower_is_not_fenced_while_the_quorum_needs_it() {
+    let (mut group, relays) = relayed(3, Duration::ZERO);
+    bootstrap(&mut group, &relays, &["--election-timeout=1000"]);
+    fill(&group);
+    let leader = group.leader();
+    let [corrupt, behind] = [1, 2].map(|offset| (leader + offset) % 3);
+    corrupt_a_block(&mut group, corrupt);
+    let client = |at: usize| Client::new(&group.places[at].client);
+    relays[behind].block(Blocked::Entries);
+    until("the outage", || {
+        client(leader).put("other", 0).unwrap();
+        (grpc_health(&client(behind)) == ServingStatus::NotServing).then_some(())
+    });
+    list(&client(corrupt)).unwrap_err();
+    std::thread::sleep(Duration::from_secs(1));
+    client(leader).put("other", 0).unwrap();
+    assert!(!group.log(leader).contains("isolating and rebuilding"));
+    relays[behind].block(Blocked::Nothing);
+    assert_eq!(until("the rebuild", || list(&client(corrupt)).ok()), 8);
 }
 
 #[test]
