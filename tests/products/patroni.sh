@@ -26,7 +26,6 @@ YAML
 has_role() { curl -sfm 3 -o /dev/null "http://127.0.1.$1:8008/$2" || { tail -n 5 "pg$1.log"; return 1; }; }
 sql() { "$postgres/psql" -h "127.0.1.$1" -U postgres -Atqc "$2"; }
 has_rows() { [ "$(sql "$1" 'select count(*) from rows')" = "$2" ]; }
-is_healthy() { "$bin/quoratectl" --endpoints "127.0.0.$1:2379" endpoint health; }
 never_demoted() { has_role 1 primary && ! grep -i demot pg1.log; }
 # restart SIGNAL I...: stops these members and starts them again.
 restart() {
@@ -51,6 +50,14 @@ restart KILL 1 2 3
 # One TTL, after which a lock that was not renewed is gone.
 sleep 22
 check "the primary kept its lock" never_demoted
+for i in 1 2 3; do
+  cut_off $i
+  check "member $i reports an outage" within 15 has_outage $i
+  sleep 22
+  reconnect
+  check "member $i is back" within 60 is_healthy $i
+done
+check "the primary kept its lock through the outages" never_demoted
 check "patronictl switchover" /usr/bin/python3 "$packages/site/bin/patronictl" -c pg1.yaml switchover --force --leader pg1 --candidate pg2
 check "pg2 is the primary" within 60 has_role 2 primary
 check "a second row is written" within 30 sql 2 'insert into rows values (2)'

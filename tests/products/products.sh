@@ -43,3 +43,13 @@ member() {
     --initial-cluster m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380 -- --enable-v2 >>"m$1.log" 2>&1 </dev/null &
   echo $! >"m$1.pid"
 }
+
+# cut_off I: member I receives no connection from its peers, until `reconnect`.
+cut_off() {
+  nft -f - <<RULES
+table ip outage { chain input { type filter hook input priority 0; ip daddr 127.0.0.$1 tcp dport 2380 drop; }; }
+RULES
+}
+reconnect() { nft delete table ip outage; }
+is_healthy() { "$bin/quoratectl" --endpoints "127.0.0.$1:2379" endpoint health; }
+has_outage() { curl -sm 3 "http://127.0.0.$1:2379/readyz" | grep -F "this member cannot serve"; }

@@ -25,6 +25,7 @@ type scenario struct {
 	inject                     func(*trial)
 	victim                     int
 	delaysDisk, isSingleMember bool
+	keepsLeader                bool
 }
 
 var scenarios = slices.Concat(
@@ -49,7 +50,7 @@ var scenarios = slices.Concat(
 		{name: "link-to-leader", target: peers, inject: cutLinkTo(leader), victim: follower},
 		{name: "link-to-follower", target: peers, inject: cutLinkTo(otherFollower), victim: follower},
 		{name: "flap-follower", target: peers, inject: flap, victim: follower},
-		{name: "behind-follower", target: planned, inject: fallBehind, victim: follower},
+		{name: "behind-follower", target: planned, inject: fallBehind, victim: follower, keepsLeader: true},
 		{name: "rolling", target: planned, inject: restartAll},
 		{name: "move-leader", target: planned, inject: rotateLeader},
 		{name: "none", target: planned, inject: func(t *trial) { time.Sleep(t.Fault) }},

@@ -64,6 +64,9 @@ func runTrial(c config) result {
 	}
 	r := t.evaluate(ended)
 	r.NewTerms = t.victim.status().RaftTerm - term
+	if s.keepsLeader && r.NewTerms > 0 {
+		r.Violations = append(r.Violations, fmt.Sprintf("the follower's catch-up caused %d elections", r.NewTerms))
+	}
 	if kube != nil {
 		kube.evaluate(&r)
 	}
