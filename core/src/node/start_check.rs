@@ -1,5 +1,6 @@
 //! Makes the checks of a start on a data directory, without changing it.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_proto::state::Member;
@@ -55,10 +56,13 @@ pub fn check_new_wal(
 /// Checks the WAL directory of a new member, whose directory `member` appears in one rename.
 ///
 /// # Errors
-/// Fails if the WAL directory is inside `member`.
+/// Fails if the WAL directory is inside `member` or its staging directory.
 pub fn check_wal_location(settings: &NodeSettings) -> Result<(), StartError> {
-    if real_path(&Paths::of(settings, "member.new").wal).starts_with(real_path(&settings.data_dir).join("member")) {
-        return Err(StartError::Raft("--wal-dir must be outside the data directory's `member`; omit it to use member/wal".into()));
+    let data_dir = real_path(&settings.data_dir);
+    let is_inside = |wal: &PathBuf| ["member", "member.new"].iter().any(|name| real_path(wal).starts_with(data_dir.join(name)));
+    if settings.wal_dir.as_ref().is_some_and(is_inside) {
+        let text = "--wal-dir must be outside the data directory's `member` and `member.new`; omit it to use member/wal";
+        return Err(StartError::Raft(text.into()));
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::cluster::join;
 use super::error::{ConfigError, Origin, Warning};
 use super::flag::Effect;
 use super::flags;
-use super::model::{AllowList, AutoCompaction, ClusterState, Config, Keepalive};
+use super::model::{AllowList, AutoCompaction, ClusterState, Config, Keepalive, LogOutput};
 use super::settings::Settings;
 use super::url::{ListenUrl, Url};
 use super::{auth, discovery, feature_gates, log, tls, tracing};
@@ -83,8 +83,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
     }
 
     let data_dir = s.path("data-dir").unwrap_or_else(|| PathBuf::from(format!("{name}.etcd")));
-    check_audit_path(s, &data_dir)?;
-    Ok(Config {
+    let config = Config {
         wal_dir: s.path("wal-dir").filter(|dir| real_path(dir) != real_path(&data_dir.join("member/wal"))),
         data_dir,
         name,
@@ -173,18 +172,25 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         peer_compression: s.bool("peer-compression")?,
         bootstrap_config: s.path("bootstrap-config"),
         snapshot_rate_bytes_per_second: Some(s.uint("snapshot-rate")?).filter(|rate| *rate > 0),
-    })
+    };
+    check_log_paths(&config)?;
+    Ok(config)
 }
 
-/// Rejects an audit log whose creation would keep the member from creating its directories.
-fn check_audit_path(s: &Settings, data_dir: &Path) -> Result<(), ConfigError> {
-    let Some(path) = s.path("audit-log-path").filter(|path| path != Path::new("-")).map(|path| real_path(&path)) else {
-        return Ok(());
-    };
-    let member = real_path(data_dir).join("member");
-    let is_wal_dir = s.path("wal-dir").is_some_and(|dir| real_path(&dir).starts_with(&path));
-    if is_wal_dir || member.starts_with(&path) || (path.starts_with(&member) && !member.exists()) {
-        return Err(ConfigError::refused("audit-log-path", "must be a file outside the member's own directories"));
+/// Rejects a log file whose creation would keep the member from creating its directories.
+fn check_log_paths(config: &Config) -> Result<(), ConfigError> {
+    let logs = config.log.outputs.iter().filter_map(|output| match output {
+        LogOutput::File(path) => Some(("log-outputs", path)),
+        _ => None,
+    });
+    let audit = config.audit.iter().map(|audit| ("audit-log-path", &audit.path)).filter(|(_, path)| *path != Path::new("-"));
+    for (flag, path) in logs.chain(audit) {
+        let (path, member) = (real_path(path), real_path(&config.data_dir).join("member"));
+        let is_wal_dir = config.wal_dir.as_ref().is_some_and(|dir| real_path(dir).starts_with(&path));
+        let is_in_new_member = !member.exists() && (path.starts_with(&member) || path.starts_with(member.with_extension("new")));
+        if is_wal_dir || is_in_new_member || member.starts_with(&path) {
+            return Err(ConfigError::refused(flag, "must be a file outside the member's own directories"));
+        }
     }
     Ok(())
 }

@@ -77,6 +77,7 @@ fn inspect(config: &Config) -> Result<(EtcdCluster, u64), ExitError> {
         return Err(refused(dir, "etcd's WAL is outside it. Move the WAL to member/wal and remove --wal-dir"));
     }
     layout::check(dir)?;
+    super::take_up::check_interrupted(dir)?;
     let cluster = snapshot::read_etcd_cluster(dir).map_err(StartError::from)?;
     if !matches!(&cluster.members[..], [only] if only.id == cluster.member_id) {
         let members: Vec<_> =

@@ -50,6 +50,7 @@ row "an empty member directory" one "is empty" "mkdir -p d1/member"
 row "an interrupted conversion by root" one "check its owner" "existing; chown -R 65534 d1; mkdir -p d1/converting-to-etcd/member; $nobody"
 row "a WAL directory that is a file" one wal-dir "touch wal" --wal-dir wal
 row "the default WAL directory by name" one works : --wal-dir ./d1/member/wal
+row "a WAL directory inside the staging directory" one "must be outside" : --wal-dir d1/member.new/log
 row "another WAL directory inside the member" one "must be outside" : --wal-dir d1/member/log
 row "a backup of another user in the member" one works "existing; chown -R 65534 d1; mkdir d1/member/wal.bak; $nobody"
 row "a full disk" one "No space" "mount --mkdir -t tmpfs -o size=4k none d1; echo >d1/filler"
@@ -62,6 +63,9 @@ row "an audit log that is a directory" one audit-log-path "mkdir audit" --audit-
 row "an audit log that is the data directory" one audit-log-path : --audit-log-path d1
 row "an audit log inside a new member" one audit-log-path : --audit-log-path d1/member/audit
 row "an audit log that is the WAL directory" one audit-log-path : --audit-log-path w --wal-dir w
+row "a log that is the data directory" one log-outputs : --log-outputs stderr,d1
+row "a log inside a new member" one log-outputs : --log-outputs stderr,d1/member/log --enable-log-rotation
+row "a log inside the staging directory" one log-outputs : --log-outputs stderr,d1/member.new/log --enable-log-rotation
 row "an audit log of another user" one "Permission denied" "touch audit; $nobody" --audit-log-path audit
 row "a log in a missing directory" one log-outputs : --log-outputs stderr,absent/log
 row "a rotated log in a missing directory" one works : --log-outputs stderr,absent/log --enable-log-rotation

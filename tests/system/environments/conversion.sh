@@ -172,6 +172,30 @@ interrupted_restore() {
   prints restored ctl 1 get key
 }
 row "an interrupted start on a restored directory" interrupted_restore
+# is_refused_as_restored ERROR SETUP: like is_refused, without --convert-etcd-data.
+is_refused_as_restored() {
+  local before
+  etcd 1; restore
+  eval "$2"
+  before=$(fingerprint d1/)
+  check() { (run_member 1 --check-config); }
+  refused "$1" check
+  fails serve 1
+  grep -F "$1" m1.log
+  diff <(echo "$before") <(fingerprint d1/)
+}
+interrupt() { QUORATE_FAILPOINT=found-log=kill:1 fails serve 1; }
+row "a restored directory with a relative link" is_refused_as_restored "relative symbolic link" "mv d1/member d1/real; ln -s real d1/member"
+row "a restored directory with files of root" is_refused_as_restored "check its owner" "chown 65534 . d1 d1/member; chmod -R a+rX d1; AS_USER=65534"
+row "a restored directory after an interrupted start by root" is_refused_as_restored "check its owner" "chown -R 65534 .; interrupt; AS_USER=65534"
+row "an interrupted start whose restored member is gone" is_refused_as_restored "it is damaged" "interrupt; rm -r d1/restored-by-etcdutl/member"
+etcd_after_an_interrupted_start() {
+  is_refused "holds a restored snapshot" "etcd 1; ctl 1 put key restored; restore; interrupt; plain"
+  mv d1/member unwanted
+  serve 1 --convert-etcd-data
+  prints restored ctl 1 get key
+}
+row "etcd ran after an interrupted start on a restored directory" etcd_after_an_interrupted_start
 after_a_check_by_root() { plain; chown -R 65534 .; mkdir -p d1/.checking-0/member; AS_USER=65534 convert --check-config; }
 row "a check after an interrupted check by root" after_a_check_by_root
 while_running() { etcd 1; refused "a running etcd" convert --check-config; }

@@ -55,6 +55,14 @@ row "a failover with an invalid token" agrees "correct the credentials" \
   "serve 2; enable_auth 1; copy $to $root" $to --auth-jwt-token bad.1 --dest-user root:secret --failover
 row "a failover as a user without a password" agrees "correct the credentials" \
   "serve 2; ctl 1 user add np --no-password; enable_auth 1; copy $to $root" $to --user np:x --dest-user root:secret --failover
+paused_source() {
+  SERVER=$etcd serve 1 && ctl 1 put key value && enable_auth 1 && serve 2 && copy $to $root && ctl 1 $root put last written
+  kill -STOP "${pids[1]}"
+  { sleep 4; kill -CONT "${pids[1]}"; } &
+  timeout 200 quoratectl migrate --from 127.0.0.1:1379 $to $root --failover </dev/null
+  prints written ctl 2 $root get last
+}
+row "a failover from a paused source with authentication" paused_source
 row "a failover with an unknown destination user" agrees --dest-user "serve 2; enable_auth 1" $to $root --dest-user x:y --failover
 row "a failover without a temporary directory" agrees TMPDIR "serve 2; export TMPDIR=absent" $to --failover
 row "a dead destination endpoint" agrees works "serve 2; LIMIT=55" --to 127.0.0.1:9,127.0.0.1:2379

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_client::proto::etcdserverpb::StatusRequest;
+use quorate_client::proto::etcdserverpb::{StatusRequest, StatusResponse};
 use quorate_client::{Client, Code, Config, Error};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -61,9 +61,8 @@ pub async fn connect(mut config: Config, wants_failover: bool) -> Result<Client,
 async fn probe(member: &Client, dial_timeout: Duration, needs_leader: bool) -> Result<(), Problem> {
     let mut has_responded = false;
     let contact = async {
-        timeout(dial_timeout, member.sign_in_first()).await.unwrap_or(Err(Error::Timeout))?;
         loop {
-            match member.status(StatusRequest {}).await {
+            match status_of(member).await {
                 Ok(status) if needs_leader && status.leader == 0 => has_responded = true,
                 Err(error) if cluster::passes(&error) && !is_rejection(&error) => {}
                 status => return status.map(drop),
@@ -77,6 +76,11 @@ async fn probe(member: &Client, dial_timeout: Duration, needs_leader: bool) -> R
         Err(_) if has_responded => Err(Problem::NoLeader),
         Err(error) => Err(Problem::Unreachable(member.connect_error().unwrap_or_else(|| error.to_string()))),
     }
+}
+
+async fn status_of(member: &Client) -> Result<StatusResponse, Error> {
+    member.sign_in_first().await?;
+    member.status(StatusRequest {}).await
 }
 
 fn is_rejection(error: &Error) -> bool {
