@@ -545,11 +545,10 @@ fn volume_view(claim: &PersistentVolumeClaim, cluster: &ValidatedCluster) -> Vol
     }
 }
 
-/// Returns true if the member knows a leader, serves clients, and has applied nearly all entries that any member has.
+/// A member knows a leader and has applied nearly all that anybody has.
 pub fn is_up_to_date(answer: &StatusResponse, survey: &ClusterProbe) -> bool {
     let furthest = survey.answers.values().map(|answer| answer.raft_index).max().unwrap_or(0);
-    let has_outage = answer.errors.iter().any(|error| error.starts_with(quorate_client::proto::NOT_SERVING));
-    answer.leader != 0 && answer.raft_applied_index + LAG >= furthest && !has_outage && !lacks_space_for_snapshot(answer)
+    answer.leader != 0 && answer.raft_applied_index + LAG >= furthest && !lacks_space_for_snapshot(answer)
 }
 
 fn lacks_space_for_snapshot(status: &StatusResponse) -> bool {

@@ -187,7 +187,7 @@ fn check_log_paths(config: &Config) -> Result<(), ConfigError> {
     for (flag, path) in logs.chain(audit) {
         let (path, member) = (real_path(path), real_path(&config.data_dir).join("member"));
         let is_wal_dir = config.wal_dir.as_ref().is_some_and(|dir| real_path(dir).starts_with(&path));
-        let is_in_new_member = !member.exists() && (path.starts_with(&member) || path.starts_with(member.with_extension("new")));
+        let is_in_new_member = path.starts_with(&member) && !member.exists();
         if is_wal_dir || is_in_new_member || member.starts_with(&path) {
             return Err(ConfigError::refused(flag, "must be a file outside the member's own directories"));
         }

@@ -194,6 +194,7 @@ fn member_without_space_needs_an_empty_volume_only_if_it_has_data() {
     };
     assert_eq!(observe(5000, "SnapshotDoesNotFit: text"), (false, true, false));
     assert_eq!(observe(1, "SnapshotDoesNotFit: text"), (false, false, true));
-    assert_eq!(observe(5000, "NotServing: its disk is full"), (false, false, false));
+    // This member can still store entries, so a repair or a rollout must count it towards the quorum.
+    assert_eq!(observe(5000, "NotServing: its database is corrupt"), (true, false, false));
     assert_eq!(observe(5000, "memberID:7 alarm:NOSPACE"), (true, false, false));
 }

@@ -30,7 +30,13 @@ pub(super) fn record(status: &mut ClusterStatus, observed: &ClusterView) {
 
 /// Voters that are known not to be healthy.
 pub(super) fn unhealthy(seen: &StatusInput<'_>) -> Vec<String> {
-    let ill = seen.observed.members.iter().flatten().filter(|member| !member.learner && !member.healthy);
+    let has_outage = |slot| seen.survey.outage(slot).is_some();
+    let ill = seen
+        .observed
+        .members
+        .iter()
+        .flatten()
+        .filter(|member| !member.learner && (!member.healthy || member.slot.is_some_and(has_outage)));
     let name = |slot: u32| {
         let node_off = seen.observed.pod(slot).and_then(|pod| pod.node_off).map(|_| "its node is not reporting");
         match node_off.or(seen.survey.outage(slot)) {

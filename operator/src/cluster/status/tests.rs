@@ -230,8 +230,7 @@ fn given_certificates_that_end_are_told() {
 
 #[test]
 fn degraded_condition_names_the_cause_of_an_outage() {
-    let mut seen = observed();
-    seen.members.as_mut().unwrap()[1].healthy = false;
+    let seen = observed();
     let errors = vec!["NotServing: its disk is full".into()];
     let answer = quorate_client::proto::etcdserverpb::StatusResponse { errors, ..Default::default() };
     let status =
