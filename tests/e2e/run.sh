@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# run.sh [short|full|cert-manager|upgrade|endurance]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
+# run.sh [short|full|cert-manager|upgrade|endurance|quick-start]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
 #
 # Brings up the lab with three nodes, builds and imports the image, installs the operator by its chart, makes a cluster of three,
 # puts a second kube-apiserver on it, and works on the cluster, step by step, while clients write and read. After each step every
 # acknowledged write must be there. Prints a line a step: seconds, longest time without an acknowledged write, lost writes.
 # short (make test-system) includes scaling, a rollout, a repair, quorum recovery and a restore in place. full runs every step.
-# cert-manager, upgrade and endurance each run one scenario, without those clients.
+# cert-manager, upgrade, endurance and quick-start each run one scenario, without those clients.
 #
 #   BIN            folder of the release programs (default target/release), quorate-operator and e2e among them
 #   E2E_KEEP       1 leaves the lab running at the end; LAB_RUN=... tests/kubernetes/lab.sh down ends it
@@ -17,10 +17,10 @@ set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 tier=${1:-full}
 case $tier in
-  short|full|endurance) ;;
+  short|full|endurance|quick-start) ;;
   upgrade) : "${OLDER:?must name the directory of an older release}" ;&
   cert-manager) : "${CERT_MANAGER:?must name the controller}" "${CERT_MANAGER_CRDS:?must name the directory of its CRDs}" ;;
-  *) echo "usage: run.sh [short|full|cert-manager|upgrade|endurance]" >&2; exit 2 ;;
+  *) echo "usage: run.sh [short|full|cert-manager|upgrade|endurance|quick-start]" >&2; exit 2 ;;
 esac
 . "$here/../kubernetes/check.sh"
 BIN=$(realpath "${BIN:-$here/../../target/release}")
@@ -47,6 +47,7 @@ mkdir -p "$work/keys"
 . "$here/older.sh"
 . "$here/connections.sh"
 . "$here/endurance.sh"
+. "$here/quick_start.sh"
 load=
 finish() {
   [ -z "$load" ] || touch "$work/stop"
@@ -101,7 +102,7 @@ conclude() {
 
 check "up: three nodes, their API server on Quorate" lab up
 check "the image is packed and imported" images
-check "namespaces that take restricted pods only" namespaces
+[ "$tier" = quick-start ] || check "namespaces that take restricted pods only" namespaces
 [ "$failed" = 0 ] || exit 1
 case $tier in
   cert-manager)
@@ -114,6 +115,9 @@ case $tier in
     conclude ;;
   endurance)
     endurance
+    conclude ;;
+  quick-start)
+    check "the quick start's commands create three members" quick_start
     conclude ;;
 esac
 [ "$tier" = short ] || check "the API server takes what the charts render" charts_accepted

@@ -65,7 +65,7 @@ row "an audit log inside a new member" one audit-log-path : --audit-log-path d1/
 row "an audit log that is the WAL directory" one audit-log-path : --audit-log-path w --wal-dir w
 row "a log that is the data directory" one log-outputs : --log-outputs stderr,d1
 row "a log inside a new member" one log-outputs : --log-outputs stderr,d1/member/log --enable-log-rotation
-row "a log inside the staging directory" one log-outputs : --log-outputs stderr,d1/member.new/log --enable-log-rotation
+row "a log inside the staging directory" one works : --log-outputs stderr,d1/member.new/log --enable-log-rotation
 row "an audit log of another user" one "Permission denied" "touch audit; $nobody" --audit-log-path audit
 row "a log in a missing directory" one log-outputs : --log-outputs stderr,absent/log
 row "a rotated log in a missing directory" one works : --log-outputs stderr,absent/log --enable-log-rotation
@@ -142,6 +142,13 @@ row "peers: another CA" two UnknownIssuer "issue b $names; CA=other issue a $nam
 row "peers: expired" two xpired "DAYS=-1 issue a $names"
 row "peers: for servers only" two "client authentication" "issue a $names extendedKeyUsage=serverAuth"
 row "peers: a CA as the leaf" two CA:FALSE "issue a $names basicConstraints=CA:TRUE"
+constrained_ca() { openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -subj /CN=ca -out ca.crt -addext "nameConstraints=critical,$1"; }
+row "peers: a CA with a DNS constraint" two works "constrained_ca 'permitted;DNS:etcd'; issue a $names"
+row "peers: a short wildcard below a DNS constraint" two MalformedDnsIdentifier \
+  "constrained_ca 'permitted;DNS:etcd'; issue a 'subjectAltName=DNS:*.etcd'"
+row "peers: a CA with a URI constraint" two NameConstraintViolation "constrained_ca 'permitted;URI:etcd'; issue a $names,URI:spiffe://etcd/a"
+version_1() { issue a "$names" && openssl req -new -key a.key -subj /CN=a | openssl x509 -req -CA ca.crt -CAkey ca.key -out a.crt; }
+row "peers: X.509 version 1" two UnsupportedCertVersion version_1
 row "peers: a name that is not allowed" two "is allowed" "issue a $names" --peer-cert-allowed-cn b
 row "peers: a client certificate for another address" two "not 127.0.0.1" "issue a $names; issue b subjectAltName=IP:192.0.2.1" \
   --peer-client-cert-file b.crt --peer-client-key-file b.key

@@ -1,0 +1,20 @@
+# shellcheck shell=bash
+# quick_start.sh     runs the commands of the quick start in docs/kubernetes.md as they are written. Sourced by run.sh.
+: "${here:?}"
+
+# quick_start_commands STEP: prints the shell blocks of that numbered step.
+quick_start_commands() {
+  sed -n '/^## Quick start/,/^### /p' "$here/../../docs/kubernetes.md" | awk -v wanted="$1." '
+    /^[0-9]+[.] / { step = $1 }
+    /^   ```/ { is_code = $1 == "```sh"; next }
+    is_code && step == wanted { print substr($0, 4) }'
+}
+
+# The nodes already have the image, so steps 1 and 2 only supply its name.
+quick_start() {
+  local image node commands
+  image=$(quick_start_commands 1 | sed -n 's/^IMAGE=//p')
+  for node in 1 2 3; do lab node "$node" exec ctr -n k8s.io images tag localhost/quorate:e2e "$image" || return 1; done
+  commands=$(for number in 3 4 5; do quick_start_commands $number; done)
+  (cd "$here/../.." && lab exec bash -euo pipefail -c "$commands") | tee /dev/stderr | grep -c '| https://kv-[012][.]' | grep -x 3
+}
