@@ -16,5 +16,5 @@ quick_start() {
   image=$(quick_start_commands 1 | sed -n 's/^IMAGE=//p')
   for node in 1 2 3; do lab node "$node" exec ctr -n k8s.io images tag localhost/quorate:e2e "$image" || return 1; done
   commands=$(for number in 3 4 5; do quick_start_commands $number; done)
-  (cd "$here/../.." && lab exec bash -euo pipefail -c "$commands") | tee /dev/stderr | grep -c '| https://kv-[012][.]' | grep -x 3
+  (cd "$here/../.." && lab exec bash -euo pipefail -c "$commands") | tee /dev/stderr | grep -c ' https://kv-[012][.]kv-peer' | grep -x 3
 }
