@@ -172,14 +172,14 @@ interrupted_restore() {
   prints restored ctl 1 get key
 }
 row "an interrupted start on a restored directory" interrupted_restore
+check_member() { (run_member 1 --check-config); }
 # is_refused_as_restored ERROR SETUP: like is_refused, without --convert-etcd-data.
 is_refused_as_restored() {
   local before
   etcd 1; restore
   eval "$2"
   before=$(fingerprint d1/)
-  check() { (run_member 1 --check-config); }
-  refused "$1" check
+  refused "$1" check_member
   fails serve 1
   grep -F "$1" m1.log
   diff <(echo "$before") <(fingerprint d1/)
