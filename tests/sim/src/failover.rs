@@ -26,7 +26,7 @@ pub enum Fault {
     LeaderWithoutAppends,
     /// The leader's entries are lost for a while, and the followers lose their quorum before it would resign.
     LeaderWithoutSuccessor,
-    /// The same, but no client uses the leader, so it has nothing to commit.
+    /// The leader's entries are lost, but no client uses the leader, so it has nothing to commit.
     IdleLeaderWithoutAppends,
     /// The leader's entries are lost, and some heartbeat responses are late.
     LeaderWithoutAppendsWithPauses,

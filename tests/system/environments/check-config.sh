@@ -3,7 +3,6 @@
 # shellcheck source=tests/system/environments/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-check_member() { (run_member "$@" --check-config); }
 # one works|ERROR SETUP FLAG...: tries one member. Without `works`, both runs must fail with the same exit code.
 one() {
   local before checked=0 started=0 output

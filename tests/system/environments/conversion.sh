@@ -167,19 +167,18 @@ row "a restored directory with a read-only WAL disk" rejected_restore "mount --m
 interrupted_restore() {
   etcd 1; ctl 1 put key restored; restore
   QUORATE_FAILPOINT=found-log=kill:1 fails serve 1 --wal-dir wal
-  (run_member 1 --check-config --wal-dir wal)
+  check_member 1 --wal-dir wal
   serve 1 --wal-dir wal
   prints restored ctl 1 get key
 }
 row "an interrupted start on a restored directory" interrupted_restore
-check_member() { (run_member 1 --check-config); }
 # is_refused_as_restored ERROR SETUP: like is_refused, without --convert-etcd-data.
 is_refused_as_restored() {
   local before
   etcd 1; restore
   eval "$2"
   before=$(fingerprint d1/)
-  refused "$1" check_member
+  refused "$1" check_member 1
   fails serve 1
   grep -F "$1" m1.log
   diff <(echo "$before") <(fingerprint d1/)

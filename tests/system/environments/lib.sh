@@ -39,6 +39,7 @@ run_member() {
     member run --server "${SERVER:-quorate}" --name "m$1" --data-dir "d$1" --client-url "http://127.0.0.1:${1}379" \
     --peer-url "http://127.0.0.1:${1}380" -- --heartbeat-interval 30 --election-timeout 300 "${@:2}"
 }
+check_member() { (run_member "$@" --check-config); }
 pids=()
 start() { : >"m$1.log"; run_member "$@" >>"m$1.log" 2>&1 & pids[$1]=$!; }
 # stop N [SIGNAL]
