@@ -120,11 +120,15 @@ pub enum Mutation {
     SilentQuorumKeepsLeader = 59,
     /// A leader resigns although the other voters lack a quorum.
     ResignWithoutSuccessor = 60,
+    /// A leader treats a long write as a stall although all disks are slow.
+    StallTimeoutNotDoubled = 61,
+    /// A leader may choose a successor that refuses connections.
+    TransferToStoppedVoter = 62,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 57] = [
+    pub const ALL: [Mutation; 59] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -182,6 +186,8 @@ impl Mutation {
         Mutation::PauseEndsBlockage,
         Mutation::SilentQuorumKeepsLeader,
         Mutation::ResignWithoutSuccessor,
+        Mutation::StallTimeoutNotDoubled,
+        Mutation::TransferToStoppedVoter,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

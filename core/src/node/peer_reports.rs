@@ -137,3 +137,30 @@ impl PeerReports {
         self.0.keys().map(move |id| (*id, self.get(*id, max_age)))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn only_a_silent_or_unhealthy_peer_cannot_store_entries() {
+        let current = Report { applied: 7, ..Report::default() };
+        for (peer, report, expected) in [
+            ("healthy", Report { is_healthy: true, ..current }, true),
+            ("corrupt", Report { has_corrupt_block: true, ..current }, true),
+            ("older", Report::default(), true),
+            ("stalled", current, false),
+        ] {
+            let mut response = Message { from: 2, ..Message::default() };
+            response.set_msg_type(MessageType::MsgHeartbeatResponse);
+            report.attach(&mut response);
+            let mut peers = PeerReports::default();
+            peers.record(&response);
+            assert_eq!(peers.can_store_entries(2, SECOND), expected, "{peer}");
+            peers.tick(SECOND * 2, SECOND * 10);
+            assert!(!peers.can_store_entries(2, SECOND), "{peer}, then silent");
+        }
+    }
+}

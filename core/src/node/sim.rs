@@ -284,6 +284,11 @@ impl SteppedNode {
         main.work();
     }
 
+    /// Returns the voters to which this leader would transfer its leadership before a shutdown.
+    pub fn transfer_candidates(&self) -> Vec<MemberId> {
+        self.main.lock().transfer_candidates()
+    }
+
     /// Returns whether apply waits for the checkpointer to install a snapshot.
     pub fn is_installing(&self) -> bool {
         self.installing.is_some()

@@ -7,6 +7,7 @@
 //! after a slow write that the followers did not commit either.
 //! A leader makes no transfer soon after its election or its last one.
 
+use crate::env::mutation::{self, Mutation};
 use crate::env::paths::{self, Path};
 use crate::types::MemberId;
 use std::collections::BTreeMap;
@@ -80,7 +81,8 @@ impl StallDetector {
         if owed.number != self.owed.0 {
             self.owed = (owed.number, now);
             self.has.clear();
-            let was_delayed = self.delayed_at.is_some_and(|at| now.saturating_sub(at) < self.election * DELAY_MEMORY);
+            let was_delayed = self.delayed_at.is_some_and(|at| now.saturating_sub(at) < self.election * DELAY_MEMORY)
+                && !mutation::is(Mutation::StallTimeoutNotDoubled);
             self.stall_timeout = if was_delayed { self.election * 2 } else { self.election };
         }
         let mut best = Vec::new();

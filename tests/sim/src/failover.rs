@@ -44,6 +44,7 @@ pub enum Fault {
     /// The target of a transfer briefly receives no request to campaign.
     TransferLost,
     Reconnections,
+    /// All disks are slow, and one write of the leader takes as long as several syncs.
     AllDisksSlow,
     NoLinkCarriesAppends,
 }
@@ -98,6 +99,9 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
             && node(&sim, leader).is_some_and(|node| node.handle().status().is_leader)
         {
             sim.violation("the leader has not resigned after 1.5 s without messages".to_string());
+        }
+        if fault == Fault::LeaderWithoutSuccessor && step >= 35 {
+            check_transfer_candidates(&mut sim, leader);
         }
     }
     if removed.is_some_and(|at| !sim.ledger.is_removed(sim.members[at].id)) {
@@ -157,6 +161,7 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
         (Fault::LeaderLossy, 5) => sim.net.drops_transfers = sim.chance.chance(50),
         (Fault::LeaderLossy, _) => (0..size).for_each(|to| sim.net.set_slow(leader, to, pause)),
         (Fault::AllDisksSlow, 5) => sim.members.iter_mut().for_each(|member| member.slow_disk = 300),
+        (Fault::AllDisksSlow, 80) => sim.members[leader].next_sync = Some(1200 * MS),
         (Fault::FollowerNeedsSnapshot, 5) => sim.set_inbound_cut(follower, true),
         (Fault::FollowerNeedsSnapshot, 60) => transfer(sim, 2),
         (Fault::FollowerNeedsSnapshot, 70) => sim.net.heal(),
@@ -181,6 +186,13 @@ fn transfer(sim: &mut Simulation, offset: usize) {
     let Some(leader) = sim.leader() else { return };
     let to = sim.members[(leader + offset) % sim.members.len()].id;
     sim.inside(leader, sim.members[leader].life, |node| drop(node.transfer(to)));
+}
+
+fn check_transfer_candidates(sim: &mut Simulation, leader: usize) {
+    let candidates = node(sim, leader).map(SteppedNode::transfer_candidates).unwrap_or_default();
+    if sim.members.iter().any(|member| member.running.is_none() && candidates.contains(&member.id)) {
+        sim.violation("the leader would transfer leadership to a stopped member".to_string());
+    }
 }
 
 /// Also starts a ReadIndex round on each leader, as lease renewals do.

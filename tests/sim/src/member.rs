@@ -176,6 +176,8 @@ pub struct Member {
     pub deferred: Vec<Event>,
     /// Its disk takes this many times as long.
     pub slow_disk: u64,
+    /// Overrides the duration of the next WAL sync.
+    pub next_sync: Option<Time>,
     pub leader_priority: i32,
     pub hash_check_interval: Option<Duration>,
     pub election_timeout: Time,
@@ -264,6 +266,7 @@ impl Member {
             paused_until: None,
             deferred: Vec::new(),
             slow_disk: 1,
+            next_sync: None,
             hash_check_interval: settings().check_history,
             leader_priority: 0,
             election_timeout: ELECTION,

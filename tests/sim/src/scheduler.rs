@@ -146,7 +146,7 @@ impl Simulation {
             Part::Watch => running.hub.drive(),
             Part::Log => {
                 let wait = match logged {
-                    LogStep::Written => self.chance.between(100, 1500) * slow,
+                    LogStep::Written => self.members[at].next_sync.take().unwrap_or_else(|| self.chance.between(100, 1500) * slow),
                     LogStep::Full => 200 * MS,
                     LogStep::Done => {
                         running.busy[Part::Log as usize] = false;

@@ -17,7 +17,8 @@ impl RaftLoop {
     }
 
     fn can_lead(&self, id: MemberId) -> bool {
-        !self.peers.link(id).is_refused && self.inner.shared.fenced_at(id).is_none()
+        let is_stopped = self.peers.link(id).is_refused && !mutation::is(Mutation::TransferToStoppedVoter);
+        !is_stopped && self.inner.shared.fenced_at(id).is_none()
     }
 
     /// Returns the targets of a transfer that can wait for a removal to end, with their match indexes.
@@ -28,7 +29,7 @@ impl RaftLoop {
     }
 
     /// Returns the voters that could take over at once, by priority and then by match index. A leaving voter is last.
-    pub(super) fn transfer_candidates(&self) -> Vec<MemberId> {
+    pub(in crate::node) fn transfer_candidates(&self) -> Vec<MemberId> {
         let mut candidates = self.driver.heirs();
         candidates.retain(|id| self.can_lead(*id));
         candidates
