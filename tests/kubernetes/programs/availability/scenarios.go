@@ -14,6 +14,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // Indexes into cluster.members, by role at the start of the fault.
@@ -62,7 +65,10 @@ var scenarios = slices.Concat(
 		{name: "overload", target: neverWorse, inject: overload},
 		{name: "quorum-lost", target: neverWorse, inject: loseQuorum},
 
+		{name: "all-lossy", target: unbounded, inject: onNetwork(losePacketsOnAllLinks)},
+
 		{name: "retry", target: protocol, inject: checkRejectedWritesAreRetried, victim: follower, delaysDisk: true},
+		{name: "burst", target: protocol, inject: checkBurstIsForwarded, victim: follower},
 	},
 )
 
@@ -186,6 +192,14 @@ func cutLinkTo(peer int) func(*trial) {
 	return onNetwork(func(t *trial) { dropBetween(t.victim, t.members[peer]) })
 }
 
+func losePacketsOnAllLinks(t *trial) {
+	for _, m := range t.members {
+		for _, peer := range m.peers() {
+			m.drop(oneInFive, sentBy(peer))
+		}
+	}
+}
+
 // dropLargePackets also writes a value of a Pod's size, because the load's values fit the MTU.
 func dropLargePackets(victim, peer *member) {
 	dropBetween(victim, peer, aboveMTU)
@@ -303,5 +317,36 @@ func checkRejectedWritesAreRetried(t *trial) {
 	}
 	if t.all.rejectedWrites.Load() == 0 {
 		t.violations = append(t.violations, fmt.Sprintf("no write was rejected with %q", rejectionMessage))
+	}
+}
+
+// checkBurstIsForwarded sends a follower more than the 32 MiB that it forwards at a time, faster
+// than its link to the leader carries them. Each put must succeed, and be applied once.
+func checkBurstIsForwarded(t *trial) {
+	defer t.members[leader].throttlePeers("320mbit")()
+	const puts = 64
+	var failed atomic.Int64
+	var writers sync.WaitGroup
+	for i := range puts {
+		writers.Go(func() {
+			value := make([]byte, 1<<20)
+			rand.Read(value)
+			put := func(ctx context.Context) error {
+				return errorOf(t.victim.admin.Put(ctx, fmt.Sprint("/burst/", i), string(value)))
+			}
+			if within(requestTimeout, put) != nil {
+				failed.Add(1)
+			}
+		})
+	}
+	writers.Wait()
+	var stored *clientv3.GetResponse
+	retry("list the burst", func(ctx context.Context) (err error) {
+		stored, err = t.victim.admin.Get(ctx, "/burst/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
+		return err
+	})
+	appliedOnce := slices.DeleteFunc(stored.Kvs, func(kv *mvccpb.KeyValue) bool { return kv.Version != 1 })
+	if failed.Load() > 0 || len(appliedOnce) != puts {
+		t.violations = append(t.violations, fmt.Sprintf("of %d puts, %d failed and %d were applied once", puts, failed.Load(), len(appliedOnce)))
 	}
 }

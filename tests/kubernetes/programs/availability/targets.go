@@ -24,6 +24,8 @@ var (
 	frozen = target{"frozen", 0, 2500 * time.Millisecond}
 	// The limits come from a baseline trial with --reject-when-unavailable=false.
 	neverWorse = target{group: "never-worse"}
+	// Identical trials differ too much for a limit.
+	unbounded = target{group: "unbounded"}
 	// The scenario makes its own checks.
 	protocol = target{group: "protocol"}
 )
@@ -39,7 +41,7 @@ func (t target) missedBy(r, baseline result) (missed []string) {
 		}
 	}
 	switch t {
-	case protocol:
+	case protocol, unbounded:
 		return nil
 	case neverWorse:
 		if baseline.Error != "" {
