@@ -124,8 +124,10 @@ SEED ?= 1
 endurance: setup ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release (root)
 	$(CARGO) build --release --workspace $(addprefix --bin=,quorate quoratectl quorate-operator e2e member)
 	@ONLY='docker kubernetes-programs' $(STAGES) system
+	@scripts/setup.sh python3-matplotlib
 	@older=$(if $(OLDER),$$(scripts/older.sh $(OLDER))) && OLDER=$${older%/bin/quorate} MINUTES=$(MINUTES) SEED=$(SEED) \
 	  BIN=$(BIN) MEMBER_BIN=$(abspath $(BIN))/member tests/e2e/run.sh endurance
+	@tests/e2e/plot_endurance.py $(TARGET)/endurance.csv $(TARGET)/endurance.svg
 
 robustness: build ## three real members under faults for MINUTES (30), SEED (1) (root)
 	@$(BIN)/robustness --server $(BIN)/quorate --minutes $(MINUTES) --seed $(SEED) --out $(dir $(BIN))robustness

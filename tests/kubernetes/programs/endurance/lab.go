@@ -38,6 +38,8 @@ const (
 type lab struct {
 	// The name of the pod whose volume was deleted in this round.
 	lostVolume atomic.Value
+	// The name of the pod whose volume the test has filled.
+	filledVolume atomic.Value
 	// The ID of the last container that the test killed.
 	killedContainer atomic.Value
 
@@ -50,7 +52,9 @@ type lab struct {
 // resource has the fields that the checks read from Quorate's resources.
 type resource struct {
 	Metadata meta.ObjectMeta
-	Status   struct {
+	// Verify is a boolean in a backup, and an object in a schedule.
+	Spec   struct{ Verify any }
+	Status struct {
 		ObservedGeneration, DefaultQuotaBytes int64
 		Operation                             map[string]any
 		Conditions                            []meta.Condition

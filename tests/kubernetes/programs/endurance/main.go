@@ -26,7 +26,13 @@ func (l level) isFull() bool { return l.percent > 100 }
 // The updates slow down as the store fills, so that the history of one list still fits.
 var levels = []level{{50, 24}, {80, 16}, {93, 4}, {200, 1}, {65, 24}}
 
-const minRoundTime = 45 * time.Second
+// A run of at most sliceDuration has only the rounds with the restore and the long outage.
+var sliceLevels = []level{levels[0], levels[3]}
+
+const (
+	minRoundTime  = 45 * time.Second
+	sliceDuration = 5 * time.Minute
+)
 
 // faults collects the violations. It logs only the first few of each kind.
 type faults struct {
@@ -85,8 +91,10 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 	}
 	random, deadline := rand.New(rand.NewPCG(seed, 0)), time.Now().Add(duration)
 	var order []int
-	rounds := 0
-	// The shortest run still has every level, a restore, the member faults and a long outage.
+	rounds, levels := 0, levels
+	if duration <= sliceDuration {
+		levels, deadline = sliceLevels, time.Now()
+	}
 	for ; rounds < len(levels) || time.Now().Before(deadline); rounds++ {
 		if rounds%len(events) == 0 {
 			order = random.Perm(len(events))

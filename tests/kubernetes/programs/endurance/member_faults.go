@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"log"
 	"math/rand/v2"
+	"net/http"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,34 +26,50 @@ const (
 // Each fault is removed when inject returns.
 var memberFaults = []struct {
 	name   string
-	inject func(context.Context, *lab, string, process) error
+	inject func(context.Context, *lab, core.Pod, process) error
 }{
 	{"stalled disk", stallDisk},
+	{"full disk", fillDisk},
 	{"lost peers", dropPeerPackets("")},
 	{"lost large packets", dropPeerPackets("meta length gt 1400")},
 	{"SIGKILL", killMember},
 }
 
-// injectMemberFaults applies each fault to the leader, which then continues as a faulty follower.
-func injectMemberFaults(ctx context.Context, l *lab, _ *rand.Rand) error {
+// injectMemberFaults applies the faults alternately to the leader and to a follower. The seed decides which is first.
+func injectMemberFaults(ctx context.Context, l *lab, random *rand.Rand) error {
+	isLeader := random.IntN(2) == 0
 	for _, fault := range memberFaults {
-		pods, err := l.readyPods(ctx, memberSelector, 3)
+		isLeader = !isLeader
+		var pod core.Pod
+		err := within(ctx, time.Minute, func(ctx context.Context) (err error) {
+			pod, err = findMember(ctx, l, isLeader)
+			return err
+		})
 		if err != nil {
 			return err
 		}
-		leader := slices.IndexFunc(pods, func(pod core.Pod) bool { return numberAfter(readMetrics(pod), "etcd_server_is_leader ") == 1 })
-		pod := pods[max(leader, 0)]
-		container := pod.Status.ContainerStatuses[0].ContainerID
-		p, ok := containerProcesses()[container]
+		p, ok := containerProcesses()[pod.Status.ContainerStatuses[0].ContainerID]
 		if !ok {
 			return fmt.Errorf("%s has no process", pod.Name)
 		}
-		log.Printf("%s on %s (leader: %t)", fault.name, pod.Name, leader >= 0)
-		if err := errors.Join(fault.inject(ctx, l, container, p), settle(ctx, l, 3, nil)); err != nil {
+		log.Printf("%s on %s (leader: %t)", fault.name, pod.Name, isLeader)
+		err = errors.Join(fault.inject(ctx, l, pod, p), settle(ctx, l, 3, nil))
+		l.filledVolume.Store("")
+		if err != nil {
 			return fmt.Errorf("%s: %w", fault.name, err)
 		}
 	}
 	return nil
+}
+
+func findMember(ctx context.Context, l *lab, isLeader bool) (core.Pod, error) {
+	pods, err := l.readyPods(ctx, memberSelector, 3)
+	for _, pod := range pods {
+		if page := readMetrics(pod); page != nil && (numberAfter(page, "etcd_server_is_leader ") == 1) == isLeader {
+			return pod, nil
+		}
+	}
+	return core.Pod{}, errors.Join(err, errors.New("no member has the wanted role"))
 }
 
 func command(name string, args ...string) error {
@@ -62,11 +79,59 @@ func command(name string, args ...string) error {
 	return nil
 }
 
-func stallDisk(_ context.Context, _ *lab, _ string, p process) error {
+func labVolume(p process) (string, error) {
 	path := string(p) + "/root" + dataPath
 	var file unix.Stat_t
 	if err := unix.Stat(path, &file); err != nil || unix.Major(file.Dev) != loopDeviceMajor {
-		return errors.Join(err, errors.New("the member's data is not on one of the lab's volumes"))
+		return "", errors.Join(err, errors.New("the member's data is not on one of the lab's volumes"))
+	}
+	return path, nil
+}
+
+// fillDisk keeps taking the free space, because the member deletes files. A member notices the fault
+// only after it has used its preallocated space, which a slow workload may not do within a minute.
+func fillDisk(ctx context.Context, l *lab, pod core.Pod, p process) error {
+	path, err := labVolume(p)
+	if err != nil {
+		return err
+	}
+	// The file has no name, so closing it frees the space.
+	filler, err := unix.Open(path, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(filler)
+	l.filledVolume.Store(pod.Name)
+	const step = 64 << 10
+	size, isNoticed := int64(0), false
+	for end := time.Now().Add(time.Minute); time.Now().Before(end) && sleep(ctx, 100*time.Millisecond); {
+		for err = nil; err == nil; size += step {
+			err = unix.Fallocate(filler, 0, size, step)
+		}
+		if !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EINTR) {
+			return err
+		}
+		if !isNoticed && reportsOutage(pod) {
+			isNoticed, end = true, time.Now().Add(faultDuration)
+		}
+	}
+	log.Printf("%s reported an outage: %t", pod.Name, isNoticed)
+	return nil
+}
+
+func reportsOutage(pod core.Pod) bool {
+	response, err := (&http.Client{Timeout: time.Second}).Get(strings.TrimSuffix(metricsURL(pod), "metrics") + "readyz")
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	return response.StatusCode == http.StatusServiceUnavailable
+}
+
+func stallDisk(_ context.Context, _ *lab, _ core.Pod, p process) error {
+	path, err := labVolume(p)
+	if err != nil {
+		return err
 	}
 	// The shell thaws the volume even if this program is interrupted or the member exits.
 	const script = `trap '' INT TERM HUP; exec 3<"$0" && fsfreeze --freeze /dev/fd/3 && sleep "$1" && fsfreeze --unfreeze /dev/fd/3`
@@ -74,7 +139,7 @@ func stallDisk(_ context.Context, _ *lab, _ string, p process) error {
 }
 
 // dropPeerPackets drops the packets that match an nftables expression, in the pod's network namespace.
-func dropPeerPackets(match string) func(context.Context, *lab, string, process) error {
+func dropPeerPackets(match string) func(context.Context, *lab, core.Pod, process) error {
 	rules := "add table inet fault"
 	for _, hook := range []string{"input", "output"} {
 		rules += fmt.Sprintf("; add chain inet fault %[1]s { type filter hook %[1]s priority 0; }", hook)
@@ -82,7 +147,7 @@ func dropPeerPackets(match string) func(context.Context, *lab, string, process) 
 			rules += fmt.Sprintf("; add rule inet fault %s tcp %s 2380 %s drop", hook, port, match)
 		}
 	}
-	return func(ctx context.Context, _ *lab, _ string, p process) error {
+	return func(ctx context.Context, _ *lab, _ core.Pod, p process) error {
 		network := "--net=" + string(p) + "/ns/net"
 		if err := command("nsenter", network, "nft", rules); err != nil {
 			return err
@@ -92,12 +157,12 @@ func dropPeerPackets(match string) func(context.Context, *lab, string, process) 
 	}
 }
 
-func killMember(ctx context.Context, l *lab, container string, p process) error {
+func killMember(ctx context.Context, l *lab, pod core.Pod, p process) error {
 	pid, err := strconv.Atoi(filepath.Base(string(p)))
 	if err != nil {
 		return err
 	}
-	l.killedContainer.Store(container)
+	l.killedContainer.Store(pod.Status.ContainerStatuses[0].ContainerID)
 	defer sleep(ctx, faultDuration)
 	return unix.Kill(pid, unix.SIGKILL)
 }

@@ -52,11 +52,12 @@ type monitor struct {
 	deviceWrites map[string]float64
 	writtenBytes float64
 
-	restarts              map[string]int32
-	compactions           map[float64]bool
-	verified              map[string]bool
-	verifiedAt, coveredAt time.Time
-	renewedAt             time.Time
+	restarts             map[string]int32
+	compactions          map[float64]bool
+	verifying, verified  map[string]bool
+	coveredAt, renewedAt time.Time
+	// When a verification last began or succeeded.
+	verificationAt time.Time
 }
 
 func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path string) (*monitor, error) {
@@ -66,9 +67,9 @@ func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path 
 	}
 	fmt.Fprintln(samples, "seconds,pod,measurement,value")
 	now := time.Now()
-	m := &monitor{lab: l, workload: w, found: found, samples: samples, began: now, verifiedAt: now, coveredAt: now, renewedAt: now,
+	m := &monitor{lab: l, workload: w, found: found, samples: samples, began: now, verificationAt: now, coveredAt: now, renewedAt: now,
 		peaks: map[string]map[int]float64{}, deviceWrites: map[string]float64{}, restarts: map[string]int32{},
-		compactions: map[float64]bool{}, verified: map[string]bool{}}
+		compactions: map[float64]bool{}, verifying: map[string]bool{}, verified: map[string]bool{}}
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	m.stop = func() { cancel(); <-done }
@@ -144,7 +145,11 @@ func (m *monitor) sampleProcess(pod core.Pod, role, container string, p process)
 	case "s3":
 		m.record(pod.Name, "bucket % of quota", 100*p.directoryBytes("/data/objects")/float64(m.quota))
 	case "member":
-		m.record(pod.Name, "member disk %", p.usedPercent(dataPath))
+		// The fault can begin or end during the measurement.
+		wasFilled := m.filledVolume.Load() == pod.Name
+		if used := p.usedPercent(dataPath); !wasFilled && m.filledVolume.Load() != pod.Name {
+			m.record(pod.Name, "member disk %", used)
+		}
 		if total := p.deviceWrites(dataPath); total > 0 {
 			m.writtenBytes += total - cmp.Or(m.deviceWrites[container], total)
 			m.deviceWrites[container] = total
@@ -180,7 +185,7 @@ func (m *monitor) sampleMetrics(pod core.Pod) {
 	if revision := numberAfter(page, "etcd_debugging_mvcc_compact_revision "); revision > 0 {
 		m.compactions[revision] = true
 	}
-	if numberAfter(page, "quorate_reclaim_failing ") > 0 {
+	if numberAfter(page, "quorate_reclaim_failing ") > 0 && m.filledVolume.Load() != pod.Name {
 		m.found.add("reclaim", fmt.Errorf("%s cannot free its disk space", pod.Name))
 	}
 }
@@ -203,6 +208,7 @@ func (m *monitor) checkAge(kind string, last time.Time, limit time.Duration) {
 	}
 }
 
+// maxBackupAge limits a verification, and separately the wait for the next one.
 func (m *monitor) maxBackupAge() time.Duration {
 	return time.Duration(m.quota>>29+4) * time.Minute
 }
@@ -214,17 +220,22 @@ func (m *monitor) sampleBackups(ctx context.Context) error {
 		return err
 	}
 	for _, backup := range backups.Items {
-		name, failed := backup.Metadata.Name, backup.condition("Failed")
-		if failed.Status == meta.ConditionTrue {
+		name, failed, verified := backup.Metadata.Name, backup.condition("Failed"), backup.condition("Verified")
+		switch {
+		case failed.Status == meta.ConditionTrue:
 			m.found.add("backup", fmt.Errorf("%s: %s", name, failed.Message))
-		} else if backup.condition("Verified").Status == meta.ConditionTrue && !m.verified[name] {
-			m.verified[name], m.verifiedAt = true, time.Now()
+		case verified.Status == meta.ConditionTrue && !m.verified[name]:
+			m.verified[name], m.verificationAt = true, time.Now()
+		case verified.Status == meta.ConditionFalse || verified.Status == meta.ConditionUnknown:
+			m.found.add("verified backup", fmt.Errorf("%s: %s", name, verified.Message))
+		case backup.Spec.Verify == true && backup.condition("Complete").Status == meta.ConditionTrue && !m.verifying[name]:
+			m.verifying[name], m.verificationAt = true, time.Now()
 		}
 	}
 	if covered := schedule.Status.Incremental.CoveredUntil.Time; covered.After(m.coveredAt) {
 		m.coveredAt = covered
 	}
-	m.checkAge("verified backup", m.verifiedAt, m.maxBackupAge())
+	m.checkAge("verified backup", m.verificationAt, m.maxBackupAge())
 	m.checkAge("incremental backup", m.coveredAt, 3*time.Minute)
 	return nil
 }

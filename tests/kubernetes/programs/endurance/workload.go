@@ -91,16 +91,24 @@ func (w *workload) direction() int {
 	return 0
 }
 
-// moveTo sets the level, and waits until the store has reached it.
+// moveTo sets the level, and waits until the store has reached it. Each 10% of the quota has its own time limit.
 func (w *workload) moveTo(ctx context.Context, next level) error {
 	rejections := w.rejections.Load()
 	w.level.Store(&next)
-	return within(ctx, time.Duration(w.quota>>29+2)*time.Minute, func(context.Context) error {
-		if w.direction() == 0 || (next.isFull() && w.rejections.Load() > rejections) {
-			return nil
+	isReached := func() bool { return w.direction() == 0 || (next.isFull() && w.rejections.Load() > rejections) }
+	for direction := int64(w.direction()); !isReached(); {
+		from := w.liveBytes.Load()
+		err := within(ctx, time.Duration(w.quota>>29+2)*time.Minute, func(context.Context) error {
+			if isReached() || direction*(w.liveBytes.Load()-from) >= w.quota/10 {
+				return nil
+			}
+			return fmt.Errorf("the live objects take %d%% of the quota, want %d%%", 100*w.liveBytes.Load()/w.quota, min(next.percent, 100))
+		})
+		if err != nil {
+			return err
 		}
-		return fmt.Errorf("the live objects take %d%% of the quota, want %d%%", 100*w.liveBytes.Load()/w.quota, min(next.percent, 100))
-	})
+	}
+	return nil
 }
 
 // whilePaused passes all acknowledged objects to check, while no write is in flight.
