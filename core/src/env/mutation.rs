@@ -124,11 +124,17 @@ pub enum Mutation {
     StallTimeoutNotDoubled = 61,
     /// A leader may choose a successor that refuses connections.
     TransferToStoppedVoter = 62,
+    /// A leader whose disk is slower than its followers' keeps leading.
+    SlowLeaderStays = 63,
+    /// A member that applies nothing while a peer is ahead keeps its clients.
+    StuckMemberServes = 64,
+    /// A member that cannot reach a quorum keeps its clients.
+    IsolatedMemberServes = 65,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 59] = [
+    pub const ALL: [Mutation; 62] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -188,6 +194,9 @@ impl Mutation {
         Mutation::ResignWithoutSuccessor,
         Mutation::StallTimeoutNotDoubled,
         Mutation::TransferToStoppedVoter,
+        Mutation::SlowLeaderStays,
+        Mutation::StuckMemberServes,
+        Mutation::IsolatedMemberServes,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

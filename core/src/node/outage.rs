@@ -3,6 +3,7 @@
 //! Progress is measured against what a peer has applied. A single member, or members that are equally
 //! slow or full, therefore have no outage. The state never affects the result of an admitted call.
 
+use crate::env::mutation::{self, Mutation};
 use std::time::Duration;
 
 /// Why a member cannot serve.
@@ -116,7 +117,9 @@ impl OutageDetector {
         let is_behind = symptoms.peer_applied > symptoms.applied;
         self.stuck_since = is_behind.then(|| self.stuck_since.filter(|_| !has_progressed).unwrap_or(now));
         let needs_no_wait = symptoms.is_disk_full || self.current.is_some();
-        let is_stuck = !has_progressed && self.stuck_since.is_some_and(|since| needs_no_wait || now - since >= self.election / 2);
+        let is_stuck = !has_progressed
+            && self.stuck_since.is_some_and(|since| needs_no_wait || now - since >= self.election / 2)
+            && !mutation::is(Mutation::StuckMemberServes);
         let is_late = is_behind && now - self.target.1 >= self.request_timeout;
         self.is_lagging |= is_late;
         if !is_behind || symptoms.applied >= self.target.0 {
@@ -127,7 +130,7 @@ impl OutageDetector {
             (is_stuck && symptoms.is_disk_full, OutageCause::DiskFull),
             (is_stuck && symptoms.has_backlog, OutageCause::Stalled),
             (symptoms.is_leaving, OutageCause::Leaving),
-            (symptoms.is_isolated, OutageCause::PeersLost),
+            (symptoms.is_isolated && !mutation::is(Mutation::IsolatedMemberServes), OutageCause::PeersLost),
             (is_stuck || self.is_lagging, OutageCause::Behind),
         ];
         causes.into_iter().find_map(|(applies, cause)| applies.then_some(cause))

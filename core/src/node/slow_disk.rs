@@ -98,7 +98,7 @@ impl StallDetector {
         }
         let waits = waited >= self.stall_timeout;
         let rested = now.saturating_sub(changed) >= self.election * REST;
-        let is_slow = self.deficit >= self.election * 2;
+        let is_slow = self.deficit >= self.election * 2 && !mutation::is(Mutation::SlowLeaderStays);
         if !(waits || is_slow) || !rested {
             return None;
         }

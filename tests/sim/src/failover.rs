@@ -9,6 +9,7 @@ use crate::net::Kind;
 use crate::ops::Response;
 use crate::simulation::{MS, SECOND, Simulation};
 use crate::{Settings, Time};
+use quorate::env::mutation::Mutation;
 use quorate::node::sim::SteppedNode;
 use quorate_proto::state::{Member, MemberChange, MemberChangeKind};
 
@@ -47,6 +48,33 @@ pub enum Fault {
     /// All disks are slow, and one write of the leader takes as long as several syncs.
     AllDisksSlow,
     NoLinkCarriesAppends,
+}
+
+impl Fault {
+    /// Returns the fault that tests the rule which `mutation` breaks. An ordinary seed rarely selects that fault.
+    pub fn that_finds(mutation: Mutation) -> Option<Self> {
+        Some(match mutation {
+            Mutation::CommittedWriteResent | Mutation::BatchTermIgnored | Mutation::DeposedLeaderForwards => Self::Transfers,
+            Mutation::BatchAcceptedTwice => Self::Reconnections,
+            Mutation::ResentAfterSnapshot => Self::FollowerNeedsSnapshot,
+            Mutation::VoteWhileLeaderConfirmed => Self::LeaderFirewalled,
+            Mutation::BlockedLeaderStays => Self::LeaderWithoutAppends,
+            Mutation::ResignWithoutBackoff => Self::NoLinkCarriesAppends,
+            Mutation::ResignedZoneCampaigns => Self::ZoneWithoutAppends,
+            Mutation::LossyLeaderStays | Mutation::FailedTransferKeepsLeader => Self::LeaderLossy,
+            Mutation::LostProposalsIgnored => Self::IdleLeaderWithoutAppends,
+            Mutation::TransferSentOnce => Self::TransferLost,
+            Mutation::ElectionEndsOutage | Mutation::IsolatedMemberServes => Self::LeaderCannotSend,
+            Mutation::RemovalWithoutDrain => Self::FollowerRemoved,
+            Mutation::PauseEndsBlockage => Self::LeaderWithoutAppendsWithPauses,
+            Mutation::SilentQuorumKeepsLeader => Self::LeaderCannotReceive,
+            Mutation::ResignWithoutSuccessor | Mutation::TransferToStoppedVoter => Self::LeaderWithoutSuccessor,
+            Mutation::StallTimeoutNotDoubled => Self::AllDisksSlow,
+            Mutation::SlowLeaderStays => Self::LeaderSlowDisk,
+            Mutation::StuckMemberServes => Self::FollowerWithoutAppends,
+            _ => return None,
+        })
+    }
 }
 
 /// Returns the violations.

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 /// Runs whole clusters in one thread over virtual time, from a seed, and checks what clients saw.
-#[derive(Parser)]
+#[derive(Clone, Parser)]
 #[command(name = "sim")]
 struct Arguments {
     /// One seed, or the first and the last of several.
@@ -229,7 +229,8 @@ fn plant(arguments: &Arguments, name: &str) -> ExitCode {
     for plant in wanted {
         set(Some(plant));
         let began = Instant::now();
-        let (bad, totals) = run_all(arguments, true);
+        let fault = arguments.fault.or(sim::failover::Fault::that_finds(plant));
+        let (bad, totals) = run_all(&Arguments { fault, ..arguments.clone() }, true);
         set(None);
         let took = began.elapsed().as_secs_f64();
         match bad.first() {
