@@ -43,6 +43,9 @@ type lab struct {
 	// The ID of the last container that the test killed.
 	killedContainer atomic.Value
 
+	// The number of events that have injected the member faults.
+	faultEvents int
+
 	host, guest      *kubernetes.Clientset
 	workload         *workload
 	quota            int64

@@ -26,8 +26,8 @@ func (l level) isFull() bool { return l.percent > 100 }
 // The updates slow down as the store fills, so that the history of one list still fits.
 var levels = []level{{50, 24}, {80, 16}, {93, 4}, {200, 1}, {65, 24}}
 
-// A run of at most sliceDuration has only the rounds with the restore and the long outage.
-var sliceLevels = []level{levels[0], levels[3]}
+// A run of at most sliceDuration has only the rounds with the restore, the member faults and the long outage.
+var sliceLevels = []level{levels[0], levels[0], levels[3]}
 
 const (
 	minRoundTime  = 45 * time.Second
@@ -128,7 +128,7 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 }
 
 func main() {
-	minutes := flag.Int("minutes", 5, "no further round starts after this time")
+	minutes := flag.Int("minutes", 5, "no further round starts after this time; 5 or less selects three fixed rounds")
 	seed := flag.Uint64("seed", 1, "determines the order of the events")
 	samples := flag.String("samples", "samples.csv", "file that receives the measurements")
 	evaluator := flag.String("evaluator", "", "the program of tests/e2e/rules/active")

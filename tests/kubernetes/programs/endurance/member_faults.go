@@ -25,21 +25,24 @@ const (
 
 // Each fault is removed when inject returns.
 var memberFaults = []struct {
-	name   string
-	inject func(context.Context, *lab, core.Pod, process) error
+	name     string
+	isLeader bool
+	inject   func(context.Context, *lab, core.Pod, process) error
 }{
-	{"stalled disk", stallDisk},
-	{"full disk", fillDisk},
-	{"lost peers", dropPeerPackets("")},
-	{"lost large packets", dropPeerPackets("meta length gt 1400")},
-	{"SIGKILL", killMember},
+	{"stalled disk", false, stallDisk},
+	{"lost large packets", true, dropPackets("tcp sport 2380 meta length gt 1400", "tcp dport 2380 meta length gt 1400")},
+	{"full disk", false, fillDisk},
+	{"lost peers", true, dropPackets("tcp sport 2380", "tcp dport 2380")},
+	// Only an outgoing packet has an output interface.
+	{"blocked outgoing connections", false, dropPackets("tcp dport 2380 meta oif != 0")},
+	{"SIGKILL", true, killMember},
 }
 
-// injectMemberFaults applies the faults alternately to the leader and to a follower. The seed decides which is first.
-func injectMemberFaults(ctx context.Context, l *lab, random *rand.Rand) error {
-	isLeader := random.IntN(2) == 0
+// injectMemberFaults applies each fault to the leader or a follower. Every second call swaps the roles.
+func injectMemberFaults(ctx context.Context, l *lab, _ *rand.Rand) error {
+	l.faultEvents++
 	for _, fault := range memberFaults {
-		isLeader = !isLeader
+		isLeader := fault.isLeader == (l.faultEvents%2 == 1)
 		var pod core.Pod
 		err := within(ctx, time.Minute, func(ctx context.Context) (err error) {
 			pod, err = findMember(ctx, l, isLeader)
@@ -53,11 +56,18 @@ func injectMemberFaults(ctx context.Context, l *lab, random *rand.Rand) error {
 			return fmt.Errorf("%s has no process", pod.Name)
 		}
 		log.Printf("%s on %s (leader: %t)", fault.name, pod.Name, isLeader)
-		err = errors.Join(fault.inject(ctx, l, pod, p), settle(ctx, l, 3, nil))
+		err = errors.Join(fault.inject(ctx, l, pod, p), settle(ctx, l, 3, checkReclaiming))
 		l.filledVolume.Store("")
 		if err != nil {
 			return fmt.Errorf("%s: %w", fault.name, err)
 		}
+	}
+	return nil
+}
+
+func checkReclaiming(_ context.Context, pod core.Pod) error {
+	if page := readMetrics(pod); page == nil || numberAfter(page, "quorate_reclaim_failing ") > 0 {
+		return fmt.Errorf("%s does not report that it can free disk space", pod.Name)
 	}
 	return nil
 }
@@ -138,13 +148,13 @@ func stallDisk(_ context.Context, _ *lab, _ core.Pod, p process) error {
 	return command("sh", "-c", script, path, fmt.Sprint(faultDuration.Seconds()))
 }
 
-// dropPeerPackets drops the packets that match an nftables expression, in the pod's network namespace.
-func dropPeerPackets(match string) func(context.Context, *lab, core.Pod, process) error {
+// dropPackets drops the packets that match any of the nftables expressions, in the pod's network namespace.
+func dropPackets(matches ...string) func(context.Context, *lab, core.Pod, process) error {
 	rules := "add table inet fault"
 	for _, hook := range []string{"input", "output"} {
 		rules += fmt.Sprintf("; add chain inet fault %[1]s { type filter hook %[1]s priority 0; }", hook)
-		for _, port := range []string{"sport", "dport"} {
-			rules += fmt.Sprintf("; add rule inet fault %s tcp %s 2380 %s drop", hook, port, match)
+		for _, match := range matches {
+			rules += fmt.Sprintf("; add rule inet fault %s %s drop", hook, match)
 		}
 	}
 	return func(ctx context.Context, _ *lab, _ core.Pod, p process) error {

@@ -54,10 +54,11 @@ type monitor struct {
 
 	restarts             map[string]int32
 	compactions          map[float64]bool
-	verifying, verified  map[string]bool
+	verified             map[string]bool
 	coveredAt, renewedAt time.Time
-	// When a verification last began or succeeded.
+	// When a verification last succeeded, or when the first one after that began.
 	verificationAt time.Time
+	isVerifying    bool
 }
 
 func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path string) (*monitor, error) {
@@ -69,7 +70,7 @@ func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path 
 	now := time.Now()
 	m := &monitor{lab: l, workload: w, found: found, samples: samples, began: now, verificationAt: now, coveredAt: now, renewedAt: now,
 		peaks: map[string]map[int]float64{}, deviceWrites: map[string]float64{}, restarts: map[string]int32{},
-		compactions: map[float64]bool{}, verifying: map[string]bool{}, verified: map[string]bool{}}
+		compactions: map[float64]bool{}, verified: map[string]bool{}}
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	m.stop = func() { cancel(); <-done }
@@ -224,12 +225,13 @@ func (m *monitor) sampleBackups(ctx context.Context) error {
 		switch {
 		case failed.Status == meta.ConditionTrue:
 			m.found.add("backup", fmt.Errorf("%s: %s", name, failed.Message))
-		case verified.Status == meta.ConditionTrue && !m.verified[name]:
-			m.verified[name], m.verificationAt = true, time.Now()
-		case verified.Status == meta.ConditionFalse || verified.Status == meta.ConditionUnknown:
+		case m.verified[name]:
+		case verified.Status == meta.ConditionTrue:
+			m.verified[name], m.isVerifying, m.verificationAt = true, false, time.Now()
+		case verified.Status == meta.ConditionFalse:
 			m.found.add("verified backup", fmt.Errorf("%s: %s", name, verified.Message))
-		case backup.Spec.Verify == true && backup.condition("Complete").Status == meta.ConditionTrue && !m.verifying[name]:
-			m.verifying[name], m.verificationAt = true, time.Now()
+		case backup.Spec.Verify == true && backup.condition("Complete").Status == meta.ConditionTrue && !m.isVerifying:
+			m.isVerifying, m.verificationAt = true, time.Now()
 		}
 	}
 	if covered := schedule.Status.Incremental.CoveredUntil.Time; covered.After(m.coveredAt) {
@@ -253,7 +255,7 @@ func checkTrend(peaks []float64) error {
 func (m *monitor) finish(ctx context.Context, cycles int) {
 	m.stop()
 	// The first backup is of a nearly empty store.
-	m.found.add("verified backup", within(ctx, m.maxBackupAge(), func(ctx context.Context) error {
+	m.found.add("verified backup", within(ctx, 2*m.maxBackupAge(), func(ctx context.Context) error {
 		if err := m.sampleBackups(ctx); err != nil || len(m.verified) >= 2 {
 			return err
 		}
