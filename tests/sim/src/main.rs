@@ -37,9 +37,6 @@ struct Arguments {
     /// Fails if some code path was never executed.
     #[arg(long)]
     require_all_paths: bool,
-    /// Starts no further seed once every code path has been executed.
-    #[arg(long, requires = "require_all_paths")]
-    stop_when_covered: bool,
     /// Plants a mistake, by name, and runs seeds until one finds it; `all` for each in turn. Needs the feature `mutations`.
     #[arg(long, alias = "plant", value_name = "NAME")]
     mutation: Option<String>,
@@ -87,8 +84,7 @@ fn run_all(arguments: &Arguments, stop_at_first: bool) -> (Vec<Report>, Totals) 
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     let enough = stop_at_first && !bad.lock().expect("no holder panics").is_empty();
-                    let is_covered = arguments.stop_when_covered && totals.lock().expect("no holder panics").has_all_paths();
-                    if seed > *arguments.seeds.end() || enough || is_covered {
+                    if seed > *arguments.seeds.end() || enough {
                         return;
                     }
                     let settings = arguments.settings(seed);
@@ -138,10 +134,6 @@ struct Totals {
 }
 
 impl Totals {
-    fn has_all_paths(&self) -> bool {
-        self.seeds > 0 && !self.path_hits.contains(&0)
-    }
-
     fn add(&mut self, r: &Report) {
         self.seeds += 1;
         self.operations += r.operations;
