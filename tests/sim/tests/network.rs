@@ -82,6 +82,15 @@ fn healthy_members_serve_every_write_through_each_single_fault() {
     }
 }
 
+/// Regression seeds, in which several syncs of one write exceeded the election timeout.
+#[test]
+fn equally_slow_disks_keep_their_leader() {
+    for seed in [8331, 8718] {
+        let report = sim::run_fault(Settings { seed, members: 5, seconds: 0, trace: false }, Fault::AllDisksSlow);
+        assert_eq!(report.violations, [""; 0], "seed {seed}");
+    }
+}
+
 /// Raft's own quorum check ends the term in about half of these phases.
 #[test]
 fn leader_without_a_successor_does_not_resign_early_for_a_pause() {
