@@ -83,7 +83,7 @@ pub struct State {
 impl State {
     fn source(&self) -> Source {
         let object = if self.location.ends_with(".snapshot") { self.location.clone() } else { directory(&self.location) };
-        Source { object, revision: self.revision, time: self.time, cluster_id: None }
+        Source { object, revision: self.revision, time: self.time }
     }
 
     fn server(&self) -> PathBuf {

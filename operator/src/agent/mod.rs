@@ -216,9 +216,6 @@ pub struct Source {
     /// Restore the state at this time
     #[arg(long, value_name = "RFC3339")]
     pub time: Option<jiff::Timestamp>,
-    /// Limits the choice to one history
-    #[arg(skip)]
-    pub cluster_id: Option<String>,
 }
 
 impl Source {

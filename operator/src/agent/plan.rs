@@ -96,7 +96,7 @@ impl<'a> Planner<'a> {
         // Revisions identify a state only within one history.
         let named =
             catalog.history_of(&source.object).filter(|_| source.revision.is_some()).map(|history| history.cluster_id.clone());
-        if let Some(id) = source.cluster_id.clone().or(named) {
+        if let Some(id) = named {
             catalog.histories.retain(|history| history.cluster_id.eq_ignore_ascii_case(&id));
         }
         catalog.retain_fulls(|full| !is_excluded(&full.manifest));
@@ -125,7 +125,7 @@ impl<'a> Planner<'a> {
                 }
                 None => Error::Refuted(why),
             })?;
-        let is_implicit = self.source.cluster_id.is_none() && (target == RestoreTarget::Newest || ends_early_ms.is_some());
+        let is_implicit = target == RestoreTarget::Newest || ends_early_ms.is_some();
         let has_later_writes = segments.last().is_some_and(|file| file.revision > full.manifest.revision);
         if is_implicit && full.manifest.safety && !has_later_writes && full.name != self.source.object {
             let why = "holds the data that a restore was about to replace: name it, or an earlier backup, as the location";

@@ -87,9 +87,12 @@ pub async fn verify(
     if !chain {
         return Ok(verified);
     }
-    let folder = super::catalog::folder(object);
-    let newest = Source { object: folder.to_string(), cluster_id: Some(manifest.cluster_id), ..Source::default() };
-    let (restored, found) = show(store, &newest, |_| false, &scratch.join("newest"), server, -1).await?;
+    let catalog = store.catalog(super::catalog::folder(object)).await?;
+    let Some(lineage) = catalog.lineage(object).map_err(Error::Refuted)? else { return Ok(verified) };
+    drop(catalog);
+    let is_unrelated = |manifest: &Manifest| !lineage.manifests.contains(manifest);
+    let newest = Source { object: object.to_string(), revision: Some(lineage.last_revision), ..Source::default() };
+    let (restored, found) = show(store, &newest, is_unrelated, &scratch.join("newest"), server, -1).await?;
     if found.revision != restored.revision {
         return Err(Error::Refuted(format!(
             "the incremental files end at revision {}, but restoring them gave revision {}",
@@ -97,12 +100,12 @@ pub async fn verify(
         )));
     }
     verified.chain_revision = Some(restored.revision);
-    let is_later = |manifest: &Manifest| manifest.revision >= expected.revision;
+    let is_excluded = |manifest: &Manifest| manifest.revision >= expected.revision || is_unrelated(manifest);
     let here = Source { object: object.to_string(), revision: Some(expected.revision), ..Source::default() };
     // The first of a run of deltas has none before it, and the newest may not be in the store yet.
-    let base = async || Ok::<_, Error>(Planner::new(store, &here, is_later).await?.base());
+    let base = async || Ok::<_, Error>(Planner::new(store, &here, is_excluded).await?.base());
     if let Some(planned) = base().await? {
-        let result = show(store, &here, is_later, &scratch.join("before"), server, expected.compacted).await;
+        let result = show(store, &here, is_excluded, &scratch.join("before"), server, expected.compacted).await;
         // Retention may have deleted the earlier backup meanwhile, which says nothing about this one.
         if result.is_err() && base().await? != Some(planned) {
             return Ok(verified);

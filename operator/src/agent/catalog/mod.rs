@@ -9,6 +9,7 @@
 //! No object refers to `DIR`, so a directory can be copied anywhere. Other objects are neither read nor deleted.
 
 mod history;
+mod lineage;
 mod prune;
 mod resolve;
 mod segment;
@@ -21,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 pub use history::History;
+pub use lineage::Lineage;
 pub use resolve::{RestoreTarget, Selection, not_covered};
 pub use segment::{Chain, RESTART, Segment, SegmentGraph};
 pub use summary::Summary;

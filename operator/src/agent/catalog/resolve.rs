@@ -1,7 +1,7 @@
 //! Selects the files that restore a requested state, or explains why none do.
 
 use super::history::{History, Span};
-use super::segment::{RESTART, Segment};
+use super::segment::{Chain, RESTART, Segment};
 use super::{Catalog, FullBackup, format_time};
 
 /// The requested state.
@@ -55,20 +55,7 @@ impl Catalog {
     /// Fails if the store has later writes that no full backup leads to.
     fn check_newest<'a>(&self, span: &'a Span<'a>) -> Result<&'a Span<'a>, String> {
         for history in &self.histories {
-            let is_same = history.cluster_id == span.history.cluster_id;
-            let later = history.graph.chains().filter(|chain| {
-                let is_rolled_back = chain.first.previous == RESTART && chain.last.revision < span.last_revision;
-                let has_other_data = !is_same || is_rolled_back || chain.last.revision > span.last_revision;
-                has_other_data && chain.last.time_ms >= span.last_write_ms
-            });
-            let Some(after) = later.map(|chain| chain.first.after).min() else { continue };
-            let cause = match is_same {
-                true if after > span.last_revision => missing(span, after),
-                true => format!("the incremental file before revision {after} is missing"),
-                false => format!("the cluster continued with ID {}", history.cluster_id),
-            };
-            let (revision, time) = (span.last_revision, format_time(span.until_ms));
-            return Err(format!("{cause}, and there is no newer full backup; revision {revision} can be restored, at {time}"));
+            check_later_chains(span, history, history.graph.chains())?;
         }
         Ok(span)
     }
@@ -99,6 +86,24 @@ impl Catalog {
             None => Ok(()),
         }
     }
+}
+
+/// Fails if one of the `chains` of `history` holds writes that are later than `span`.
+pub(super) fn check_later_chains(span: &Span<'_>, history: &History, chains: impl Iterator<Item = Chain>) -> Result<(), String> {
+    let is_same = history.cluster_id == span.history.cluster_id;
+    let later = chains.filter(|chain| {
+        let is_rolled_back = chain.first.previous == RESTART && chain.last.revision < span.last_revision;
+        let has_other_data = !is_same || is_rolled_back || chain.last.revision > span.last_revision;
+        has_other_data && chain.last.time_ms >= span.last_write_ms
+    });
+    let Some(after) = later.map(|chain| chain.first.after).min() else { return Ok(()) };
+    let cause = match is_same {
+        true if after > span.last_revision => missing(span, after),
+        true => format!("the incremental file before revision {after} is missing"),
+        false => format!("the cluster continued with ID {}", history.cluster_id),
+    };
+    let (revision, time) = (span.last_revision, format_time(span.until_ms));
+    Err(format!("{cause}, and there is no newer full backup; revision {revision} can be restored, at {time}"))
 }
 
 fn at_time<'a>(spans: &'a [Span<'a>], time_ms: i64) -> Result<&'a Span<'a>, String> {

@@ -99,6 +99,26 @@ fn restore_selects_the_newest_backup_before_the_target_and_rejects_gaps() {
 }
 
 #[test]
+fn lineage_ends_at_a_new_chain_and_fails_on_a_lost_file() {
+    let lineage = |bucket: &Bucket, name: &str| {
+        let found = bucket.catalog().lineage(&format!("{DIR}{name}.snapshot"))?;
+        Ok::<_, String>(found.map(|found| (found.manifests.iter().map(|full| full.revision).collect(), found.last_revision)))
+    };
+    let bucket = || Bucket::default().full("n0", "a", 2, 20).full("n1", "a", 10, 100).full("n2", "a", 30, 300).chain("a", &[5, 35]);
+    assert_eq!(lineage(&bucket(), "n0"), Ok(None));
+    for previous in [0, RESTART] {
+        let restarted = bucket().file("a", (40, 50, 500), previous, 8);
+        assert_eq!(lineage(&restarted, "n1"), Ok(Some((vec![10, 30], 35))));
+        let continued = restarted.full("n3", "a", 45, 450);
+        assert_eq!(lineage(&continued, "n2"), Ok(Some((vec![10, 30], 35))));
+        assert_eq!(lineage(&continued, "n3"), Ok(Some((vec![45], 50))));
+    }
+    let lost = bucket().file("a", (40, 50, 500), 7, 8);
+    assert!(lineage(&lost, "n2").unwrap_err().contains("for revisions 36 to 40 are missing"));
+    assert_eq!(lineage(&lost.full("n3", "a", 45, 450), "n3"), Ok(Some((vec![45], 50))));
+}
+
+#[test]
 fn branches_are_followed_separately() {
     let link = |bucket: Bucket, (after, revision, previous, own)| bucket.file("a", (after, revision, revision * 10), previous, own);
     let files = [(10, 20, 0, 7), (20, 20, 7, 9), (20, 30, 8, 1), (20, 25, 9, 2), (30, 40, 1, 3)];

@@ -338,6 +338,33 @@ async fn what_proofs_and_restores_find() {
     follower.stop();
 }
 
+#[tokio::test]
+async fn revisions_that_no_agent_could_read_do_not_fail_a_verification() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    let chain_of = |result: &serde_json::Value, name: &str| {
+        let verified = proof(&place, result, name, &dir.join("scratch"), &["--chain"]).unwrap();
+        (verified["chainRevision"].as_i64(), verified["ledFrom"].as_str().map(String::from))
+    };
+    source.put("a", "1").await;
+    let first = backup(&place, &source, "first", &[]);
+    source.put("a", "2").await;
+    let follower = Follower::start(&place, FOLDER, &[&source.endpoint], &dir.join("agent.log"));
+    follower.until(|page| page["coveredMs"].as_i64() > Some(0)).await;
+    let revision = source.put("a", "3").await;
+    follower.until(|page| page["revision"].as_i64() == Some(revision)).await;
+    assert!(look(&place, FOLDER, &[]).unwrap_err().contains("are missing"), "a restore still reports the gap");
+    assert_eq!(chain_of(&first, "first"), (None, None));
+
+    let second = backup(&place, &source, "second", &[]);
+    let last = source.put("a", "4").await;
+    follower.until(|page| page["revision"].as_i64() == Some(last)).await;
+    follower.stop();
+    assert_eq!(chain_of(&first, "first"), (None, None));
+    assert_eq!(chain_of(&second, "second"), (Some(last), None));
+}
+
 fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
@@ -386,12 +413,14 @@ async fn a_cluster_that_was_put_back() {
         let follower = Follower::start(&place, FOLDER, &[&source.endpoint], &dir.join(format!("{earlier}.log")));
         let page = follower.until(|page| page["coveredMs"].as_i64() > Some(0)).await;
         assert_eq!(page["since"].as_i64(), Some(newest), "{earlier}: a new run begins");
-        backup(&place, &source, earlier, &[]);
+        let result = backup(&place, &source, earlier, &[]);
         let mut last = 0;
         for n in 0..8 {
             last = source.put(&format!("{earlier}-after-{n}"), "z").await;
         }
         follower.until(|page| page["revision"].as_i64() == Some(last)).await;
+        let verified = proof(&place, &result, earlier, &dir.join("scratch"), &["--chain"]).unwrap();
+        assert_eq!((verified["chainRevision"].as_i64(), verified["ledFrom"].as_str()), (Some(last), None), "{earlier}");
         let restored = dir.join(format!("{earlier}-restored"));
         assert_eq!(restore(&place, FOLDER, &restored, &[]).unwrap()["revision"].as_i64(), Some(last), "{earlier}");
         let again = Server::start(&restored).await;
