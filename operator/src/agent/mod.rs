@@ -137,7 +137,7 @@ pub enum AgentCommand {
         /// Values recorded with the backup
         #[command(flatten)]
         expected: verify::Expected,
-        /// Also restore the newest state of the incremental backups
+        /// Also replay the backup's chain of incremental files
         #[arg(long = "with-incremental", alias = "chain")]
         chain: bool,
         /// An empty scratch directory

@@ -87,12 +87,17 @@ pub async fn verify(
     if !chain {
         return Ok(verified);
     }
-    let catalog = store.catalog(super::catalog::folder(object)).await?;
-    let Some(lineage) = catalog.lineage(object).map_err(Error::Refuted)? else { return Ok(verified) };
-    drop(catalog);
+    verified.chain_revision = Some(expected.revision);
+    let find_lineage = async || store.catalog(super::catalog::folder(object)).await?.lineage(object).map_err(Error::Refuted);
+    let Some(lineage) = find_lineage().await? else { return Ok(verified) };
     let is_unrelated = |manifest: &Manifest| !lineage.manifests.contains(manifest);
     let newest = Source { object: object.to_string(), revision: Some(lineage.last_revision), ..Source::default() };
-    let (restored, found) = show(store, &newest, is_unrelated, &scratch.join("newest"), server, -1).await?;
+    let result = show(store, &newest, is_unrelated, &scratch.join("newest"), server, -1).await;
+    // Retention may have deleted the incremental files meanwhile.
+    if result.is_err() && find_lineage().await?.is_none() {
+        return Ok(verified);
+    }
+    let (restored, found) = result?;
     if found.revision != restored.revision {
         return Err(Error::Refuted(format!(
             "the incremental files end at revision {}, but restoring them gave revision {}",

@@ -87,9 +87,13 @@ impl History {
 
 /// Returns true if `chain` holds the writes that followed `full`. A cluster whose disks were rolled
 /// back keeps its ID and reuses revisions, so the times must agree too.
-fn continues(Chain { first, last, .. }: &Chain, full: &FullBackup) -> bool {
+fn continues(chain @ Chain { first, last, .. }: &Chain, full: &FullBackup) -> bool {
     let (revision, time_ms) = (full.manifest.revision, full.manifest.time_ms);
     let is_earlier_history = last.revision > revision && last.time_ms < time_ms;
-    let is_later_history = first.previous == RESTART && first.revision < revision && first.time_ms > time_ms;
-    (first.after..=last.revision).contains(&revision) && !is_earlier_history && !is_later_history
+    (first.after..=last.revision).contains(&revision) && !is_earlier_history && !is_later_history(chain, full)
+}
+
+/// Returns true if `chain` began after a rollback that abandoned the state in `full`.
+pub(super) fn is_later_history(Chain { first, .. }: &Chain, full: &FullBackup) -> bool {
+    first.previous == RESTART && first.revision < full.manifest.revision && first.time_ms > full.manifest.time_ms
 }

@@ -20,7 +20,7 @@ impl Catalog {
     /// A chain that the agent started anew is no damage: the members had discarded the revisions before it.
     ///
     /// # Errors
-    /// If a file that the agent wrote after the history's newest full backup is lost.
+    /// If a file after the history's newest full backup names a predecessor that is lost.
     pub fn lineage(&self, object: &str) -> Result<Option<Lineage>, String> {
         let Some(history) = self.history_of(object) else { return Ok(None) };
         let spans: Vec<Span<'_>> = history.spans().collect();

@@ -1,5 +1,6 @@
 //! Decides which incremental files a schedule no longer needs.
 
+use super::history::is_later_history;
 use super::{Catalog, FullBackup, History};
 
 impl Catalog {
@@ -22,8 +23,25 @@ impl Catalog {
             }
             let first = bases.iter().rposition(|full| full.manifest.time_ms <= since_ms).unwrap_or(0);
             let needed = bases[first..].iter().map(|full| full.manifest.revision).min().unwrap_or(0);
+            let needed = keep_rollback_marks(history, needed);
             files.partition_point(|file| file.revision < needed)
         };
         self.histories.iter().map(count).collect()
     }
+}
+
+/// Lowers `needed`, the revision from which files are kept, to keep the first file after a rollback.
+/// Without that file, the rest of its chain would appear to continue a backup of the abandoned history.
+fn keep_rollback_marks(history: &History, needed: i64) -> i64 {
+    let mut chains: Vec<_> = history.graph.chains().collect();
+    chains.sort_by_key(|chain| std::cmp::Reverse(chain.first.revision));
+    chains.iter().fold(needed, |needed, chain| {
+        let Some(abandoned) =
+            history.fulls.iter().filter(|full| is_later_history(chain, full)).map(|full| full.manifest.revision).max()
+        else {
+            return needed;
+        };
+        let mut kept = history.graph.ancestors(chain.last).take_while(|file| file.revision >= needed);
+        if kept.any(|file| file.after <= abandoned) { needed.min(chain.first.revision) } else { needed }
+    })
 }

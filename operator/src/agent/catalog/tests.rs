@@ -144,6 +144,16 @@ fn rolled_back_cluster_does_not_mix_with_its_earlier_history() {
 }
 
 #[test]
+fn pruning_keeps_the_mark_of_a_rollback_while_a_backup_could_be_confused() {
+    let bucket = Bucket::default().full("manual", "a", 55, 550).full("n1", "a", 50, 1010).file("a", (49, 49, 1000), RESTART, 7);
+    let bucket = bucket.file("a", (49, 60, 1100), 7, 8).file("a", (60, 70, 1200), 8, 9).file("a", (70, 80, 1300), 9, 10);
+    assert_eq!(bucket.catalog().expired_files("n", None), [0]);
+    let bucket = bucket.full("n2", "a", 58, 1090).full("n3", "a", 65, 1150);
+    assert_eq!(bucket.catalog().expired_files("n", Some(1090)), [0]);
+    assert_eq!(bucket.catalog().expired_files("n", Some(1150)), [2]);
+}
+
+#[test]
 fn cluster_name_covers_its_directories_unless_they_overlap() {
     let first = || Bucket::default().full("n1", "a", 10, 100).chain("a", &[10, 20]);
     let with = |id, time_ms| first().with_copy(&Bucket::default().full("n2", id, 30, time_ms), "ns/kv/second/");

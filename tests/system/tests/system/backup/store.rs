@@ -355,13 +355,13 @@ async fn revisions_that_no_agent_could_read_do_not_fail_a_verification() {
     let revision = source.put("a", "3").await;
     follower.until(|page| page["revision"].as_i64() == Some(revision)).await;
     assert!(look(&place, FOLDER, &[]).unwrap_err().contains("are missing"), "a restore still reports the gap");
-    assert_eq!(chain_of(&first, "first"), (None, None));
+    assert_eq!(chain_of(&first, "first"), (first["revision"].as_i64(), None));
 
     let second = backup(&place, &source, "second", &[]);
     let last = source.put("a", "4").await;
     follower.until(|page| page["revision"].as_i64() == Some(last)).await;
     follower.stop();
-    assert_eq!(chain_of(&first, "first"), (None, None));
+    assert_eq!(chain_of(&first, "first"), (first["revision"].as_i64(), None));
     assert_eq!(chain_of(&second, "second"), (Some(last), None));
 }
 
