@@ -16,7 +16,7 @@ use quorate_client::proto::state::SnapshotHeader;
 use quorate_client::{Client, EtcdError};
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{self, Catalog, History, Manifest, SegmentGraph};
+use super::catalog::{self, Catalog, History, Manifest};
 use super::compression::Compressor;
 use super::store::Store;
 use super::{DigestTrailer, Error, client, io, now_ms, told_to_stop, unless_stopped};
@@ -299,14 +299,12 @@ pub async fn tidy(
 /// Deletes the expired incremental files from the store and from `catalog`.
 async fn delete_expired(store: &Store, catalog: &mut Catalog, schedule: &str, since_ms: Option<i64>, tidied: &mut Tidied) {
     for (count, history) in catalog.expired_files(schedule, since_ms).into_iter().zip(&mut catalog.histories) {
-        let mut files = std::mem::take(&mut history.graph).into_files();
         let directory = catalog::segment_directory(&history.directory, &history.cluster_id);
-        let coverage = (count > 0 && count == files.len()).then(|| catalog::coverage_name(&history.directory, &history.cluster_id));
-        if let Some((name, error)) =
-            store.delete_all(files.drain(..count).map(|file| format!("{directory}{file}")).chain(coverage)).await
-        {
+        let coverage = (count > 0 && count == history.graph.files().len())
+            .then(|| catalog::coverage_name(&history.directory, &history.cluster_id));
+        let names = history.remove_expired(count).into_iter().map(|file| format!("{directory}{file}"));
+        if let Some((name, error)) = store.delete_all(names.chain(coverage)).await {
             tidied.leave(&name, &error);
         }
-        history.graph = SegmentGraph::new(files);
     }
 }

@@ -156,7 +156,8 @@ fn learn(status: &mut BackupStatus, verified: &Verified) {
 fn tell(proof: &VerificationState, status: &BackupStatus) -> (&'static str, &'static str, String) {
     match proof {
         VerificationState::Shown(verified) => {
-            let chain = verified.chain_revision.map(|revision| format!("; incremental files reach revision {revision}"));
+            let chain = verified.chain_revision.filter(|revision| Some(*revision) > status.revision);
+            let chain = chain.map(|revision| format!("; incremental files reach revision {revision}"));
             let before = verified
                 .led_from
                 .as_ref()

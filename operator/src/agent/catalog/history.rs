@@ -38,7 +38,9 @@ impl History {
     /// Returns one span for each full backup, oldest first.
     pub(super) fn spans(&self) -> impl Iterator<Item = Span<'_>> {
         self.fulls.iter().enumerate().map(|(index, full)| {
-            let chains = self.graph.chains().filter(|chain| continues(chain, full));
+            let marks = self.graph.chains().map(|chain| chain.first).filter(|file| marks_rollback(file, full));
+            let abandoned_ms = marks.map(|mark| mark.time_ms).min().unwrap_or(i64::MAX);
+            let chains = self.graph.chains().filter(|chain| chain.first.time_ms < abandoned_ms && continues(chain, full));
             let last_file =
                 chains.max_by_key(|chain| (chain.last.revision, chain.last.time_ms, chain.length)).map(|chain| chain.last);
             let last_revision = last_file.map_or(full.manifest.revision, |file| file.revision);
@@ -87,13 +89,13 @@ impl History {
 
 /// Returns true if `chain` holds the writes that followed `full`. A cluster whose disks were rolled
 /// back keeps its ID and reuses revisions, so the times must agree too.
-fn continues(chain @ Chain { first, last, .. }: &Chain, full: &FullBackup) -> bool {
+fn continues(Chain { first, last, .. }: &Chain, full: &FullBackup) -> bool {
     let (revision, time_ms) = (full.manifest.revision, full.manifest.time_ms);
     let is_earlier_history = last.revision > revision && last.time_ms < time_ms;
-    (first.after..=last.revision).contains(&revision) && !is_earlier_history && !is_later_history(chain, full)
+    (first.after..=last.revision).contains(&revision) && !is_earlier_history
 }
 
-/// Returns true if `chain` began after a rollback that abandoned the state in `full`.
-pub(super) fn is_later_history(Chain { first, .. }: &Chain, full: &FullBackup) -> bool {
-    first.previous == RESTART && first.revision < full.manifest.revision && first.time_ms > full.manifest.time_ms
+/// Returns true if `file` shows that a rollback abandoned the state in `full`. No later file continues that backup.
+pub(super) fn marks_rollback(file: &Segment, full: &FullBackup) -> bool {
+    file.previous == RESTART && file.revision < full.manifest.revision && file.time_ms > full.manifest.time_ms
 }

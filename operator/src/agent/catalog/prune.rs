@@ -1,10 +1,21 @@
 //! Decides which incremental files a schedule no longer needs.
 
-use super::history::is_later_history;
-use super::{Catalog, FullBackup, History};
+use super::history::marks_rollback;
+use super::{Catalog, FullBackup, History, Segment, SegmentGraph};
+
+impl History {
+    /// Removes and returns the first `count` files, except those that separate a full backup from the files after a rollback.
+    pub fn remove_expired(&mut self, count: usize) -> Vec<Segment> {
+        let mut expired = std::mem::take(&mut self.graph).into_files();
+        let mut kept = expired.split_off(count);
+        kept.extend(expired.extract_if(.., |file| self.fulls.iter().any(|full| marks_rollback(file, full))));
+        self.graph = SegmentGraph::new(kept);
+        expired
+    }
+}
 
 impl Catalog {
-    /// Returns, for each history, how many of its first files `schedule` can delete.
+    /// Returns, for each history, how many of its first files have expired for `schedule`.
     ///
     /// Every time from `since_ms` on stays restorable. The default is the time of the oldest full
     /// backup of any schedule. Nothing is deleted while the schedule has no full backup.
@@ -23,25 +34,8 @@ impl Catalog {
             }
             let first = bases.iter().rposition(|full| full.manifest.time_ms <= since_ms).unwrap_or(0);
             let needed = bases[first..].iter().map(|full| full.manifest.revision).min().unwrap_or(0);
-            let needed = keep_rollback_marks(history, needed);
             files.partition_point(|file| file.revision < needed)
         };
         self.histories.iter().map(count).collect()
     }
-}
-
-/// Lowers `needed`, the revision from which files are kept, to keep the first file after a rollback.
-/// Without that file, the rest of its chain would appear to continue a backup of the abandoned history.
-fn keep_rollback_marks(history: &History, needed: i64) -> i64 {
-    let mut chains: Vec<_> = history.graph.chains().collect();
-    chains.sort_by_key(|chain| std::cmp::Reverse(chain.first.revision));
-    chains.iter().fold(needed, |needed, chain| {
-        let Some(abandoned) =
-            history.fulls.iter().filter(|full| is_later_history(chain, full)).map(|full| full.manifest.revision).max()
-        else {
-            return needed;
-        };
-        let mut kept = history.graph.ancestors(chain.last).take_while(|file| file.revision >= needed);
-        if kept.any(|file| file.after <= abandoned) { needed.min(chain.first.revision) } else { needed }
-    })
 }

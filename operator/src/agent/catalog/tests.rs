@@ -144,13 +144,21 @@ fn rolled_back_cluster_does_not_mix_with_its_earlier_history() {
 }
 
 #[test]
-fn pruning_keeps_the_mark_of_a_rollback_while_a_backup_could_be_confused() {
-    let bucket = Bucket::default().full("manual", "a", 55, 550).full("n1", "a", 50, 1010).file("a", (49, 49, 1000), RESTART, 7);
-    let bucket = bucket.file("a", (49, 60, 1100), 7, 8).file("a", (60, 70, 1200), 8, 9).file("a", (70, 80, 1300), 9, 10);
-    assert_eq!(bucket.catalog().expired_files("n", None), [0]);
-    let bucket = bucket.full("n2", "a", 58, 1090).full("n3", "a", 65, 1150);
-    assert_eq!(bucket.catalog().expired_files("n", Some(1090)), [0]);
-    assert_eq!(bucket.catalog().expired_files("n", Some(1150)), [2]);
+fn files_after_a_rollback_never_continue_an_abandoned_backup() {
+    let rolled_back = || Bucket::default().full("manual", "a", 55, 550).file("a", (49, 49, 1000), RESTART, 7);
+    let continued = |catalog: &Catalog, name: &str| catalog.lineage(&format!("{DIR}{name}.snapshot")).unwrap().is_some();
+    assert!(!continued(&rolled_back().file("a", (53, 60, 1100), 0, 8).catalog(), "manual"), "the agent started another chain");
+
+    let bucket = rolled_back().file("a", (49, 51, 1010), 7, 8).file("a", (51, 60, 1100), 8, 9).full("n1", "a", 52, 1020);
+    let mut catalog = bucket.catalog();
+    let count = catalog.expired_files("n", None)[0];
+    let removed: Vec<_> = catalog.histories[0].remove_expired(count).iter().map(|file| file.revision).collect();
+    assert_eq!((count, removed), (2, vec![51]));
+    assert!(!continued(&catalog, "manual") && continued(&catalog, "n1"));
+    assert_eq!(catalog.resolve(Newest).unwrap().segments.len(), 1);
+
+    catalog.retain_fulls(|full| full.manifest.schedule.is_some());
+    assert_eq!(catalog.histories[0].remove_expired(1)[0].previous, RESTART, "the mark expires with the abandoned backup");
 }
 
 #[test]
