@@ -2,6 +2,7 @@
 # build.sh             builds once what the lab is made of and prints the folder that holds it:
 #                      kube (all Kubernetes programs), dns (CoreDNS), helm, and images/*.tar for the nodes
 # build.sh --objects|--endurance|--availability|--kstatus   builds that program of programs/ and prints its path
+# build.sh --e2e       builds Kubernetes' e2e.test and prints its path
 # build.sh --snapshots prints the folder with the definitions of VolumeSnapshots, as their makers publish them
 #
 # programs/go.mod and go.sum pin Kubernetes, CoreDNS and Helm to one client-go, so that they share most of the compiling.
@@ -57,6 +58,11 @@ build_lab() {
 # The project's own test programs change more often than Kubernetes, so each has a key of its own.
 build_program() { go_build "$here/programs" "$1/" "./$program"; }
 
+build_e2e() {
+  (cd "$here/programs" && CGO_ENABLED=0 GOFLAGS=-mod=readonly GOWORK=off \
+    go test -c -vet=off -trimpath -buildvcs=false -ldflags "-s -w $(version_flags)" -o "$1/e2e.test" k8s.io/kubernetes/test/e2e)
+}
+
 case ${1:-} in
 '')
   dir=$(once lab "$(key_of "$here"/programs/go.{mod,sum} "$here"/programs/{kube,dns,pause}/main.go "$here/image.sh" <(declare -f version_flags build_images build_lab))" build_lab)
@@ -67,9 +73,13 @@ case ${1:-} in
   dir=$(once "lab-$program" "$(key_of "$here"/programs/go.{mod,sum} "$here/programs/$program"/*.go <(declare -f build_program))" build_program)
   echo "$dir/$program"
   ;;
+--e2e)
+  dir=$(once lab-e2e "$(key_of "$here"/programs/go.{mod,sum} <(declare -f version_flags build_e2e))" build_e2e)
+  echo "$dir/e2e.test"
+  ;;
 --snapshots)
   module=$(cd "$here/snapshots" && go mod download -json github.com/kubernetes-csi/external-snapshotter/client/v8 | jq -er .Dir) || die "cannot get the definitions of VolumeSnapshots"
   echo "$module/config/crd"
   ;;
-*) die "usage: build.sh [--objects|--endurance|--availability|--kstatus|--snapshots]" ;;
+*) die "usage: build.sh [--objects|--endurance|--availability|--kstatus|--e2e|--snapshots]" ;;
 esac
