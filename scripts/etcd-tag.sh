@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# etcd-tag.sh     prints the tag of the drop-in image, such as 3.7.3-quorate.0.2.0.
+# etcd-tag.sh     prints the tag of the drop-in image, such as 3.7.3-quorate.0.3.0.
 #
 # kubeadm reads the tag as etcd's version. This form sorts above etcd's own 3.7.3-0, and rises with Quorate's version.
 set -euo pipefail

@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -32,10 +32,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
   annotations:
     example.com/role: quorate
 
@@ -48,10 +48,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -77,10 +77,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -100,10 +100,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -121,10 +121,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -144,10 +144,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
@@ -240,10 +240,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
@@ -337,10 +337,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -360,10 +360,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -383,10 +383,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -406,10 +406,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -429,10 +429,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   replicas: 2
   # Said in full, so that a server-side apply that changes to the other takes it away.
@@ -448,8 +448,8 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/part-of: quorate
-        app.kubernetes.io/version: 0.2.0
-        helm.sh/chart: quorate-operator-0.2.0
+        app.kubernetes.io/version: 0.3.0
+        helm.sh/chart: quorate-operator-0.3.0
         team: storage
       annotations:
         example.com/scrape: "false"
@@ -530,10 +530,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   priorityLevelConfiguration:
     name: leader-election
@@ -564,8 +564,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: quorate-operator-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: quorate-operator-0.3.0
     release: prometheus
 spec:
   selector:
@@ -591,8 +591,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: quorate-operator-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: quorate-operator-0.3.0
     release: prometheus
 spec:
   namespaceSelector:
@@ -620,8 +620,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: quorate-operator-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: quorate-operator-0.3.0
     release: prometheus
 spec:
   # Prometheus alert rules for Quorate clusters. docs/alerts.md has a runbook for each alert.

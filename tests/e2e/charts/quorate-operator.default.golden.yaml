@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 
 ---
 # Source: quorate-operator/templates/rbac.yaml
@@ -22,10 +22,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -125,10 +125,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -148,10 +148,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -169,10 +169,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -193,10 +193,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -216,10 +216,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -239,10 +239,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.2.0
+    helm.sh/chart: quorate-operator-0.3.0
 spec:
   replicas: 1
   # Said in full, so that a server-side apply that changes to the other takes it away.
@@ -258,8 +258,8 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/part-of: quorate
-        app.kubernetes.io/version: 0.2.0
-        helm.sh/chart: quorate-operator-0.2.0
+        app.kubernetes.io/version: 0.3.0
+        helm.sh/chart: quorate-operator-0.3.0
     spec:
       serviceAccountName: trial-quorate-operator
       securityContext:
@@ -271,7 +271,7 @@ spec:
       terminationGracePeriodSeconds: 30
       containers:
         - name: operator
-          image: quorate/quorate:0.2.0
+          image: quorate/quorate:0.3.0
           imagePullPolicy: IfNotPresent
           command: [/usr/bin/quorate-operator]
           args:
@@ -290,7 +290,7 @@ spec:
             - name: QUORATE_LEASE
               value: trial-quorate-operator
             - name: QUORATE_IMAGE
-              value: "quorate/quorate:0.2.0"
+              value: "quorate/quorate:0.3.0"
             - name: RUST_LOG
               value: "info"
           ports:
