@@ -121,7 +121,7 @@ upgrade: build ## three real members from an older build (OLDER=commit) to this 
 
 MINUTES ?= 30
 SEED ?= 1
-endurance: setup ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release (root)
+endurance: setup ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release, and UPGRADE=1 upgrades it midway (root)
 	$(CARGO) build --release --workspace $(addprefix --bin=,quorate quoratectl quorate-operator e2e member)
 	@ONLY='docker kubernetes-programs' $(STAGES) system
 	@scripts/setup.sh python3-matplotlib

@@ -35,14 +35,27 @@ endurance_backups() {
     k patch quoratebackupschedule flowing --type=merge -p '{"spec":{"schedule":"* * * * *","verify":{"schedule":null}}}'
 }
 
+# Prints the commands that upgrade both charts and the members.
+endurance_upgrade() {
+  local charts=$here/../../charts
+  printf '%q ' helm upgrade quorate-operator "$charts/quorate-operator" -n quorate-system --wait --timeout 120s --reset-then-reuse-values --set image.tag=e2e
+  printf '&& '
+  printf '%q ' helm upgrade kv "$charts/quorate-cluster" -n demo --reset-then-reuse-values --set image.tag=e2e
+}
+
 endurance() {
+  local release=${OLDER:-$here/../..} upgrade=
+  if [ "${UPGRADE:-0}" = 1 ]; then
+    : "${OLDER:?must name the release to upgrade from}"
+    release=$here/../.. upgrade=$(endurance_upgrade)
+  fi
   check "the test programs are built" endurance_programs
   check "helm installs the operator, and three members on size-limited volumes" endurance_cluster
   check "a kube-apiserver with encryption at rest, and a kube-scheduler" endurance_control_plane
   check "scheduled, incremental and verified backups" endurance_backups
   [ "${failed:?}" = 0 ] || return
   lab exec "$work/endurance" -minutes "${MINUTES:-5}" -seed "${SEED:-1}" -samples "${LOGS:-$BIN/..}/endurance.csv" \
-    -evaluator "$work/active-alerts" -rules "${OLDER:-$here/../..}/charts/quorate-operator/files/alerts.yaml" 2>"$work/endurance.log"
+    -evaluator "$work/active-alerts" -rules "$release/charts/quorate-operator/files/alerts.yaml" -upgrade "$upgrade" 2>"$work/endurance.log"
   check "the run found no fault" test $? = 0
   check "the operator was refused nothing and did not panic" operator_log_is_clean
 }

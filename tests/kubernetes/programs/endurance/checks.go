@@ -45,7 +45,7 @@ func checkAlerts(ctx context.Context, l *lab, level level) error {
 	}
 	arguments := []string{l.rules}
 	for _, pod := range append(members, operators...) {
-		arguments = append(arguments, pod.Labels["app.kubernetes.io/instance"], pod.Name, metricsURL(pod))
+		arguments = append(arguments, pod.Labels["app.kubernetes.io/instance"], pod.Name, metricsPortURL(pod, "/metrics"))
 	}
 	output, err := exec.CommandContext(ctx, l.evaluator, arguments...).CombinedOutput()
 	if err != nil {
@@ -65,10 +65,10 @@ func checkAlerts(ctx context.Context, l *lab, level level) error {
 	return nil
 }
 
-func metricsURL(pod core.Pod) string {
+func metricsPortURL(pod core.Pod, path string) string {
 	ports := pod.Spec.Containers[0].Ports
 	at := slices.IndexFunc(ports, func(port core.ContainerPort) bool { return port.Name == "metrics" })
-	return fmt.Sprintf("http://%s:%d/metrics", pod.Status.PodIP, ports[at].ContainerPort)
+	return fmt.Sprintf("http://%s:%d%s", pod.Status.PodIP, ports[at].ContainerPort, path)
 }
 
 // compare fails unless seen has each acknowledged object once, and no other. A seen object has

@@ -79,17 +79,22 @@ func within(ctx context.Context, limit time.Duration, attempt func(context.Conte
 	}
 }
 
-func run(ctx context.Context, l *lab, found *faults, duration time.Duration, seed uint64, samplesPath string) error {
+func run(ctx context.Context, l *lab, found *faults, duration time.Duration, seed uint64, samplesPath, upgrade string) error {
 	w, err := startWorkload(ctx, l, found, seed)
 	if err != nil {
 		return err
 	}
 	l.workload = w
-	m, err := startMonitor(ctx, l, w, found, samplesPath)
+	m, err := startMonitor(ctx, l, w, found, samplesPath, upgrade != "")
 	if err != nil {
 		return err
 	}
 	random, deadline := rand.New(rand.NewPCG(seed, 0)), time.Now().Add(duration)
+	if upgrade != "" {
+		if err := runAndUpgrade(ctx, l, found, random, deadline.Add(-duration/2), upgrade); err != nil {
+			return err
+		}
+	}
 	var order []int
 	rounds, levels := 0, levels
 	if duration <= sliceDuration {
@@ -133,6 +138,7 @@ func main() {
 	samples := flag.String("samples", "samples.csv", "file that receives the measurements")
 	evaluator := flag.String("evaluator", "", "the program of tests/e2e/rules/active")
 	rules := flag.String("rules", "", "the chart's alert rules")
+	upgrade := flag.String("upgrade", "", "a Bash command that upgrades the installed older release; it runs after half of the time")
 	flag.Parse()
 	log.SetOutput(os.Stdout)
 	log.SetFlags(log.Ltime)
@@ -140,7 +146,7 @@ func main() {
 	found := &faults{counts: map[string]int{}}
 	l, err := connect(ctx, *evaluator, *rules)
 	if err == nil {
-		err = run(ctx, l, found, time.Duration(*minutes)*time.Minute, *seed, *samples)
+		err = run(ctx, l, found, time.Duration(*minutes)*time.Minute, *seed, *samples, *upgrade)
 	}
 	cancel()
 	found.add("setup", err)

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -130,12 +129,8 @@ func fillDisk(ctx context.Context, l *lab, pod core.Pod, p process) error {
 }
 
 func reportsOutage(pod core.Pod) bool {
-	response, err := (&http.Client{Timeout: time.Second}).Get(strings.TrimSuffix(metricsURL(pod), "metrics") + "readyz")
-	if err != nil {
-		return false
-	}
-	defer response.Body.Close()
-	return response.StatusCode == http.StatusServiceUnavailable
+	status, _ := readPage(pod, "/readyz")
+	return status == http.StatusServiceUnavailable
 }
 
 func stallDisk(_ context.Context, _ *lab, _ core.Pod, p process) error {

@@ -59,9 +59,11 @@ type monitor struct {
 	// When a verification last succeeded, or when the first one after that began.
 	verificationAt time.Time
 	isVerifying    bool
+	// The last sample before the end of the upgrade. Earlier backups are not checked.
+	olderUntil time.Time
 }
 
-func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path string) (*monitor, error) {
+func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path string, isOlder bool) (*monitor, error) {
 	samples, err := os.Create(path)
 	if err != nil {
 		return nil, err
@@ -71,6 +73,9 @@ func startMonitor(ctx context.Context, l *lab, w *workload, found *faults, path 
 	m := &monitor{lab: l, workload: w, found: found, samples: samples, began: now, verificationAt: now, coveredAt: now, renewedAt: now,
 		peaks: map[string]map[int]float64{}, deviceWrites: map[string]float64{}, restarts: map[string]int32{},
 		compactions: map[float64]bool{}, verified: map[string]bool{}}
+	if isOlder {
+		m.cycle.Store(olderCycle)
+	}
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	m.stop = func() { cancel(); <-done }
@@ -92,7 +97,7 @@ func (m *monitor) record(pod, measurement string, value float64) {
 	}
 	peaks, cycle := m.peaks[measurement], int(m.cycle.Load())
 	peaks[cycle] = max(peaks[cycle], value)
-	if limit, ok := limits[measurement]; ok && value > limit {
+	if limit, ok := limits[measurement]; ok && value > limit && cycle != olderCycle {
 		m.found.add(measurement, fmt.Errorf("%s has %.0f, the limit is %.0f", pod, value, limit))
 	}
 }
@@ -163,17 +168,22 @@ func (m *monitor) sampleProcess(pod core.Pod, role, container string, p process)
 	}
 }
 
-// readMetrics returns nil for a member that is starting or stopping.
-func readMetrics(pod core.Pod) []byte {
+// readPage gets path from the pod's metrics port. It returns 0 and nil for a member that is starting or stopping.
+func readPage(pod core.Pod, path string) (status int, page []byte) {
 	if pod.Status.PodIP == "" {
-		return nil
+		return 0, nil
 	}
-	response, err := (&http.Client{Timeout: time.Second}).Get(metricsURL(pod))
+	response, err := (&http.Client{Timeout: time.Second}).Get(metricsPortURL(pod, path))
 	if err != nil {
-		return nil
+		return 0, nil
 	}
 	defer response.Body.Close()
-	page, _ := io.ReadAll(response.Body)
+	page, _ = io.ReadAll(response.Body)
+	return response.StatusCode, page
+}
+
+func readMetrics(pod core.Pod) []byte {
+	_, page := readPage(pod, "/metrics")
 	return page
 }
 
@@ -215,6 +225,11 @@ func (m *monitor) maxBackupAge() time.Duration {
 }
 
 func (m *monitor) sampleBackups(ctx context.Context) error {
+	if m.cycle.Load() == olderCycle {
+		m.olderUntil = time.Now()
+		m.verificationAt, m.coveredAt = m.olderUntil, m.olderUntil
+		return nil
+	}
 	var backups struct{ Items []resource }
 	var schedule resource
 	if err := errors.Join(m.get(ctx, "quoratebackups", &backups), m.get(ctx, schedulePath, &schedule)); err != nil {
@@ -223,6 +238,7 @@ func (m *monitor) sampleBackups(ctx context.Context) error {
 	for _, backup := range backups.Items {
 		name, failed, verified := backup.Metadata.Name, backup.condition("Failed"), backup.condition("Verified")
 		switch {
+		case backup.Metadata.CreationTimestamp.Time.Before(m.olderUntil):
 		case failed.Status == meta.ConditionTrue:
 			m.found.add("backup", fmt.Errorf("%s: %s", name, failed.Message))
 		case m.verified[name]:
