@@ -73,11 +73,15 @@ test-full: python ## every stage, at full length (root, Go, Node.js)
 stages: python ## lists the stages with their tiers and prerequisites
 	@$(STAGES) full --list
 
-bench: ship ## side by side with etcd: real pods on three members (root), the steady state, then small values
+bench: ship ## side by side with etcd: real pods, the steady state, a full store, small values, 8 GiB, memory limits and recovery (root)
 	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static e2fsprogs
 	@BIN=$(DIST) bench/headline.sh --objects 30000
 	@BIN=$(DIST) bench/steady.sh
+	@BIN=$(DIST) bench/full-store.sh
 	@BIN=$(DIST) bench/run.sh
+	@BIN=$(DIST) bench/large.sh --pairs 3
+	@BIN=$(DIST) bench/memory-limit.sh --objects 30000
+	@BIN=$(DIST) bench/recovery.sh
 
 dist: ship ## the image's root file system, in dist/
 	@scripts/dist.sh $(DIST) dist

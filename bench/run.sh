@@ -1,16 +1,12 @@
 #!/usr/bin/env bash
 # run.sh [compare's options]     measures etcd and Quorate side by side and writes the table into docs/performance.md
 #
-# ETCD: a folder with an etcd program (default: built once by tests/conformance/etcd.sh). BIN: where our programs are.
-# DATA: a folder on the disk to measure; it is emptied. PAGE= (empty) leaves docs/performance.md alone.
+# lib.sh has the variables.
 # Examples: bench/run.sh --quick; bench/run.sh --only 'one member: put' --pairs 9
 set -euo pipefail
 cd "$(dirname "$0")/.."
-bin=${BIN:-${CARGO_TARGET_DIR:-target}/dist}
-etcd=${ETCD:-$(tests/conformance/etcd.sh)}
-data=${DATA:-bench.data}
-page=${PAGE-docs/performance.md}
-[ -x "$bin/quorate-bench" ] || { echo "no $bin/quorate-bench: run make ship first" >&2; exit 1; }
+# shellcheck source=bench/lib.sh
+. bench/lib.sh
 # A build that replaces the programs during a run must not change what is measured.
 programs=$data/programs
 mkdir -p "$programs"

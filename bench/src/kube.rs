@@ -92,7 +92,7 @@ impl Probe for Together {
 /// Measures and prints a table.
 pub fn run(options: &Options) -> Result<(), Failure> {
     println!(
-        "| server | nodes | writes/s wanted | reached | lease update, p50 ms | p99 ms | page, p50 ms | progress answers/s | cores used | nodes for each core | RSS, MiB | refused |"
+        "| server | nodes | writes/s wanted | reached | lease update, p50 ms | p99 ms | page, p50 ms | progress answers/s | cores used | nodes for each core | anonymous memory, MiB | refused |"
     );
     println!("|---|---|---|---|---|---|---|---|---|---|---|---|");
     for nodes in &options.nodes {
@@ -167,7 +167,7 @@ fn measure(options: &Options, path: PathBuf, nodes: u32) -> Result<String, Failu
         f64::from(reports[0].p50_us) / 1e3,
         f64::from(reports[0].p99_us) / 1e3,
         f64::from(nodes) * (reached / wanted).min(1.0) / cores,
-        memory.rss / 1024,
+        memory.anonymous / 1024,
         reports.iter().map(|report| report.errors).sum::<u64>(),
     ))
 }

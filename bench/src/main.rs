@@ -28,6 +28,7 @@ mod objects;
 mod order;
 mod process;
 mod proxy;
+mod sampler;
 mod size;
 mod steady;
 mod summary;

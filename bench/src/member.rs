@@ -237,7 +237,7 @@ impl Cluster {
         let mut most = Memory::default();
         for pid in self.pids() {
             let m = process::memory(pid)?;
-            (most.rss, most.peak) = (most.rss.max(m.rss), most.peak.max(m.peak));
+            (most.anonymous, most.peak) = (most.anonymous.max(m.anonymous), most.peak.max(m.peak));
         }
         Ok(most)
     }

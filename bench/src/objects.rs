@@ -10,6 +10,7 @@ use clap::Args;
 
 use self::phases::{PHASES, Suite, Workload};
 use crate::member::{Cluster, Program};
+use crate::sampler::MemorySampler;
 use crate::summary::median;
 use crate::{Failure, certificates};
 
@@ -106,7 +107,7 @@ fn measure(options: &Options, program: &Program, corpus: &[Bytes]) -> Result<Fig
     let mut cluster = Cluster::start(program, &directory, options.members.into(), options.port, tls.as_ref())?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let mut workload = runtime.block_on(Workload::connect(&cluster.link(), corpus, options.objects))?;
-    let mut figures = Figures::new();
+    let (mut figures, sampler) = (Figures::new(), MemorySampler::start(cluster.pids()));
     let mut cpu_before = wait_until_idle(&cluster)?;
     for phase in PHASES.iter().filter(|phase| phase.suites.contains(&options.suite)) {
         if phase.name == phases::COMPACTION {
@@ -124,7 +125,7 @@ fn measure(options: &Options, program: &Program, corpus: &[Bytes]) -> Result<Fig
         }
     }
     figures.push(("Put p99 during compaction, ms".into(), workload.compaction_p99.as_secs_f64() * 1000.0));
-    figures.push(("Peak RSS of a member, MiB".into(), cluster.memory()?.peak as f64 / 1024.0));
+    figures.push(("Peak anonymous memory of a member, MiB".into(), sampler.finish()? as f64 / 1024.0));
     drop((workload, runtime));
     figures.push(("Restart, s".into(), cluster.restart()?.as_secs_f64()));
     cluster.remove()?;

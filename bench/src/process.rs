@@ -18,7 +18,9 @@ pub struct Usage {
 /// Memory, in KiB.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Memory {
-    pub rss: u64,
+    /// Resident memory without mapped files, which the kernel can reclaim.
+    pub anonymous: u64,
+    /// The highest resident memory, including mapped files.
     pub peak: u64,
 }
 
@@ -86,7 +88,7 @@ impl MachineTime {
 /// Reads a process's memory.
 pub fn memory(pid: u32) -> Result<Memory, Failure> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    Ok(Memory { rss: field(&status, "VmRSS:"), peak: field(&status, "VmHWM:") })
+    Ok(Memory { anonymous: field(&status, "RssAnon:"), peak: field(&status, "VmHWM:") })
 }
 
 fn field(text: &str, name: &str) -> u64 {

@@ -54,7 +54,7 @@ const LOST: usize = 2;
 /// Measures and prints a table.
 pub fn run(options: &Options) -> Result<(), Failure> {
     println!(
-        "| GiB | what | it took, s | others' puts, p99 and longest, ms | RSS of the largest member, now and at most since it started, MiB | read from the disk, GiB | steal, % |"
+        "| GiB | what | it took, s | others' puts, p99 and longest, ms | anonymous memory and peak RSS of the largest member, MiB | read from the disk, GiB | steal, % |"
     );
     println!("|---|---|---|---|---|---|---|");
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
@@ -79,8 +79,8 @@ fn measure(options: &Options, runtime: &tokio::runtime::Runtime, cluster: &mut C
         let now = (cluster.usage()?, MachineTime::now());
         // Members that started again count from nothing.
         let read = if others.is_empty() { now.0 } else { now.0 - before.0 }.read_bytes as f64 / f64::from(1 << 30);
-        let (rss, peak, steal) = (memory.rss / 1024, memory.peak / 1024, now.1.steal_since(before.1));
-        println!("| {size} | {what} | {:.1} | {others} | {rss}, {peak} | {read:.1} | {steal:.0} |", took.as_secs_f64());
+        let (anonymous, peak, steal) = (memory.anonymous / 1024, memory.peak / 1024, now.1.steal_since(before.1));
+        println!("| {size} | {what} | {:.1} | {others} | {anonymous}, {peak} | {read:.1} | {steal:.0} |", took.as_secs_f64());
         before = now;
         if options.cold {
             (0..=LOST).for_each(|member| process::evict(&cluster.data(member)));

@@ -148,8 +148,7 @@ impl Runner {
                     let memory = cluster.memory()?;
                     let numbers = BTreeMap::from([
                         ("first_start_s".to_owned(), start.as_secs_f64()),
-                        ("rss_mib".to_owned(), memory.rss as f64 / 1024.0),
-                        ("peak_mib".to_owned(), memory.peak as f64 / 1024.0),
+                        ("anonymous_mib".to_owned(), memory.anonymous as f64 / 1024.0),
                         ("disk_mib".to_owned(), cluster.disk_bytes() as f64 / 1048576.0),
                         ("cpu_percent".to_owned(), used.cpu_us / IDLE.as_micros() as f64 * 100.0),
                         ("switches_s".to_owned(), used.switches as f64 / IDLE.as_secs_f64()),
@@ -236,8 +235,7 @@ impl Runner {
                 let numbers = BTreeMap::from([
                     ("keys".to_owned(), keys as f64),
                     ("cpu_us_op".to_owned(), used.cpu_us / keys as f64),
-                    ("rss_mib".to_owned(), memory.rss as f64 / 1024.0),
-                    ("peak_mib".to_owned(), memory.peak as f64 / 1024.0),
+                    ("anonymous_mib".to_owned(), memory.anonymous as f64 / 1024.0),
                     ("disk_mib".to_owned(), cluster.disk_bytes() as f64 / 1048576.0),
                 ]);
                 Ok::<_, Failure>((cluster, numbers))
@@ -273,8 +271,7 @@ impl Runner {
                     Ok(BTreeMap::from([
                         ("restart_s".to_owned(), took.as_secs_f64()),
                         ("cpu_s".to_owned(), cpu_s),
-                        ("rss_mib".to_owned(), memory.rss as f64 / 1024.0),
-                        ("peak_mib".to_owned(), memory.peak as f64 / 1024.0),
+                        ("anonymous_mib".to_owned(), memory.anonymous as f64 / 1024.0),
                         ("disk_mib".to_owned(), cluster.disk_bytes() as f64 / 1048576.0),
                     ]))
                 })();
