@@ -38,9 +38,8 @@ impl History {
     /// Returns one span for each full backup, oldest first.
     pub(super) fn spans(&self) -> impl Iterator<Item = Span<'_>> {
         self.fulls.iter().enumerate().map(|(index, full)| {
-            let marks = self.graph.chains().map(|chain| chain.first).filter(|file| marks_rollback(file, full));
-            let abandoned_ms = marks.map(|mark| mark.time_ms).min().unwrap_or(i64::MAX);
-            let chains = self.graph.chains().filter(|chain| chain.first.time_ms < abandoned_ms && continues(chain, full));
+            let abandoned_ms = self.abandoned_ms(full).unwrap_or(i64::MAX);
+            let chains = self.graph.chains().filter(|chain| chain.last.time_ms < abandoned_ms && continues(chain, full));
             let last_file =
                 chains.max_by_key(|chain| (chain.last.revision, chain.last.time_ms, chain.length)).map(|chain| chain.last);
             let last_revision = last_file.map_or(full.manifest.revision, |file| file.revision);
@@ -56,6 +55,11 @@ impl History {
             let until_ms = idle.map(|later| later.time_ms.max(later.covered_ms)).fold(auth_until_ms, i64::max);
             Span { history: self, full, last_file, last_revision, last_write_ms, until_ms, auth_until_ms }
         })
+    }
+
+    /// Returns the time of the first file after a rollback that abandoned the state in `full`.
+    pub fn abandoned_ms(&self, full: &FullBackup) -> Option<i64> {
+        self.graph.chains().filter(|chain| marks_rollback(&chain.first, full)).map(|chain| chain.first.time_ms).min()
     }
 
     /// Returns the restorable periods, oldest first. The time between two windows is a gap.

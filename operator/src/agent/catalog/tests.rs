@@ -148,6 +148,8 @@ fn files_after_a_rollback_never_continue_an_abandoned_backup() {
     let rolled_back = || Bucket::default().full("manual", "a", 55, 550).file("a", (49, 49, 1000), RESTART, 7);
     let continued = |catalog: &Catalog, name: &str| catalog.lineage(&format!("{DIR}{name}.snapshot")).unwrap().is_some();
     assert!(!continued(&rolled_back().file("a", (53, 60, 1100), 0, 8).catalog(), "manual"), "the agent started another chain");
+    let linked = rolled_back().chain("a", &[40, 53, 90]).file("a", (53, 120, 1200), 0, 8).catalog();
+    assert_eq!(linked.lineage(&format!("{DIR}manual.snapshot")).unwrap().unwrap().last_revision, 90);
 
     let bucket = rolled_back().file("a", (49, 51, 1010), 7, 8).file("a", (51, 60, 1100), 8, 9).full("n1", "a", 52, 1020);
     let mut catalog = bucket.catalog();

@@ -35,8 +35,8 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
     let mut histories = store.catalog(directory).await?.histories.into_iter();
     let history = histories.find(|history| history.directory == directory && history.cluster_id == id).unwrap_or_default();
     let since = history.graph.ancestors(tip.file).last().map(|first| first.after);
-    let has_base =
-        history.fulls.iter().any(|full| !full.is_missing && full.manifest.revision >= since.unwrap_or(tip.file.revision));
+    let mut usable = history.fulls.iter().filter(|full| !full.is_missing && history.abandoned_ms(full).is_none());
+    let has_base = usable.any(|full| full.manifest.revision >= since.unwrap_or(tip.file.revision));
     Ok(Inventory { tip, since, no_full_backup_ms: (!has_base).then_some(started_ms) })
 }
 

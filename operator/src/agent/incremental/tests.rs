@@ -99,6 +99,18 @@ async fn deleted_files() {
     assert_eq!(keeper.find(5).await.unwrap().unwrap().revision, 6);
 }
 
+#[tokio::test]
+async fn backup_that_a_rollback_abandoned_is_no_base_for_the_new_chain() {
+    let store = Store::over(Arc::new(object_store::memory::InMemory::new()), None);
+    let (page, (_stop, stopped)) = (ChangePage::default(), watch::channel(false));
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    assert_eq!(replayed_from(&store, 9).await, []);
+    keeper.last = Some(LastSegment { cluster: 5, since: 3, revision: 3, hash: FOLLOWS_NONE.to_vec(), newest: None });
+    append(&mut keeper, 4, &[4]).await;
+    let tip = keeper.tips.borrow().unwrap();
+    assert!(inventory::take(&store, "f/", tip).await.unwrap().no_full_backup_ms.is_some());
+}
+
 /// News cover the time that they are of; that there are none covers the time since when that was waited for, and nothing at all
 /// when it had lain there: news may lie behind it.
 #[test]
