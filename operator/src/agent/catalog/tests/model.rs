@@ -70,8 +70,8 @@ impl Model {
     /// Prunes, and asserts that every later time stays restorable.
     fn prune(&mut self, since_ms: i64) {
         let before = self.bucket.catalog();
-        for (count, history) in before.expired_files("s", Some(since_ms)).into_iter().zip(&before.histories) {
-            for file in &history.graph.files()[..count] {
+        for (count, mut history) in before.expired_files("s", Some(since_ms)).into_iter().zip(self.bucket.catalog().histories) {
+            for file in history.remove_expired(count) {
                 self.bucket.0.remove(&format!("{}{file}", segment_directory(&history.directory, &history.cluster_id)));
             }
         }
