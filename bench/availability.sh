@@ -2,7 +2,7 @@
 # availability.sh [OPTION...] [SCENARIO...]   measures what clients of etcd and Quorate see during faults (root)
 #
 # Prints a Markdown table, and fails if Quorate misses a target. All scenarios take about an hour.
-# The arguments go to tests/kubernetes/availability.sh. ETCD, BIN and DATA are as in headline.sh.
+# The arguments go to tests/kubernetes/availability.sh. ETCD, BIN and DATA are as in lib.sh.
 # The harness command `member` comes from MEMBER_BIN, BIN or the debug build.
 set -euo pipefail
 cd "$(dirname "$0")/.."

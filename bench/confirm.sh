@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # confirm.sh     repeats the headline's write and get rows with etcd's own `benchmark` tool: three members, mutual TLS, 8 kB values.
 #
-# Prints the members' CPU time per request. ETCD, BIN and DATA are as in headline.sh. PORT is the first of 12 loopback ports.
+# Prints the members' CPU time per request. ETCD, BIN and DATA are as in lib.sh. PORT is the first of 12 loopback ports.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 bin=${BIN:-${CARGO_TARGET_DIR:-target}/dist}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# large.sh [OPTIONS]   measures one member with 8 GiB of plain pods, and with 8 GiB of encrypted ones, beside etcd (root).
+# large.sh [OPTIONS]   measures one member of each server with 8 GiB of plain pods, and with 8 GiB of encrypted ones (root).
 #
 # Half of the store is history. OPTIONS go to `quorate-bench objects`. GIB changes the size; lib.sh has the other variables.
 set -euo pipefail

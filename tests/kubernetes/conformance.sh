@@ -30,7 +30,7 @@ run_on() {
     --ginkgo.focus='\[sig-api-machinery\].*\[Conformance\]' --ginkgo.skip="$needs_image" \
     --ginkgo.seed=1 --ginkgo.timeout=1h --ginkgo.json-report="$out/$name.json" >"$out/$name.log" 2>&1 || true
   cp -r "$LAB_RUN/log" "$out/$name-lab"
-  jq -e 'all(.SpecialSuiteFailureReasons | length == 0)' "$out/$name.json" >/dev/null || { echo "the suite was cut short: see $out/$name.log"; exit 1; }
+  jq -e 'all(.SpecialSuiteFailureReasons | length == 0)' "$out/$name.json" >/dev/null || { echo "the suite was interrupted: see $out/$name.log"; exit 1; }
   jq -r '.[].SpecReports[] | select(.LeafNodeType == "It" and .State != "skipped" and .State != "pending")
     | [.State, (.ContainerHierarchyTexts + [.LeafNodeText] | join(" "))] | @tsv' "$out/$name.json" | sort >"$out/$name.tsv"
   echo "$name: $(passed "$name" | wc -l) of $(wc -l <"$out/$name.tsv") tests passed; those that need a pulled image were not run"

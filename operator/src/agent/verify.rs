@@ -43,7 +43,7 @@ pub struct Verified {
     pub hash: u32,
     /// Expected number of live keys, as many as were recorded.
     pub keys: i64,
-    /// With `--chain`, the revision that the replay reached: the backup's own if no incremental file continues it.
+    /// With `--with-incremental`, the revision that the replay reached: the backup's own if no incremental file continues it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chain_revision: Option<i64>,
     /// The full backup before it, from which deltas lead to the same.

@@ -17,7 +17,7 @@ pub struct Lineage {
 impl Catalog {
     /// Returns the lineage of the full backup `object`, or `None` if no incremental file continues it.
     ///
-    /// A chain that the agent started anew is no damage: the members had discarded the revisions before it.
+    /// A new chain after a gap is no damage: the members had discarded the revisions before it.
     ///
     /// # Errors
     /// If a file after the history's newest full backup names a predecessor that is lost.

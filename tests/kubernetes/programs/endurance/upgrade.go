@@ -17,7 +17,7 @@ const (
 	currentImage = "localhost/quorate:e2e"
 )
 
-// Release 0.2.0 fills its volume at 65% of the quota, and does not hide a member's faults.
+// Release 0.2.0 can fill its volume at 50% to 65% of the quota, and does not hide a member's faults.
 var (
 	olderLevels = []level{{20, 24}, {30, 24}}
 	olderEvents = []func(context.Context, *lab, *rand.Rand) error{rollOut, restartAPIServer, scale, renewCertificates}
