@@ -35,6 +35,17 @@ pub fn give_back() -> bool {
     0 == unsafe { tikv_jemalloc_sys::mallctl(command, ptr::null_mut(), ptr::null_mut(), ptr::null_mut(), 0) }
 }
 
+/// Turns off the allocator's cache for the calling thread, and returns whether it was on.
+///
+/// The cache keeps about 1 MiB of freed memory per thread, which [`give_back`] cannot release.
+#[expect(unsafe_code, reason = "one mallctl call that exchanges a bool")]
+pub fn disable_thread_cache() -> bool {
+    let (name, mut old, mut new, mut size) = (c"thread.tcache.enabled".as_ptr(), false, false, size_of::<bool>());
+    // SAFETY: this setting is a bool, and all pointers are valid during the call.
+    unsafe { tikv_jemalloc_sys::mallctl(name, (&raw mut old).cast(), &raw mut size, (&raw mut new).cast(), size_of::<bool>()) };
+    old
+}
+
 /// Returns true if the process is above 75% of `limit` bytes even without the freed memory that the
 /// allocator keeps. Above 62.5%, that memory is returned to the system: each arena keeps what was freed
 /// in it, so a budget that threads use in turn is resident several times over.

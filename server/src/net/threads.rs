@@ -14,7 +14,7 @@ use std::thread::JoinHandle;
 use tokio::runtime::{Builder, Handle};
 use tokio_util::sync::CancellationToken;
 
-use crate::env::scheduling;
+use crate::env::{memory, scheduling};
 
 /// Connections beside other work: it waits until each that has something to do has had its turn.
 const MOST_BESIDE: usize = 32;
@@ -115,12 +115,21 @@ impl NetThreads {
 impl NetThread {
     fn start(name: String, stop: CancellationToken) -> io::Result<Self> {
         // Name and hook are for the threads of its blocking pool, which do the long reads.
-        let runtime =
-            Builder::new_current_thread().enable_all().thread_name("bulk").on_thread_start(scheduling::run_as_batch).build()?;
+        let runtime = Builder::new_current_thread().enable_all().thread_name("bulk").on_thread_start(set_up_bulk_thread).build()?;
         let handle = runtime.handle().clone();
         let join = std::thread::Builder::new().name(name).spawn(move || runtime.block_on(stop.cancelled()))?;
         Ok(Self { handle, open: Arc::default(), join: Some(join) })
     }
+}
+
+/// Prepares a thread of a blocking pool.
+///
+/// A pool can have many more threads than admitted reads, because tokio starts another whenever
+/// none is idle, and a preempted thread is not idle yet. Their allocator caches could exceed the
+/// memory limit. A smaller pool would let slow DNS lookups and file operations block the reads.
+fn set_up_bulk_thread() {
+    scheduling::run_as_batch();
+    memory::disable_thread_cache();
 }
 
 impl Drop for NetThreads {
@@ -152,6 +161,13 @@ mod tests {
     #[test]
     fn thread_counts() {
         assert_eq!([0, 1, 2, 4, 6, 8, 16, 200].map(net_threads_for), [2, 2, 2, 4, 4, 4, 8, 32]);
+    }
+
+    #[tokio::test]
+    async fn only_bulk_threads_have_no_allocator_cache() {
+        let net = NetThreads::start("t", 1).expect("threads");
+        assert!(!net.last().spawn_blocking(memory::disable_thread_cache).await.expect("a bulk thread"));
+        assert!(net.last().spawn(async { memory::disable_thread_cache() }).await.expect("a network thread"));
     }
 
     /// Work goes to the least loaded thread, and a dropped guard makes its thread light again.
