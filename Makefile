@@ -73,15 +73,22 @@ test-full: python ## every stage, at full length (root, Go, Node.js)
 stages: python ## lists the stages with their tiers and prerequisites
 	@$(STAGES) full --list
 
-bench: ship ## side by side with etcd: real pods, the steady state, a full store, small values, 8 GiB, memory limits and recovery (root)
-	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static e2fsprogs
-	@BIN=$(DIST) bench/headline.sh --objects 30000
-	@BIN=$(DIST) bench/steady.sh
+# The Dockerfile builds without PGO. The text of PAGE states these options.
+bench: export PAGE ?= docs/performance.md
+bench: ## measures the Dockerfile's build beside etcd, and rewrites the tables of docs/performance.md (root, Go, idle cores)
+	@$(MAKE) ship PGO=no
+	cargo build -p harness --bin member
+	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static e2fsprogs strace
+	@BIN=$(DIST) bench/failures.sh
 	@BIN=$(DIST) bench/full-store.sh
-	@BIN=$(DIST) bench/run.sh
-	@BIN=$(DIST) bench/large.sh --pairs 3
-	@BIN=$(DIST) bench/memory-limit.sh --objects 30000
 	@BIN=$(DIST) bench/recovery.sh
+	@BIN=$(DIST) bench/headline.sh --objects 30000 --pairs 3
+	@BIN=$(DIST) bench/memory-limit.sh --objects 30000
+	@BIN=$(DIST) bench/large.sh --pairs 1
+	@BIN=$(DIST) bench/sizing.sh
+	@BIN=$(DIST) bench/shapes.sh --objects 10000 --pairs 3
+	@BIN=$(DIST) bench/steady.sh
+	@BIN=$(DIST) bench/run.sh --pairs 3 --only 'three members: put,three members: get,three members: watch,durability'
 
 dist: ship ## the image's root file system, in dist/
 	@scripts/dist.sh $(DIST) dist

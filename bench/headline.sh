@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# headline.sh [OPTIONS]   measures three members with mutual TLS and real pods beside etcd (root), then updates the
-#                         first table in docs/performance.md and its chart. OPTIONS go to `quorate-bench objects`.
+# headline.sh [OPTIONS]   measures three members with mutual TLS and real pods beside etcd (root).
 #
-# lib.sh has the variables.
+# OPTIONS go to `quorate-bench objects`. lib.sh has the variables. With PAGE, the script also draws the chart.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/lib.sh
@@ -10,4 +9,5 @@ cd "$(dirname "$0")/.."
 need_corpus
 "$bin/quorate-bench" objects "$etcd/etcd" "$bin/quorate" --corpus "$data/corpus" --data "$data" --members 3 --tls "$@" |
   tee "$data/headline.md"
-[ -z "$page" ] || python3 bench/publish.py "$data/headline.md" "$page" docs/images/benchmark.svg
+publish headline
+[ -z "$page" ] || python3 bench/chart.py "$data/headline.md" "$(dirname "$page")/images/benchmark.svg"

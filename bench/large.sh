@@ -12,9 +12,8 @@ mkdir -p "$data/encrypted"
 for pod in "$data"/corpus/*; do head -c "$(stat -c %s "$pod")" /dev/urandom >"$data/encrypted/${pod##*/}"; done
 objects=$(((${GIB:-8} << 29) * 600 / $(cat "$data"/corpus/* | wc -c)))
 
-# measure TITLE CORPUS [OPTIONS]
-measure() {
-  printf '\n**%s values.** ' "$1"
-  "$bin/quorate-bench" objects "$etcd/etcd" "$bin/quorate" --corpus "$data/$2" --data "$data" --suite large --objects "$objects" "${@:3}"
-}
-{ measure Plain corpus "$@" && measure Encrypted encrypted "$@"; } | tee "$data/large.md"
+for values in plain:corpus encrypted:encrypted; do
+  "$bin/quorate-bench" objects "$etcd/etcd" "$bin/quorate" --corpus "$data/${values#*:}" --data "$data" --suite large --objects "$objects" "$@" |
+    tee "$data/large-${values%:*}.md"
+  publish "large-${values%:*}"
+done

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 . bench/lib.sh
 need_corpus
 options=("$@")
-limits=(4096 2048 1536 1024 768 512 384 256 192 128 96 64)
+limits=(4096 3072 2048 1536 1024 768 512 384 256 192 128 96 64)
 if [ -d /sys/fs/cgroup/memory ]; then
   cgroup=/sys/fs/cgroup/memory/quorate-bench-$$ limit_file=memory.limit_in_bytes no_swap=memory.swappiness events=memory.oom_control
 else
@@ -43,25 +43,26 @@ is_short_of_memory() {
   [ "$1" = 124 ] || grep -q '^oom_kill [1-9]' "$cgroup/$events" || grep -qE 'short of memory|request timed out' "$data/limited.log"
 }
 
-# search SERVER SUITE: sets `smallest` to the last limit before the first that is too low. Fails on any other error.
+# search SERVER SUITE: sets `smallest` by a binary search that starts with the highest limit.
+# Fails if that limit is too low, or if a run fails for another reason than memory.
 search() {
-  local limit began status seconds=3600
-  smallest=
-  for limit in "${limits[@]}"; do
-    prepare "$1" "$limit"
+  local began status seconds=3600 at=0 enough=-1 too_low=${#limits[@]}
+  for (( ; too_low - enough > 1; at = (enough + too_low) / 2)); do
+    prepare "$1" "${limits[at]}"
     began=$SECONDS status=0
-    echo "${1##*/}, $2, $limit MiB" >&2
     timeout "$seconds" "$bin/quorate-bench" objects "$data/limited" --corpus "$data/corpus" --data "$data" --pairs 1 --suite "$2" \
       "${options[@]}" >"$data/limited.log" 2>&1 || status=$?
-    if [ $status != 0 ]; then
+    echo "${1##*/}, $2, ${limits[at]} MiB: exit status $status after $((SECONDS - began)) s" >&2
+    if [ $status = 0 ]; then
+      ((at > 0)) || seconds=$((2 * (SECONDS - began)))
+      enough=$at
+    else
       tail -n 1 "$data/limited.log" >&2
-      is_short_of_memory $status && [ -n "$smallest" ]
-      return
+      if ((at == 0)) || ! is_short_of_memory $status; then return 1; fi
+      too_low=$at
     fi
-    [ -n "$smallest" ] || seconds=$((2 * (SECONDS - began)))
-    smallest=$limit
   done
-  smallest="$smallest or less"
+  smallest=${limits[enough]}
 }
 
 printf '| Load | etcd, MiB | Quorate, MiB |\n|---|---|---|\n' >"$data/memory-limit.md"
@@ -74,3 +75,4 @@ for load in 'large:Create, update, list and compact' 'common:The same with gets,
   echo "$row" >>"$data/memory-limit.md"
 done
 cat "$data/memory-limit.md"
+publish memory-limit

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # recovery.sh   measures how long one member of each server takes to serve again, after SIGKILL and from a snapshot.
 #
-# The store holds GIB (2) of random 8 KiB values. Each figure is the median of three runs, with a warm page cache.
+# The store holds GIB (2) in 8 KiB values of random hexadecimal digits. Each figure is the median of three runs.
 # lib.sh has the other variables.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -67,3 +67,4 @@ measure quorate "$bin/quorate" "$bin/quorate"
     echo "| ${row#*:} | $(median "etcd.${row%%:*}") | $(median "quorate.${row%%:*}") |"
   done
 } | tee "$data/recovery.md"
+publish recovery

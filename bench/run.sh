@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh [compare's options]     measures etcd and Quorate side by side and writes the table into docs/performance.md
+# run.sh [compare's options]     measures etcd and Quorate side by side with small values
 #
 # lib.sh has the variables.
 # Examples: bench/run.sh --quick; bench/run.sh --only 'one member: put' --pairs 9

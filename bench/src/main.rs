@@ -5,6 +5,7 @@
 //! compare  starts both servers itself, alternates runs, keeps raw results as JSON lines
 //! objects  the life of real Kubernetes objects, phase by phase, in several servers
 //! steady   disk writes, disk use and CPU of an old store under updates and compactions
+//! sizing   the cost of a pod update for each thread and the disk of a Quorate member
 //! table    the markdown table of kept results
 //! proxy    what many clients cost a member, directly and through a proxy
 //! kube     the load of Kubernetes' API servers for so many nodes
@@ -30,6 +31,7 @@ mod process;
 mod proxy;
 mod sampler;
 mod size;
+mod sizing;
 mod steady;
 mod summary;
 mod table;
@@ -60,6 +62,8 @@ enum BenchCommand {
     Objects(objects::Options),
     /// Measures an old store over cycles of updates and compactions in each server
     Steady(steady::Options),
+    /// Measures the cost of a pod update for each thread and the disk of a Quorate member
+    Sizing(sizing::Options),
     /// Prints the markdown table of kept results
     Table(table::Options),
     /// One put under strace: is the answer written after the sync that covers it?
@@ -82,6 +86,7 @@ fn main() -> ExitCode {
         BenchCommand::Compare(options) => compare::run(&options),
         BenchCommand::Objects(options) => objects::run(&options),
         BenchCommand::Steady(options) => steady::run(&options),
+        BenchCommand::Sizing(options) => sizing::run(&options),
         BenchCommand::Table(options) => table::print(&options),
         BenchCommand::Order(options) => order::run(&options),
         BenchCommand::Proxy(options) => proxy::run(&options),

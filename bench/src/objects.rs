@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::Args;
 
-use self::phases::{PHASES, Suite, Workload};
+pub use self::phases::Workload;
+use self::phases::{PHASES, Suite};
 use crate::member::{Cluster, Program};
 use crate::sampler::MemorySampler;
 use crate::summary::median;
@@ -88,7 +89,7 @@ pub fn name_of(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-fn read_corpus(directory: &Path, min_bytes: usize) -> Result<Vec<Bytes>, Failure> {
+pub fn read_corpus(directory: &Path, min_bytes: usize) -> Result<Vec<Bytes>, Failure> {
     let entries = std::fs::read_dir(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
     let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>, Failure>>()?;
     paths.sort();

@@ -1,8 +1,10 @@
 //! What the kernel says of a server process.
 
 use crate::Failure;
+use std::collections::BTreeMap;
 use std::fs;
 use std::ops::{AddAssign, Sub};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Counters that only grow, of one process or summed over several.
@@ -46,12 +48,34 @@ impl Sub for Usage {
 /// Linux counts in hundredths of a second on every machine we run on.
 const TICK_US: f64 = 10_000.0;
 
+/// Returns the name and the CPU time in µs from the `stat` file of a process or thread.
+fn parse_stat(stat: &str) -> Result<(String, f64), Failure> {
+    // The name in brackets may hold anything, so fields are counted from its end.
+    let (name, rest) = stat.split_once('(').and_then(|(_, rest)| rest.rsplit_once(')')).ok_or("stat without a name")?;
+    let ticks = |i: usize| rest.split_ascii_whitespace().nth(i).and_then(|f| f.parse::<f64>().ok()).ok_or("stat is short");
+    Ok((name.to_owned(), (ticks(11)? + ticks(12)?) * TICK_US))
+}
+
+/// The name and the CPU time in µs of each thread, by thread ID.
+pub type ThreadTimes = BTreeMap<u32, (String, f64)>;
+
+/// Reads the threads of all `pids`. Omits a thread that ends meanwhile.
+pub fn thread_times(pids: &[u32]) -> Result<ThreadTimes, Failure> {
+    let mut threads = ThreadTimes::new();
+    for pid in pids {
+        for task in fs::read_dir(format!("/proc/{pid}/task"))? {
+            let task = task?;
+            if let Ok(stat) = fs::read_to_string(task.path().join("stat")) {
+                threads.insert(task.file_name().to_string_lossy().parse()?, parse_stat(&stat)?);
+            }
+        }
+    }
+    Ok(threads)
+}
+
 /// Reads a process's counters.
 pub fn usage(pid: u32) -> Result<Usage, Failure> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The name in brackets may hold anything, so fields are counted from its end.
-    let fields: Vec<&str> = stat.rsplit_once(')').ok_or("stat without a name")?.1.split_ascii_whitespace().collect();
-    let ticks = |i: usize| fields.get(i).and_then(|f| f.parse::<f64>().ok()).ok_or("stat is short");
+    let (_, cpu_us) = parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat"))?)?;
     let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
     let mut switches = 0;
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {
@@ -59,7 +83,7 @@ pub fn usage(pid: u32) -> Result<Usage, Failure> {
         let status = fs::read_to_string(task?.path().join("status")).unwrap_or_default();
         switches += field(&status, "voluntary_ctxt_switches:");
     }
-    Ok(Usage { cpu_us: (ticks(11)? + ticks(12)?) * TICK_US, read_bytes: field(&io, "read_bytes:"), switches })
+    Ok(Usage { cpu_us, read_bytes: field(&io, "read_bytes:"), switches })
 }
 
 /// The time of all processors since the machine started.
@@ -101,13 +125,22 @@ fn field(text: &str, name: &str) -> u64 {
 
 /// Bytes a folder takes on disk, blocks counted, sparse holes not.
 pub fn disk_bytes(path: &Path) -> u64 {
-    use std::os::unix::fs::MetadataExt;
     let Ok(meta) = fs::symlink_metadata(path) else { return 0 };
     let below = match fs::read_dir(path) {
         Ok(entries) if meta.is_dir() => entries.flatten().map(|e| disk_bytes(&e.path())).sum(),
         _ => 0,
     };
     meta.blocks() * 512 + below
+}
+
+/// Returns the bytes ever written to the device under `directory`, including the file system's journal.
+pub fn device_writes(directory: &Path) -> Result<u64, Failure> {
+    let file = fs::File::open(directory)?;
+    rustix::fs::syncfs(&file)?;
+    let device = file.metadata()?.dev();
+    let path = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
+    let stat = fs::read_to_string(path).map_err(|error| format!("{} is not on a block device: {error}", directory.display()))?;
+    Ok(512 * stat.split_ascii_whitespace().nth(6).unwrap_or_default().parse::<u64>()?)
 }
 
 /// Takes the files of a folder out of the page cache, as far as they are on disk.
@@ -122,6 +155,11 @@ pub fn evict(path: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stat_with_brackets_in_the_name_gives_user_plus_system_time() {
+        assert_eq!(parse_stat("7 (a) (b) S 1 1 1 0 -1 0 9 9 9 9 3 4 100 100").unwrap(), ("a) (b".to_owned(), 70_000.0));
+    }
 
     /// Steal is the eighth number; those after it are parts of the first two.
     #[test]

@@ -37,3 +37,15 @@ impl MemorySampler {
         self.thread.join().map_err(|_| "the memory sampler panicked")?
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peak_includes_a_written_allocation() {
+        let allocation = std::hint::black_box(vec![1_u8; 64 << 20]);
+        let peak = MemorySampler::start(vec![std::process::id()]).finish().unwrap();
+        assert!(peak >= allocation.len() as u64 / 1024, "{peak} KiB");
+    }
+}

@@ -3,8 +3,7 @@
 //! Most objects are static. As with kube-apiserver, a `prev_kv` watch follows the updates, and each
 //! compaction keeps one cycle of history.
 
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -17,6 +16,7 @@ use crate::Failure;
 use crate::keys::{self, Random, scatter};
 use crate::member::{Cluster, Program};
 use crate::objects::{Figures, name_of, print_medians, wait_until_idle};
+use crate::process::device_writes;
 
 #[derive(Args, Debug)]
 pub struct Options {
@@ -149,15 +149,4 @@ async fn watch(channel: Channel, start_revision: i64, mut events: u64) -> Result
         events = events.checked_sub(response.events.len() as u64).ok_or("the watch repeated events")?;
     }
     Ok(())
-}
-
-/// Returns the bytes ever written to the device under `directory`, including the file system's journal.
-fn device_writes(directory: &Path) -> Result<u64, Failure> {
-    let file = std::fs::File::open(directory)?;
-    rustix::fs::syncfs(&file)?;
-    let device = file.metadata()?.dev();
-    let path = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
-    let stat =
-        std::fs::read_to_string(path).map_err(|error| format!("{} is not on a block device: {error}", directory.display()))?;
-    Ok(512 * stat.split_ascii_whitespace().nth(6).unwrap_or_default().parse::<u64>()?)
 }

@@ -166,13 +166,13 @@ impl Workload {
         .await
     }
 
-    async fn create(&mut self) -> Items {
+    pub async fn create(&mut self) -> Items {
         let objects = self.write(0).await?;
         self.created = self.revision().await?;
         Ok(objects)
     }
 
-    async fn update(&self) -> Items {
+    pub async fn update(&self) -> Items {
         Ok(tokio::try_join!(self.watch(PODS.into(), self.objects, true), self.write(1))?.1)
     }
 
@@ -222,7 +222,7 @@ impl Workload {
         Ok(self.objects)
     }
 
-    async fn compact(&mut self) -> Items {
+    pub async fn compact(&mut self) -> Items {
         let (mut kv, revision) = (self.kv(0), self.revision().await?);
         let compaction = tokio::spawn(async move { kv.compact(pb::CompactionRequest { revision, physical: true }).await });
         let mut latencies = Vec::new();

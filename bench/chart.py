@@ -1,13 +1,12 @@
-"""Copies the output of `quorate-bench objects` into a page, and draws its CPU rows as a bar chart.
+"""Draws the CPU rows in the output of `quorate-bench objects` as a bar chart.
 
-Usage: publish.py TABLE PAGE CHART.
+Usage: chart.py TABLE CHART.
 """
 
 import sys
 from html import escape
 from pathlib import Path
 
-BEGIN, END = "<!-- headline: begin -->", "<!-- headline: end -->"
 CPU = ", µs of CPU per "
 LEFT, WIDTH, TOP, ROW, BAR = 290, 380, 70, 46, 16
 SERVERS = [("etcd", "#9aa5b1"), ("Quorate", "#1f6feb")]
@@ -41,10 +40,8 @@ def chart(table: str) -> str:
 
 
 def main() -> None:
-    table_path, page_path, chart_path = (Path(argument) for argument in sys.argv[1:])
-    table, page = table_path.read_text(), page_path.read_text()
-    page_path.write_text(f"{page[: page.index(BEGIN)]}{BEGIN}\n{table}{page[page.index(END) :]}")
-    chart_path.write_text(chart(table))
+    table_path, chart_path = (Path(argument) for argument in sys.argv[1:])
+    chart_path.write_text(chart(table_path.read_text()))
 
 
 main()
