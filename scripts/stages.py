@@ -166,7 +166,7 @@ def main() -> int:
         ]
     if arguments.list:
         for stage in selected:
-            print(f"{stage.name:24}{stage.tier:14}{' '.join(stage.needs)}")
+            print(f"{stage.name:27} {stage.tier:14}{' '.join(stage.needs)}")
         return 0
 
     LOGS.mkdir(parents=True, exist_ok=True)
