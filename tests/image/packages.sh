@@ -33,8 +33,9 @@ out=$work/out
 check "packages are made" scripts/packages.sh "$bin" "$out" "$arch"
 check "their checksums are right" sh -c "cd '$out' && sha256sum --check SHA256SUMS"
 check "the list of parts is CycloneDX with RocksDB in it" jq -e '.bomFormat == "CycloneDX" and any(.components[]; .name == "librocksdb-sys")' "$out/sbom.json"
+service='setpriv --reuid quorate --regid quorate --init-groups /usr/bin/quorate --config-file /etc/quorate/quorate.yaml'
 serves='set -e
-  setpriv --reuid quorate --regid quorate --init-groups /usr/bin/quorate --config-file /etc/quorate/quorate.yaml >/tmp/log 2>&1 &
+  '$service' >/tmp/log 2>&1 &
   for i in $(seq 60); do quoratectl put greeting hello >/dev/null 2>&1 && break; sleep 1; done
   test "$(quoratectl get greeting --print-value-only)" = hello || { cat /tmp/log; exit 1; }
   kill $!; wait $! || test $? = 143'
@@ -48,6 +49,8 @@ for kind in deb rpm; do
   check "after the $kind a member serves as the user quorate, by the settings that came along" inside "$work/$kind" sh -c "$serves"
   check "the $kind's unit is one that systemd takes" inside "$work/$kind" systemd-analyze verify --man=no /usr/lib/systemd/system/quorate.service
 done
+check "the deb's member serves a kube-apiserver" env LAB_SERVER="$work/deb/usr/bin/quorate" \
+  LAB_STORE="exec unshare --mount-proc=$work/deb/proc chroot $work/deb $service" tests/kubernetes/apiserver.sh
 check "removing the deb leaves data and settings" inside "$work/deb" sh -c 'dpkg -r quorate && test -e /etc/quorate/quorate.yaml && test -d /var/lib/quorate/member'
 fresh tar
 cp "$out"/etcd-v*.tar.gz "$work/tar/tmp/"
