@@ -28,6 +28,7 @@ on_own_volume() (
 publish() {
   [ -n "$page" ] || return 0
   grep -q "<!-- $1: begin -->" "$page" || { echo "$page has no marks for $1" >&2; return 1; }
+  grep -q '^|' "$data/$1.md" || { echo "$data/$1.md has no table" >&2; return 1; }
   sed -n 's/| quorate |/| Quorate |/; /^|/p' "$data/$1.md" |
     sed -i -e "/<!-- $1: begin -->/,/<!-- $1: end -->/{/<!-- $1/!d}" -e "/<!-- $1: begin -->/r /dev/stdin" "$page"
 }

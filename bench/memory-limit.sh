@@ -66,7 +66,7 @@ search() {
 }
 
 printf '| Load | etcd, MiB | Quorate, MiB |\n|---|---|---|\n' >"$data/memory-limit.md"
-for load in 'large:Create, update, list and compact' 'common:The same with gets, and a watch that replays all updates'; do
+for load in 'large:Create, update, list and compact' 'common:Also get, and replay all updates in a watch'; do
   row="| ${load#*:} |"
   for server in "$etcd/etcd" "$bin/quorate"; do
     search "$server" "${load%%:*}"

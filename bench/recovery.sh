@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # recovery.sh   measures how long one member of each server takes to serve again, after SIGKILL and from a snapshot.
 #
-# The store holds GIB (2) in 8 KiB values of random hexadecimal digits. Each figure is the median of three runs.
+# The store holds GIB (1) in 8 KiB values of random hexadecimal digits. Each figure is the median of three runs, with a warm page cache.
 # lib.sh has the other variables.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/lib.sh
 . bench/lib.sh
 work=$data/recovery client=http://127.0.0.1:23840 peer=http://127.0.0.1:23841 pid=
-keys=$((${GIB:-2} << 17))
+keys=$((${GIB:-1} << 17))
 member=(--data-dir "$work/data" --name m --initial-cluster "m=$peer" --initial-advertise-peer-urls "$peer")
 ctl() { "$etcd/etcdctl" --endpoints $client --command-timeout 600s "$@"; }
 kill_member() { [ -z "$pid" ] || { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true; pid=; }
@@ -25,13 +25,18 @@ start() {
     sleep 0.05
   done
 }
+save() { ctl snapshot save "$work/snapshot" >>"$work/log" 2>&1; }
 # restore TOOL SERVER
 restore() { "$1" snapshot restore "$work/snapshot" "${member[@]}" >>"$work/log" 2>&1; start "$2"; }
 # timed NAME COMMAND...: appends the command's duration to the file NAME, and checks that the store has every key.
 timed() {
-  local began=$EPOCHREALTIME
+  local began
+  # Some machines evict idle pages, so this loads the page cache. A running member can delete a file meanwhile.
+  find "$work" -type f -exec cat {} + >/dev/null 2>&1 || true
+  began=$EPOCHREALTIME
   "${@:2}"
   awk "BEGIN { printf \"%.1f\n\", $EPOCHREALTIME - $began }" >>"$work/$1"
+  echo "$1: $(tail -n 1 "$work/$1") s; the member has read $(awk '/^read_bytes/ { print int($2 / 2 ^ 20) }' "/proc/$pid/io") MiB from disk" >&2
   [ "$(ctl get --prefix /registry/bench/ --limit 1 -w json | jq .count)" = $keys ] || { echo "$1: keys are missing" >&2; return 1; }
 }
 # measure NAME SERVER TOOL
@@ -44,7 +49,7 @@ measure() {
     "$bin/quorate-bench" load put --endpoints $client --prefix /small/ --ops 25000 >&2
     kill_member
     timed "$1.crash" start "$2"
-    timed "$1.save" ctl snapshot save "$work/snapshot" >>"$work/log" 2>&1
+    timed "$1.save" save
   done
   for _ in 1 2 3; do
     kill_member
@@ -61,7 +66,7 @@ mkdir -p "$work"
 measure etcd "$etcd/etcd" "$etcd/etcdutl"
 measure quorate "$bin/quorate" "$bin/quorate"
 {
-  printf '| Seconds for %s GiB | etcd | Quorate |\n|---|---|---|\n' "${GIB:-2}"
+  printf '| Seconds for %s GiB | etcd | Quorate |\n|---|---|---|\n' "${GIB:-1}"
   # shellcheck disable=SC2016
   for row in 'crash:From SIGKILL to the first read' 'save:`etcdctl snapshot save`' 'restore:From that snapshot to the first read'; do
     echo "| ${row#*:} | $(median "etcd.${row%%:*}") | $(median "quorate.${row%%:*}") |"

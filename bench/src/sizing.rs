@@ -1,6 +1,7 @@
 //! Measures what an update of a real pod costs each thread and the disk of a Quorate member.
 //!
-//! A thread cannot use more than one core, so its cost bounds the update rate on any number of cores.
+//! A thread cannot use more than one core, so its cost bounds the update rate unless other threads
+//! share its work. Threads that end during the run are not reported.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
