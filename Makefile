@@ -75,7 +75,7 @@ stages: python ## lists the stages with their tiers and prerequisites
 
 # The Dockerfile builds without PGO. The text of PAGE states these options.
 bench: export PAGE ?= docs/performance.md
-bench: ## measures the Dockerfile's build beside etcd, and rewrites the tables of docs/performance.md (root, Go, idle cores)
+bench: ## measures the Dockerfile's build alongside etcd, and rewrites the tables of docs/performance.md (root, Go, idle cores)
 	@$(MAKE) ship PGO=no
 	cargo build -p harness --bin member
 	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static e2fsprogs strace

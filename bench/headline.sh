@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# headline.sh [OPTIONS]   measures three members with mutual TLS and real pods beside etcd (root).
+# headline.sh [OPTIONS]   measures three members with mutual TLS and real pods alongside etcd (root).
 #
 # OPTIONS go to `quorate-bench objects`. lib.sh has the variables. With PAGE, the script also draws the chart.
 set -euo pipefail

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# shapes.sh [OPTIONS]   measures the CPU time of each type of request on one member with real pods, beside etcd (root).
+# shapes.sh [OPTIONS]   measures the CPU time of each type of request on one member with real pods, alongside etcd (root).
 #
 # OPTIONS go to `quorate-bench objects`. lib.sh has the variables.
 set -euo pipefail

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# steady.sh [OPTIONS]   measures the steady state beside etcd on an ext4 volume of its own (root).
+# steady.sh [OPTIONS]   measures the steady state alongside etcd on an ext4 volume of its own (root).
 #
 # OPTIONS go to `quorate-bench steady`. lib.sh has the variables.
 set -euo pipefail
