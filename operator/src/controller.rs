@@ -1,5 +1,7 @@
 //! What triggers reconciles: changes of clusters, of what they own, of their pods and volumes; and time.
 
+mod cleanup;
+
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -25,6 +27,7 @@ use crate::crd::{
     QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser,
 };
 use crate::{restore, task};
+use cleanup::Cleanup;
 
 /// Clusters that are worked on at the same time.
 const PARALLEL: u16 = 16;
@@ -77,17 +80,16 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
     let clusters: Api<Guarded<QuorateCluster>> = scoped(client, namespace);
     let (reader, writer) = reflector::store();
     let (gone, changed) = (shared.clone(), shared.clone());
+    let cleanup = Cleanup::new(reader.clone(), move |namespace, name| {
+        gone.context.metrics.without_cluster(namespace, name);
+        gone.context.resting.forget(namespace, name);
+    });
+    let on_event = cleanup.clone();
     // Our own writes of the status are no reason for another reconcile.
     let changes = watcher(clusters, watcher::Config::default())
         .default_backoff()
-        .inspect(move |event| {
-            if let Ok(watcher::Event::Delete(cluster)) = event {
-                let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-                gone.context.metrics.without_cluster(&namespace, &name);
-                gone.context.resting.forget(&namespace, &name);
-            }
-        })
         .reflect(writer)
+        .inspect(move |event| on_event.after_event(event))
         .applied_objects()
         .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default())
         .inspect(move |cluster| {
@@ -116,7 +118,15 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
             told(&shared, |restore: &Guarded<QuorateRestore>| Some(restore.0.as_ref().ok()?.spec.cluster_ref.name.clone())),
         )
         .graceful_shutdown_on(stopped(stop));
-    drain(controller.run(reconcile_cluster, again::<Guarded<QuorateCluster>>, shared)).await;
+    let work = |object: Arc<Guarded<QuorateCluster>>, shared: Arc<Shared>| {
+        let (name, namespace, cleanup) = (object.name_any(), object.namespace().unwrap_or_default(), cleanup.clone());
+        async move {
+            let result = timed(&shared, &*object, cluster::reconcile(&shared.context, &name, &namespace)).await;
+            cleanup.after_reconcile(&object);
+            result
+        }
+    };
+    drain(controller.run(work, again::<Guarded<QuorateCluster>>, shared)).await;
 }
 
 async fn backups_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
@@ -135,15 +145,13 @@ async fn backups_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared
 async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
     let (reader, writer) = reflector::store();
     let metrics = shared.context.metrics.clone();
+    let cleanup = Cleanup::new(reader.clone(), move |namespace, name| metrics.without_schedule(namespace, name));
+    let on_event = cleanup.clone();
     // What changes by itself is looked at in time; our own writes of it are no reason for another reconcile.
     let changes = watcher(scoped::<Guarded<QuorateBackupSchedule>>(client, namespace), watcher::Config::default())
         .default_backoff()
-        .inspect(move |event| {
-            if let Ok(watcher::Event::Delete(gone)) = event {
-                metrics.without_schedule(&gone.namespace().unwrap_or_default(), &gone.name_any());
-            }
-        })
         .reflect(writer)
+        .inspect(move |event| on_event.after_event(event))
         .applied_objects()
         .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default());
     let controller = Controller::for_stream(changes, reader)
@@ -157,9 +165,13 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
             },
         )
         .graceful_shutdown_on(stopped(stop));
-    let work = |schedule: Arc<Guarded<QuorateBackupSchedule>>, shared: Arc<Shared>| async move {
-        let (name, namespace) = (schedule.name_any(), schedule.namespace().unwrap_or_default());
-        timed(&shared, &*schedule, schedule::reconcile(&shared.context, &name, &namespace)).await
+    let work = |object: Arc<Guarded<QuorateBackupSchedule>>, shared: Arc<Shared>| {
+        let (name, namespace, cleanup) = (object.name_any(), object.namespace().unwrap_or_default(), cleanup.clone());
+        async move {
+            let result = timed(&shared, &*object, schedule::reconcile(&shared.context, &name, &namespace)).await;
+            cleanup.after_reconcile(&object);
+            result
+        }
     };
     drain(controller.run(work, again::<Guarded<QuorateBackupSchedule>>, shared)).await;
 }
@@ -309,11 +321,6 @@ fn owner_of<K: Resource>(object: &K) -> Option<String> {
 /// The cluster that an object's labels name.
 fn of_cluster<K: Resource>(object: &K) -> Option<String> {
     object.labels().get("app.kubernetes.io/instance").cloned()
-}
-
-async fn reconcile_cluster(object: Arc<Guarded<QuorateCluster>>, shared: Arc<Shared>) -> Result<Action, cluster::Error> {
-    let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
-    timed(&shared, &*object, cluster::reconcile(&shared.context, &name, &namespace)).await
 }
 
 /// What the log and the failures know an object by.

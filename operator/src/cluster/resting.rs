@@ -74,9 +74,15 @@ impl RestingClusters {
         change(clusters.entry((namespace.to_string(), name.to_string())).or_default())
     }
 
+    /// Changes an existing entry. Events for a cluster's pods and volumes also arrive after its deletion.
+    fn update(&self, namespace: &str, name: &str, change: impl FnOnce(&mut Entry)) {
+        let mut clusters = self.0.lock().expect("no one panics in there");
+        clusters.entry((namespace.to_string(), name.to_string())).and_modify(change);
+    }
+
     /// Something of the cluster changed: the next reconcile looks at everything.
     pub fn disturb(&self, namespace: &str, name: &str) {
-        self.with(namespace, name, |entry| {
+        self.update(namespace, name, |entry| {
             entry.changes += 1;
             entry.rest = None;
         });
@@ -94,7 +100,7 @@ impl RestingClusters {
 
     /// A whole reconcile, which began after so many changes, found the cluster as wished; `None`: it did not.
     pub fn found(&self, namespace: &str, name: &str, changes: u64, rest: Option<RestingCluster>) {
-        self.with(namespace, name, |entry| {
+        self.update(namespace, name, |entry| {
             let rest = rest.filter(|_| entry.changes == changes);
             entry.rest = rest.map(|rest| {
                 let seen = Glance::of(&rest.survey);
@@ -142,6 +148,16 @@ mod tests {
         assert!(all.lasts("ns", "kv").await);
         all.found("ns", "kv", all.changes("ns", "kv"), None);
         assert!(!all.lasts("ns", "kv").await);
+    }
+
+    #[test]
+    fn deleted_cluster_leaves_no_entry() {
+        let all = RestingClusters::default();
+        let before = all.changes("ns", "kv");
+        all.forget("ns", "kv");
+        all.disturb("ns", "kv");
+        all.found("ns", "kv", before, Some(asleep()));
+        assert!(all.0.lock().unwrap().is_empty());
     }
 
     #[test]
