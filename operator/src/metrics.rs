@@ -105,18 +105,20 @@ impl Metrics {
         self.backup_due(namespace, schedule, None);
     }
 
-    /// What a cluster's status says.
+    /// Replaces the cluster's condition gauges.
     pub fn cluster(&self, namespace: &str, cluster: &str, conditions: &[Condition]) {
-        for known in conditions.iter().filter(|known| CONDITIONS.contains(&known.type_.as_str())) {
-            self.conditions.get_or_create(&of_cluster(namespace, cluster, &known.type_)).set(i64::from(known.status == "True"));
+        for kind in CONDITIONS {
+            let label = of_cluster(namespace, cluster, kind);
+            match conditions.iter().find(|condition| condition.type_ == kind) {
+                Some(condition) => drop(self.conditions.get_or_create(&label).set(i64::from(condition.status == "True"))),
+                None => drop(self.conditions.remove(&label)),
+            }
         }
     }
 
     /// A cluster is gone, and its figures with it.
     pub fn without_cluster(&self, namespace: &str, cluster: &str) {
-        for condition in CONDITIONS {
-            self.conditions.remove(&of_cluster(namespace, cluster, condition));
-        }
+        self.cluster(namespace, cluster, &[]);
     }
 
     /// This process began or ceased to be the one that works.
@@ -198,6 +200,9 @@ mod tests {
             "{text}"
         );
         assert!(text.contains(r#"condition="Ready"} 0"#) && !text.contains("Paused"), "{text}");
+        // A new cluster with the same name may have fewer conditions.
+        metrics.cluster("ns", "kv", &[condition("Ready", "False")]);
+        assert!(!metrics.text().contains("Stalled"));
         metrics.without_cluster("ns", "kv");
         assert!(!metrics.text().contains(r#"cluster="kv""#));
     }

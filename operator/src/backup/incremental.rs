@@ -55,12 +55,13 @@ pub async fn advance(
     let (namespace, own) = (schedule.namespace().unwrap_or_default(), schedule.name_any());
     let deployments: Api<Deployment> = Api::namespaced(context.client.clone(), &namespace);
     let Some(spec) = schedule.spec.incremental() else {
+        // The gauge may belong to a deleted schedule with the same name.
+        context.metrics.covered(&namespace, &own, None);
         if status.incremental().is_some()
             || status.conditions.iter().any(|condition| CONDITIONS.contains(&condition.type_.as_str()))
         {
             status.set_incremental(None);
             status.conditions.retain(|condition| !CONDITIONS.contains(&condition.type_.as_str()));
-            context.metrics.covered(&namespace, &own, None);
             stop(&deployments, schedule).await?;
         }
         return Ok(false);

@@ -18,6 +18,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let client = || context.client.clone();
     let api: Api<QuorateBackupSchedule> = Api::namespaced(client(), namespace);
     let Some(schedule) = api.get_opt(name).await?.filter(|schedule| schedule.metadata.deletion_timestamp.is_none()) else {
+        context.metrics.without_schedule(namespace, name);
         return Ok(PACE);
     };
     let own = ListParams::default().labels(&format!("{SCHEDULE_LABEL}={name}"));

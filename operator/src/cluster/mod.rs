@@ -159,6 +159,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let uid = object.uid().unwrap_or_default();
     // Whatever belongs to it is deleted by its owner references; there is nothing to do here, and nothing that could hang.
     if object.metadata.deletion_timestamp.is_some() {
+        context.metrics.without_cluster(namespace, name);
         context.failures.lock().expect("no one panics in there").remove(&uid);
         context.failing.over(&uid);
         return Ok(QUIET);
