@@ -27,11 +27,11 @@ fn start_one(group: &mut Group, flags: &[&str]) {
     group.ready(1);
 }
 
-/// Starts a migration and waits until it follows the source.
+/// Starts a migration and waits until it has caught up with the source.
 fn follow(group: &Group, to: &[usize], flags: &[&str]) -> Child {
     let log = group.scratch.path().join("migrate.log");
     let child = migrate(group, &[0], to, flags).stdout(File::create(&log).expect("a file")).spawn().expect("quoratectl runs");
-    until("the copy is followed", || std::fs::read_to_string(&log).is_ok_and(|said| said.contains("behind")).then_some(()));
+    until("the copy is followed", || std::fs::read_to_string(&log).is_ok_and(|said| said.contains(" 0 behind")).then_some(()));
     child
 }
 
@@ -71,6 +71,12 @@ fn revisions_beyond_the_destination_s_limits_are_replayed() {
         client.leases.lease_revoke(pb::LeaseRevokeRequest { id: 7 }).await.expect("a revocation");
         client.lease(7, 100_000).await;
         client.put("the lease's ID is used again", Vec::new(), 7).await;
+    });
+    // The large values must not share a watch response with these events: etcd's time to fragment
+    // a response is quadratic in their number.
+    super::live::kill(follow(&group, &THREE, &[]));
+    wait(async {
+        let client = &mut client(&group, 0);
         // Values above the destination's request limit, and then one small request that rewrites 40 MB.
         for n in 0..8 {
             client.put(&format!("z{n}"), vec![n; 5_000_000], 0).await;
