@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the test stages that tests/stages.ini defines. `make -j` schedules them.
 
-ONLY, a list of names, replaces the tier's selection. JOBS stages run at a time (default 2).
+ONLY, a list of names, replaces the tier's selection. JOBS stages run at a time (default 3).
 A run fails if a stage fails or none passes. A skip fails it in CI, or if ONLY names the stage.
 """
 
@@ -175,7 +175,7 @@ def main() -> int:
         script = str(Path(__file__).resolve())
         command = [sys.executable, script, arguments.tier, f"--table={arguments.table.resolve()}", "--stage", directory]
         subprocess.run(
-            ["make", "--file=-", "--no-builtin-rules", "--keep-going", f"--jobs={os.environ.get('JOBS') or 2}"],
+            ["make", "--file=-", "--no-builtin-rules", "--keep-going", f"--jobs={os.environ.get('JOBS') or 3}"],
             input=makefile(stages, shlex.join(command)),
             env={name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "MAKELEVEL")},
             text=True,
