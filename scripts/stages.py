@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the test stages that tests/stages.ini defines. `make -j` schedules them.
 
-ONLY, a list of names, replaces the tier's selection. JOBS stages run at a time (default 3).
+ONLY, a list of names, replaces the tier's selection. JOBS stages run at a time (default 2, or 3 for system).
 A run fails if a stage fails or none passes. A skip fails it in CI, or if ONLY names the stage.
 """
 
@@ -171,11 +171,13 @@ def main() -> int:
 
     LOGS.mkdir(parents=True, exist_ok=True)
     stages = with_prerequisites(table, selected)
+    # Many system stages mostly wait. In the full tier, three Kubernetes labs would starve each other.
+    jobs = os.environ.get("JOBS") or (3 if arguments.tier == "system" else 2)
     with tempfile.TemporaryDirectory(prefix="quorate-stages-") as directory:
         script = str(Path(__file__).resolve())
         command = [sys.executable, script, arguments.tier, f"--table={arguments.table.resolve()}", "--stage", directory]
         subprocess.run(
-            ["make", "--file=-", "--no-builtin-rules", "--keep-going", f"--jobs={os.environ.get('JOBS') or 3}"],
+            ["make", "--file=-", "--no-builtin-rules", "--keep-going", f"--jobs={jobs}"],
             input=makefile(stages, shlex.join(command)),
             env={name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "MAKELEVEL")},
             text=True,

@@ -30,8 +30,10 @@ fn start_one(group: &mut Group, flags: &[&str]) {
 /// Starts a migration and waits until it has caught up with the source.
 fn follow(group: &Group, to: &[usize], flags: &[&str]) -> Child {
     let log = group.scratch.path().join("migrate.log");
-    let child = migrate(group, &[0], to, flags).stdout(File::create(&log).expect("a file")).spawn().expect("quoratectl runs");
-    until("the copy is followed", || std::fs::read_to_string(&log).is_ok_and(|said| said.contains(" 0 behind")).then_some(()));
+    // Text reports to a file are 10 s apart.
+    let flags = [flags, &["--write-out=json"]].concat();
+    let child = migrate(group, &[0], to, &flags).stdout(File::create(&log).expect("a file")).spawn().expect("quoratectl runs");
+    until("the copy is followed", || std::fs::read_to_string(&log).is_ok_and(|said| said.contains(r#""behind":0"#)).then_some(()));
     child
 }
 
