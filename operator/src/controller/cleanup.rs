@@ -1,4 +1,4 @@
-//! Removes the metrics and other process state of deleted objects.
+//! Removes the gauges of deleted clusters and schedules, and their entries in `RestingClusters`.
 //!
 //! A `Delete` event alone is not enough: a reconcile in progress can write the state again, and a
 //! watch that restarts does not report the deletions that it missed.
@@ -59,7 +59,7 @@ mod tests {
     use crate::metrics::Metrics;
 
     struct Fixture {
-        writer: Mutex<Writer<ConfigMap>>,
+        writer: Writer<ConfigMap>,
         cleanup: Arc<Cleanup<ConfigMap>>,
         metrics: Arc<Metrics>,
     }
@@ -74,7 +74,7 @@ mod tests {
             let ((store, writer), metrics) = (reflector::store(), Arc::<Metrics>::default());
             let shared = metrics.clone();
             let cleanup = Cleanup::new(store, move |namespace, name| shared.without_schedule(namespace, name));
-            let fixture = Self { writer: Mutex::new(writer), cleanup, metrics };
+            let mut fixture = Self { writer, cleanup, metrics };
             for name in ["hourly", "nightly"] {
                 fixture.send(Event::Apply(object(name)));
                 fixture.finish_reconcile(name);
@@ -82,8 +82,8 @@ mod tests {
             fixture
         }
 
-        fn send(&self, event: Event<ConfigMap>) {
-            self.writer.lock().unwrap().apply_watcher_event(&event);
+        fn send(&mut self, event: Event<ConfigMap>) {
+            self.writer.apply_watcher_event(&event);
             self.cleanup.after_event(&Ok(event));
         }
 
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_deletion_removes_the_metrics() {
-        let fixture = Fixture::new();
+        let mut fixture = Fixture::new();
         fixture.send(Event::Delete(object("hourly")));
         assert_eq!(fixture.published(), ["nightly"]);
         assert_eq!(fixture.cleanup.reconciled.lock().unwrap().len(), 1);
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn a_reconcile_that_outlives_its_object_leaves_no_metrics() {
-        let fixture = Fixture::new();
+        let mut fixture = Fixture::new();
         fixture.send(Event::Delete(object("hourly")));
         fixture.finish_reconcile("hourly");
         assert_eq!(fixture.published(), ["nightly"]);
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn a_deletion_that_the_watch_missed_removes_the_metrics() {
-        let fixture = Fixture::new();
+        let mut fixture = Fixture::new();
         fixture.send(Event::Init);
         fixture.send(Event::InitApply(object("nightly")));
         assert_eq!(fixture.published(), ["hourly", "nightly"]);
