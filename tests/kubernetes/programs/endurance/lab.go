@@ -42,6 +42,8 @@ type lab struct {
 	filledVolume atomic.Value
 	// The ID of the last container that the test killed.
 	killedContainer atomic.Value
+	// The time of the last restore. Until is zero while it runs.
+	lastRestore atomic.Pointer[window]
 
 	// The number of events that have injected the member faults.
 	faultEvents int

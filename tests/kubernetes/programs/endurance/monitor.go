@@ -21,20 +21,23 @@ import (
 
 const (
 	dataPath       = "/var/lib/quorate"
+	bucketSize     = "bucket % of quota"
 	sampleInterval = 2 * time.Second
 	// The bytes that a member may write to its disk per byte put, including received snapshots.
 	maxWriteAmplification = 8
+	// The time within which the operator must prune the backups that a restore kept.
+	pruningDelay = 3 * time.Minute
 	// A trend needs this many cycles through all levels.
 	minTrendCycles = 4
 )
 
 // The highest allowed value of each measurement. The bucket holds two kept backups, a new one in
-// parts and assembled, and the incremental files.
+// parts and assembled, and the incremental files. RocksDB keeps at most 512 data files open.
 var limits = map[string]float64{
-	"member disk %": 97, "member memory MiB": 512, "member descriptors": 400,
+	"member disk %": 97, "member memory MiB": 512, "member descriptors": 400, "member data files": 512,
 	"operator memory MiB": 128, "operator descriptors": 200,
 	"agent memory MiB": 512, "agent descriptors": 200,
-	"bucket % of quota": 800,
+	bucketSize: 800,
 }
 
 // monitor samples resources, the scheduler's Lease and the backups throughout the run.
@@ -149,7 +152,7 @@ func roleOf(pod core.Pod) string {
 func (m *monitor) sampleProcess(pod core.Pod, role, container string, p process) {
 	switch role {
 	case "s3":
-		m.record(pod.Name, "bucket % of quota", 100*p.directoryBytes("/data/objects")/float64(m.quota))
+		m.recordBucket(pod.Name, 100*p.directoryBytes("/data/objects")/float64(m.quota), time.Now())
 	case "member":
 		// The fault can begin or end during the measurement.
 		wasFilled := m.filledVolume.Load() == pod.Name
@@ -164,7 +167,25 @@ func (m *monitor) sampleProcess(pod core.Pod, role, container string, p process)
 		fallthrough
 	case "operator", "agent":
 		m.record(pod.Name, role+" memory MiB", p.anonymousMiB())
-		m.record(pod.Name, role+" descriptors", p.descriptors())
+		dataFiles, others := p.descriptors()
+		m.record(pod.Name, role+" descriptors", others)
+		if role == "member" {
+			m.record(pod.Name, "member data files", dataFiles)
+		}
+	}
+}
+
+// recordBucket keeps the samples of a restore out of the trend. A restore suspends pruning, so
+// the bucket may grow by one backup per minute.
+func (m *monitor) recordBucket(pod string, percent float64, now time.Time) {
+	restore := m.lastRestore.Load()
+	if restore == nil || (!restore.Until.IsZero() && now.Sub(restore.Until) > pruningDelay) {
+		m.record(pod, bucketSize, percent)
+		return
+	}
+	m.record(pod, "bucket % in a restore", percent)
+	if limit := limits[bucketSize] + 100*cmp.Or(restore.Until, now).Sub(restore.From).Minutes(); percent > limit {
+		m.found.add(bucketSize, fmt.Errorf("%s has %.0f in a restore, the limit is %.0f", pod, percent, limit))
 	}
 }
 

@@ -50,9 +50,17 @@ func (p process) deviceWrites(path string) float64 {
 	return 512 * sectors
 }
 
-func (p process) descriptors() float64 {
+// descriptors counts RocksDB's data files, which grow with the store, and all other descriptors.
+// A deleted data file counts among the others.
+func (p process) descriptors() (dataFiles, others float64) {
 	entries, _ := os.ReadDir(string(p) + "/fd")
-	return float64(len(entries))
+	for _, entry := range entries {
+		target, _ := os.Readlink(string(p) + "/fd/" + entry.Name())
+		if extension := filepath.Ext(target); extension == ".sst" || extension == ".blob" {
+			dataFiles++
+		}
+	}
+	return dataFiles, float64(len(entries)) - dataFiles
 }
 
 // usedPercent returns the usage of the file system at path in the process's container.

@@ -31,8 +31,11 @@ func restoreFromOutage(ctx context.Context, l *lab, random *rand.Rand) (err erro
 	if err := request.Body([]byte(body)).Do(ctx).Error(); err != nil {
 		return err
 	}
+	began := time.Now()
+	l.lastRestore.Store(&window{From: began})
 	defer func() {
 		err = errors.Join(err, l.host.RESTClient().Delete().AbsPath(resourcePath+restoredPath).Do(ctx).Error(), awaitNoPods(ctx, l, restoredSelector))
+		l.lastRestore.Store(&window{From: began, Until: time.Now()})
 	}()
 
 	var point time.Time
