@@ -30,6 +30,7 @@ spec:
       image: localhost/kube-apiserver:e2e
       imagePullPolicy: Never
       command: [/kube-scheduler, --kubeconfig=/config/kubeconfig, --secure-port=0]
+      resources: {requests: {cpu: 100m}}
       terminationMessagePolicy: FallbackToLogsOnError
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
       volumeMounts: [{name: config, mountPath: /config}]
