@@ -151,6 +151,15 @@ fn nonce(chunk: u64, last: bool) -> Nonce {
     Nonce::assume_unique_for_key(bytes)
 }
 
+/// Removes and returns every chunk of `size` bytes except the last, which may end the object.
+fn take_inner_chunks(input: &mut Vec<u8>, size: usize) -> Vec<u8> {
+    if input.len() <= size {
+        return Vec::new();
+    }
+    let rest = input.split_off((input.len() - 1) / size * size);
+    std::mem::replace(input, rest)
+}
+
 /// Seals one object.
 pub struct Encryptor {
     key: LessSafeKey,
@@ -179,10 +188,8 @@ impl Encryptor {
     pub fn take(&mut self, bytes: &[u8]) -> Vec<u8> {
         self.waiting.extend_from_slice(bytes);
         let mut out = self.begin();
-        while self.waiting.len() > CHUNK {
-            let rest = self.waiting.split_off(CHUNK);
-            let chunk = std::mem::replace(&mut self.waiting, rest);
-            out.extend(self.seal(chunk, false));
+        for chunk in take_inner_chunks(&mut self.waiting, CHUNK).chunks(CHUNK) {
+            out.extend(self.seal(chunk.to_vec(), false));
         }
         out
     }
@@ -243,10 +250,8 @@ impl<'a> Decryptor<'a> {
             State::Head => {}
             State::Plain => out = std::mem::take(&mut self.waiting),
             State::Sealed { key, header, chunk } => {
-                while self.waiting.len() > CHUNK + TAG {
-                    let rest = self.waiting.split_off(CHUNK + TAG);
-                    let sealed = std::mem::replace(&mut self.waiting, rest);
-                    out.extend(open(key, header, *chunk, false, sealed)?);
+                for sealed in take_inner_chunks(&mut self.waiting, CHUNK + TAG).chunks(CHUNK + TAG) {
+                    out.extend(open(key, header, *chunk, false, sealed.to_vec())?);
                     *chunk += 1;
                 }
             }
@@ -326,16 +331,27 @@ mod tests {
     #[test]
     fn round_trip() {
         let keys = keys(&[1]);
-        for length in [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK + 7] {
+        for length in [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK, 3 * CHUNK + 7] {
             let content: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
             for cut in [1000, CHUNK, CHUNK + TAG, 200_000] {
                 let object = seal(&keys, &content, cut);
+                assert_eq!(object.len(), HEADER + length + TAG * length.div_ceil(CHUNK).max(1));
                 assert!(open_all(Some(&keys), &object, cut + 1).unwrap() == content, "{length} bytes by {cut}");
             }
             assert_ne!(seal(&keys, &content, CHUNK), seal(&keys, &content, CHUNK));
             assert!(open_all(Some(&keys), &content, 777).unwrap() == content);
         }
         assert_eq!(open_all(None, b"QUOR", 1).unwrap(), b"QUOR");
+    }
+
+    #[test]
+    fn inner_chunks_are_taken_without_a_copy() {
+        for (length, expected) in [(5, 4), (8, 4), (9, 8), (400, 396)] {
+            let mut input = vec![0; length];
+            let address = input.as_ptr();
+            let taken = take_inner_chunks(&mut input, 4);
+            assert_eq!((taken.as_ptr(), taken.len(), input.len()), (address, expected, length - expected));
+        }
     }
 
     /// Any change, cut, exchange of chunks, foreign key or missing key is noticed, and the key is named.

@@ -36,9 +36,9 @@ pub mod volume;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use aws_lc_rs::digest;
 use quorate_client::{Client, Config, Pem, TlsConfig};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::crd::restore_plan::RestorePlan;
@@ -445,10 +445,16 @@ fn client(endpoints: &[String], tls: Option<&Path>) -> Result<Client, Error> {
 }
 
 /// Checks a stream whose last bytes are the digest of those before.
-#[derive(Default)]
 struct DigestTrailer {
-    digest: Sha256,
+    /// Faster than the `sha2` crate on CPUs without SHA instructions.
+    digest: digest::Context,
     held: Vec<u8>,
+}
+
+impl Default for DigestTrailer {
+    fn default() -> Self {
+        Self { digest: digest::Context::new(&digest::SHA256), held: Vec::new() }
+    }
 }
 
 impl DigestTrailer {
@@ -463,11 +469,10 @@ impl DigestTrailer {
         if self.held.len() != DIGEST {
             return Err(Error::Damaged("it ended early".into()));
         }
-        let digest = self.digest.finalize();
-        if digest[..] != self.held[..] {
+        if self.digest.finish().as_ref() != self.held {
             return Err(Error::Damaged("its content does not match its digest".into()));
         }
-        Ok(digest.iter().map(|byte| format!("{byte:02x}")).collect())
+        Ok(self.held.iter().map(|byte| format!("{byte:02x}")).collect())
     }
 }
 
@@ -498,6 +503,8 @@ pub struct Report {
 
 #[cfg(test)]
 mod tests {
+    use sha2::{Digest, Sha256};
+
     use super::*;
 
     fn snapshot(content: &[u8]) -> Vec<u8> {
