@@ -28,6 +28,10 @@ pub(super) struct Habits {
     pub cut_parts: AtomicUsize,
     /// So many answers more are lost of those that say that parts were joined.
     pub lost_joins: AtomicUsize,
+    /// The number of further aborts that fail, as they can while a part is still being written.
+    pub failed_aborts: AtomicUsize,
+    /// The number of further HEAD requests that fail.
+    pub failed_heads: AtomicUsize,
 }
 
 /// A service on the loopback.
@@ -42,6 +46,7 @@ struct MockObjectStore {
     /// By host, path and, in a bucket, key.
     objects: BTreeMap<String, Bytes>,
     parts: BTreeMap<usize, Bytes>,
+    open_uploads: usize,
     asked: Vec<HeaderMap>,
 }
 
@@ -84,6 +89,11 @@ impl Standin {
         self.shelf.lock().unwrap().objects.clone()
     }
 
+    /// Returns the number of multipart uploads that are neither complete nor aborted.
+    pub(super) fn open_uploads(&self) -> usize {
+        self.shelf.lock().unwrap().open_uploads
+    }
+
     /// The headers of what was asked since the last look.
     pub(super) fn asked(&self) -> Vec<HeaderMap> {
         std::mem::take(&mut self.shelf.lock().unwrap().asked)
@@ -99,7 +109,7 @@ impl Standin {
         }
         let body = axum::body::to_bytes(request.into_body(), usize::MAX).await.unwrap();
         self.shelf.lock().unwrap().asked.push(headers.clone());
-        if once(&self.habits.busy) {
+        if once(&self.habits.busy) || (method == Method::HEAD && once(&self.habits.failed_heads)) {
             return refuse(StatusCode::SERVICE_UNAVAILABLE, "SlowDown", "Please reduce your request rate");
         }
         let place = format!("{}{}", uri.host().unwrap_or_default(), uri.path());
@@ -121,11 +131,17 @@ impl Standin {
                 None => refuse(StatusCode::NOT_FOUND, "NoSuchKey", "there is none"),
             },
             Method::POST if query.starts_with("uploads") => {
+                self.shelf.lock().unwrap().open_uploads += 1;
                 "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>".into_response()
             }
             Method::POST if query.contains("uploadId=") => self.join(&place),
+            Method::DELETE if query.contains("uploadId=") && once(&self.habits.failed_aborts) => {
+                refuse(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", "try again")
+            }
             Method::DELETE if query.contains("uploadId=") => {
-                self.shelf.lock().unwrap().parts.clear();
+                let mut shelf = self.shelf.lock().unwrap();
+                shelf.parts.clear();
+                shelf.open_uploads = shelf.open_uploads.saturating_sub(1);
                 StatusCode::NO_CONTENT.into_response()
             }
             Method::DELETE => match self.shelf.lock().unwrap().objects.remove(&place) {
@@ -155,6 +171,7 @@ impl Standin {
         if parts.is_empty() {
             return refuse(StatusCode::NOT_FOUND, "NoSuchUpload", "there is none");
         }
+        self.shelf.lock().unwrap().open_uploads -= 1;
         self.put(place, parts.into_values().flatten().collect());
         if once(&self.habits.lost_joins) {
             std::panic::resume_unwind(Box::new(()));

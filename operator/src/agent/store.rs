@@ -419,7 +419,7 @@ mod tests {
     #[tokio::test]
     async fn uploads_arrive() {
         let habits = Habits { most_parts: 10, busy: 7.into(), cut_parts: 5.into(), lost_joins: 1.into(), ..Habits::default() };
-        let standin = Standin::with(habits);
+        let standin = Standin::with(Habits { failed_heads: 1.into(), ..habits });
         let endpoint = standin.serve().await;
         let (store, content) = (bucket(&flags(&endpoint), None), content(1_234_567));
         let Place::Service { large, .. } = &store.place else { panic!() };
@@ -431,13 +431,38 @@ mod tests {
         assert!(standin.objects().is_empty(), "half of it is no object");
         upload.finish().await.unwrap();
         assert!(standin.objects()["/b/lab/x"] == content);
-        let left = [&standin.habits.busy, &standin.habits.cut_parts, &standin.habits.lost_joins];
+        let left = [&standin.habits.busy, &standin.habits.cut_parts, &standin.habits.lost_joins, &standin.habits.failed_heads];
         assert!(left.iter().all(|count| count.load(Ordering::SeqCst) == 0), "{:?}", standin.habits);
         // What has no second part needs none.
         let mut upload = store.create("lab/small", 0).unwrap();
         upload.write(b"small").await.unwrap();
         upload.finish().await.unwrap();
         assert_eq!(standin.objects()["/b/lab/small"], "small");
+    }
+
+    #[tokio::test]
+    async fn an_abort_is_retried() {
+        let standin = Standin::with(Habits { failed_aborts: 2.into(), ..Habits::default() });
+        let store = bucket(&flags(&standin.serve().await), None);
+        let mut upload = store.create("lab/x", 0).unwrap();
+        upload.write(&content(PART + 1)).await.unwrap();
+        assert_eq!(standin.open_uploads(), 1);
+        upload.abort().await;
+        assert_eq!(standin.open_uploads(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_failure_in_the_last_encrypted_chunk_aborts_the_upload() {
+        let standin = Standin::with(Habits { most_parts: 1, ..Habits::default() });
+        let store = bucket(&flags(&standin.serve().await), None);
+        let Place::Service { large, .. } = &store.place else { panic!() };
+        let key = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&key, [7; 32]).unwrap();
+        let (encryptor, parts) = (Encryptor::new(&Keys::read(key.path()).unwrap()), Parts { size: 100, planned: 100 });
+        let mut upload = Upload::in_parts(large.clone(), path("lab/x").unwrap(), Some(encryptor), parts, QUICK);
+        upload.write(&content(5000)).await.unwrap();
+        assert!(upload.finish().await.unwrap_err().to_string().contains("InvalidArgument"));
+        assert_eq!(standin.open_uploads(), 0);
     }
 
     /// A bucket that locks objects by default takes what brings a checksum; without one its refusal is told at once.

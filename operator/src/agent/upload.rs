@@ -29,6 +29,8 @@ const BEYOND: usize = 8;
 const UNDER_WAY: (usize, usize) = (96 << 20, 4);
 /// The longest that a service may take to join the parts.
 const JOINING: Duration = Duration::from_secs(600);
+/// Limits one abort request, and the period in which it is retried. Both fit in a pod's grace period.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How an object is cut.
 #[derive(Clone, Copy, Debug)]
@@ -106,8 +108,11 @@ impl Upload {
 
     /// Makes it an object.
     pub async fn finish(mut self) -> Result<(), Error> {
-        if let Some(sealer) = self.sealer.take() {
-            self.add(&sealer.finish()).await?;
+        if let Some(sealer) = self.sealer.take()
+            && let Err(error) = self.add(&sealer.finish()).await
+        {
+            self.abort().await;
+            return Err(error);
         }
         match self.to {
             To::Writer(mut writer) => writer.shutdown().await.map_err(io("store")),
@@ -220,19 +225,25 @@ impl InParts {
         match joined {
             Ok(_) => Ok(()),
             // A try whose answer was lost has joined them, and there is nothing to be joined any more.
-            Err(error @ object_store::Error::NotFound { .. }) => match service.head(name).await {
-                Ok(found) if found.size == self.sent => Ok(()),
-                _ => Err(error.into()),
-            },
+            Err(error @ object_store::Error::NotFound { .. }) => {
+                match self.patience.ask(time_for(0), || service.head(name)).await {
+                    Ok(found) if found.size == self.sent => Ok(()),
+                    _ => Err(error.into()),
+                }
+            }
             Err(error) => Err(error.into()),
         }
     }
 
     async fn abort(&mut self) -> object_store::Result<()> {
         self.under_way.shutdown().await;
-        match &self.id {
-            Some(id) => self.service.abort_multipart(&self.name, id).await,
-            None => Ok(()),
+        let Some(id) = &self.id else { return Ok(()) };
+        // An abort can fail while the service still writes a cancelled part.
+        let patience = Patience { gives_up: self.patience.gives_up.min(ABORT_TIMEOUT), ..self.patience };
+        match patience.ask(ABORT_TIMEOUT, || self.service.abort_multipart(&self.name, id)).await {
+            // An earlier attempt may have succeeded without a response.
+            Err(object_store::Error::NotFound { .. }) => Ok(()),
+            result => result,
         }
     }
 }
