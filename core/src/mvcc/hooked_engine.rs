@@ -10,9 +10,11 @@ type Work = Box<dyn FnOnce() + Send>;
 
 /// What is done before something happens.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum At {
+pub(crate) enum At {
     /// A cursor over the log is made.
     LogCursor,
+    /// A cursor over the system rows is opened.
+    SysCursor,
     /// Several values are asked for.
     Values,
     /// What was written is made durable.
@@ -20,7 +22,7 @@ pub(super) enum At {
 }
 
 #[derive(Default)]
-pub(super) struct Hooked {
+pub(crate) struct Hooked {
     rows: Arc<MemEngine>,
     /// Values asked for.
     pub asked: AtomicUsize,
@@ -80,8 +82,10 @@ impl Engine for Arc<Hooked> {
         lower: &[u8],
         upper: Option<&[u8]>,
     ) -> Result<Box<dyn Cursor + 'a>, EngineError> {
-        if family == ColumnFamilyId::Log {
-            self.meet(At::LogCursor);
+        match family {
+            ColumnFamilyId::Log => self.meet(At::LogCursor),
+            ColumnFamilyId::Sys => self.meet(At::SysCursor),
+            _ => {}
         }
         self.rows.cursor(family, lower, upper)
     }

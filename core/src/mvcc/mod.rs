@@ -21,7 +21,7 @@ mod events;
 mod hash;
 mod history;
 #[cfg(test)]
-mod hooked_engine;
+pub(crate) mod hooked_engine;
 mod import;
 mod interval_counts;
 mod key_hash;

@@ -284,10 +284,8 @@ impl<'a> ReplayWriter<'a> {
     /// Brings the rows beside the key space up to a delta.
     fn side(&mut self, path: &Path, delta: &Delta) -> Result<(), SnapshotError> {
         let mut changes: BTreeMap<&Bytes, Option<&Bytes>> = BTreeMap::new();
-        let before = if delta.side.is_empty() && !delta.side_whole { BTreeMap::new() } else { self.side_rows(path)? };
-        if delta.side_whole {
-            changes.extend(before.keys().map(|key| (key, None)));
-        }
+        let replaced = if delta.side_whole { self.side_rows(path)? } else { BTreeMap::new() };
+        changes.extend(replaced.keys().map(|key| (key, None)));
         for row in &delta.side {
             if !row.key.first().is_some_and(|tag| sys::SIDE.contains(tag)) {
                 return Err(damaged(format!("{}: a row of a kind that incremental files never have", path.display())));
@@ -296,7 +294,7 @@ impl<'a> ReplayWriter<'a> {
         }
         for (key, value) in changes {
             if value.is_none() && key.first() == Some(&sys::LEASE) {
-                self.gone.extend(before.get(key).map(|value| (key.clone(), value.clone())));
+                self.gone.extend(self.store.sys_get(key)?.map(|value| (key.clone(), value)));
             }
             self.store.put_sys(key.clone(), value.cloned());
         }
@@ -337,4 +335,36 @@ fn decompress(bytes: Vec<u8>) -> std::io::Result<Vec<u8>> {
         return Err(std::io::Error::other("its content is larger than the backup agent compresses"));
     }
     Ok(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mvcc::hooked_engine::{At, Hooked};
+    use quorate_proto::backup::SideRow;
+
+    #[test]
+    fn only_a_complete_list_of_leases_scans_the_stored_ones() {
+        let engine = Arc::new(Hooked::default());
+        let store = Store::open(Arc::new(engine.clone()), FlushPolicy { freeze_bytes: FREEZE, has_keeper: false }).unwrap();
+        let mut writer = ReplayWriter::new(&store, 1, ReplayResult::default(), ReplayTarget::Newest);
+        let lease = |id: LeaseId| (sys::lease(id), Bytes::from(id.to_string()));
+        let change = |id, gone, side_whole| {
+            let (key, value) = lease(id);
+            Delta {
+                side: vec![SideRow { key, value: if gone { Bytes::new() } else { value }, gone }],
+                side_whole,
+                ..Delta::default()
+            }
+        };
+
+        engine.before(At::SysCursor, 1, || {});
+        for (id, gone) in [(1, false), (2, false), (1, true)] {
+            writer.side(Path::new("file"), &change(id, gone, false)).unwrap();
+        }
+        assert!(!engine.is_done(), "a single change scanned all leases");
+        writer.side(Path::new("file"), &change(3, false, true)).unwrap();
+        assert!(engine.is_done());
+        assert_eq!((writer.gone, store.side_rows().unwrap()), ([lease(1), lease(2)].into(), [lease(3)].into()));
+    }
 }
