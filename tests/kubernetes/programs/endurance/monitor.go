@@ -34,7 +34,7 @@ const (
 // The highest allowed value of each measurement. The bucket holds two kept backups, a new one in
 // parts and assembled, and the incremental files. RocksDB keeps at most 512 data files open.
 var limits = map[string]float64{
-	"member disk %": 97, "member memory MiB": 512, "member descriptors": 400, "member data files": 512,
+	"member disk %": 97, "member memory MiB": 512, "member descriptors": 350, "member data files": 512,
 	"operator memory MiB": 128, "operator descriptors": 200,
 	"agent memory MiB": 512, "agent descriptors": 200,
 	bucketSize: 800,
@@ -175,11 +175,15 @@ func (m *monitor) sampleProcess(pod core.Pod, role, container string, p process)
 	}
 }
 
+func isPruningDue(restore window, now time.Time) bool {
+	return !restore.Until.IsZero() && now.Sub(restore.Until) > pruningDelay
+}
+
 // recordBucket keeps the samples of a restore out of the trend. A restore suspends pruning, so
-// the bucket may grow by one backup per minute.
+// the bucket may grow by the size of the quota per minute.
 func (m *monitor) recordBucket(pod string, percent float64, now time.Time) {
 	restore := m.lastRestore.Load()
-	if restore == nil || (!restore.Until.IsZero() && now.Sub(restore.Until) > pruningDelay) {
+	if restore == nil || isPruningDue(*restore, now) {
 		m.record(pod, bucketSize, percent)
 		return
 	}

@@ -32,6 +32,9 @@ func restoreFromOutage(ctx context.Context, l *lab, random *rand.Rand) (err erro
 		return err
 	}
 	began := time.Now()
+	if last := l.lastRestore.Load(); last != nil && !isPruningDue(*last, began) {
+		began = last.From
+	}
 	l.lastRestore.Store(&window{From: began})
 	defer func() {
 		err = errors.Join(err, l.host.RESTClient().Delete().AbsPath(resourcePath+restoredPath).Do(ctx).Error(), awaitNoPods(ctx, l, restoredSelector))
