@@ -95,9 +95,9 @@ judged() { lab node 1 exec "$E2E" judge --endpoints "$(endpoints)" $(keys) --his
 
 # --- the operator
 operator_log() { lab exec kubectl -n quorate-system logs deployment/quorate-operator --tail="${1:-100000}" --all-containers; }
-# install_operator [CHARTS TAG]: the operator runs on node1, because the steps cut and kill the other nodes.
+# install_operator [CHARTS TAG [HELM_FLAG...]]: the operator runs on node1, because the steps cut and kill the other nodes.
 install_operator() {
   helm install quorate-operator "${1:-$here/../../charts}/quorate-operator" -n quorate-system --wait --timeout 120s \
     --set-json 'nodeSelector={"kubernetes.io/hostname":"node1"}' \
-    --set "image.repository=localhost/quorate,image.tag=${2:-e2e},image.pullPolicy=Never,logLevel=info"
+    --set "image.repository=localhost/quorate,image.tag=${2:-e2e},image.pullPolicy=Never,logLevel=info" "${@:3}"
 }

@@ -2,6 +2,8 @@
 # endurance.sh     installs a hosted control plane with backups, and runs tests/kubernetes/programs/endurance on it.
 #
 # Sourced by run.sh. README.md describes the test and its variables.
+# The load saturates the cores, which the pods of a node share in proportion to their CPU requests.
+# A pod whose request is much smaller than the others starves and can lose its Lease.
 : "${here:?}" "${work:?}"
 
 endurance_programs() {
@@ -12,7 +14,7 @@ endurance_programs() {
 endurance_cluster() {
   local charts=${OLDER:-$here/../..}/charts tag=e2e
   if [ -n "${OLDER:-}" ]; then tag=older; image_of_older || return 1; fi
-  k apply -f "$here/objects/s3.yaml" && install_operator "$charts" "$tag" &&
+  k apply -f "$here/objects/s3.yaml" && install_operator "$charts" "$tag" --set resources.requests.cpu=100m &&
     helm install kv "$charts/quorate-cluster" -n demo \
       --set "storage.size=${VOLUME_GIB:-1}Gi,storage.storageClassName=limited,resources.limits.memory=512Mi,resources.requests.cpu=100m" &&
     k wait --for=condition=Ready quoratecluster/kv pod/s3 --timeout=180s
@@ -25,7 +27,7 @@ kind: EncryptionConfiguration
 resources: [{resources: [secrets], providers: [{aesgcm: {keys: [{name: first, secret: "$(openssl rand -base64 32)"}]}}]}]
 YAML
   # A stopping API server serves until kube-proxy has removed it, and then ends its watches.
-  guest_up --encryption-provider-config=/keys/encryption.yaml "--etcd-compaction-interval=$((15 * ${VOLUME_GIB:-1}))s" \
+  GUEST_RESOURCES='requests: {cpu: 250m}' guest_up --encryption-provider-config=/keys/encryption.yaml "--etcd-compaction-interval=$((15 * ${VOLUME_GIB:-1}))s" \
     --shutdown-delay-duration=3s --shutdown-watch-termination-grace-period=2s &&
     k apply -f "$here/objects/endurance.yaml" && within 90 g get lease kube-scheduler -n kube-system
 }

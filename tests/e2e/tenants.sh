@@ -14,7 +14,7 @@ a() {
 tenant_begins() {
   lab exec kubectl create namespace "$1" && lab exec kubectl label namespace "$1" pod-security.kubernetes.io/enforce=restricted &&
     t "$1" create secret generic guest-keys --from-file="$work/guest" && t "$1" apply -f "$here/objects/tenant.yaml" &&
-    sed "s/NAME/kv/g; s/demo/$1/g; s/cpu: 250m/cpu: 10m/" "$here/objects/guest.yaml" | t "$1" apply -f -
+    sed "s/NAME/kv/g; s/demo/$1/g" "$here/objects/guest.yaml" | t "$1" apply -f -
 }
 tenant_serves() { t "$1" wait --for=condition=Ready quoratecluster/kv --timeout=180s && t "$1" rollout status deployment/guest --timeout=180s && within 30 a "$1" get --raw /readyz; }
 backed_up_whole() { t "$1" get quoratebackups -o json | jq -e 'any(.items[]; .status.phase == "Succeeded" and (.status.location | startswith("tenants/'"$1"'/kv/")))'; }

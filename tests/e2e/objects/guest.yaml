@@ -32,8 +32,7 @@ spec:
             - --service-account-signing-key-file=/keys/accounts.key
             - --service-account-key-file=/keys/accounts.pub
             - --service-cluster-ip-range=10.93.0.0/16
-          # kubeadm's request. Without one, a busy member on the same node starves this pod.
-          resources: {requests: {cpu: 250m}}
+          resources: {}
           readinessProbe: {httpGet: {path: /readyz, port: 6443, scheme: HTTPS}, periodSeconds: 1, timeoutSeconds: 5}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
