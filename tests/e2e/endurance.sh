@@ -14,7 +14,8 @@ endurance_programs() {
 endurance_cluster() {
   local charts=${OLDER:-$here/../..}/charts tag=e2e
   if [ -n "${OLDER:-}" ]; then tag=older; image_of_older || return 1; fi
-  k apply -f "$here/objects/s3.yaml" && install_operator "$charts" "$tag" --set resources.requests.cpu=100m &&
+  sed 's/resources: {}/resources: {requests: {cpu: 500m}}/' "$here/objects/s3.yaml" | k apply -f - &&
+    install_operator "$charts" "$tag" --set resources.requests.cpu=100m &&
     helm install kv "$charts/quorate-cluster" -n demo \
       --set "storage.size=${VOLUME_GIB:-1}Gi,storage.storageClassName=limited,resources.limits.memory=512Mi,resources.requests.cpu=100m" &&
     k wait --for=condition=Ready quoratecluster/kv pod/s3 --timeout=180s
@@ -33,7 +34,7 @@ YAML
 }
 
 endurance_backups() {
-  k apply -f "$here/objects/flowing.yaml" &&
+  sed '/^  s3:/a\  pods: {resources: {requests: {cpu: 150m, memory: 128Mi}}}' "$here/objects/flowing.yaml" | k apply -f - &&
     k patch quoratebackupschedule flowing --type=merge -p '{"spec":{"schedule":"* * * * *","verify":{"schedule":null}}}'
 }
 
