@@ -96,7 +96,7 @@ func compare(acknowledged map[string]object, seen []object) error {
 // checkObjects compares a fresh list, the informer and each member with the acknowledged objects.
 // A failed read is repeated. Only the informer may be behind.
 func checkObjects(ctx context.Context, l *lab, informer cache.SharedInformer, objects map[string]object, found *faults) {
-	found.add("list", within(ctx, readTimeout, func(ctx context.Context) error {
+	found.add("list", within(ctx, l.perVolumeGiB(readTimeout), func(ctx context.Context) error {
 		var seen []object
 		for options := (meta.ListOptions{Limit: 500}); ; {
 			page, err := l.guest.CoreV1().Secrets(meta.NamespaceDefault).List(ctx, options)
@@ -112,7 +112,7 @@ func checkObjects(ctx context.Context, l *lab, informer cache.SharedInformer, ob
 			}
 		}
 	}))
-	found.add("informer", within(ctx, readTimeout, func(context.Context) error {
+	found.add("informer", within(ctx, l.perVolumeGiB(readTimeout), func(context.Context) error {
 		var seen []object
 		for _, item := range informer.GetStore().List() {
 			secret := item.(*core.Secret)
@@ -120,7 +120,7 @@ func checkObjects(ctx context.Context, l *lab, informer cache.SharedInformer, ob
 		}
 		return compare(objects, seen)
 	}))
-	found.add("member", within(ctx, readTimeout, func(ctx context.Context) error {
+	found.add("member", within(ctx, l.perVolumeGiB(readTimeout), func(ctx context.Context) error {
 		pods, err := l.readyPods(ctx, memberSelector, 3)
 		for _, pod := range pods {
 			seen, err := storedObjects(ctx, l, pod)

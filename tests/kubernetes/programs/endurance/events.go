@@ -36,7 +36,7 @@ var events = []struct {
 
 // settle waits until the operator is idle, and size healthy members each pass check.
 func settle(ctx context.Context, l *lab, size int, check func(context.Context, core.Pod) error) error {
-	return within(ctx, eventTimeout, func(ctx context.Context) error {
+	return within(ctx, l.perVolumeGiB(eventTimeout), func(ctx context.Context) error {
 		pods, err := l.readyPods(ctx, memberSelector, size)
 		var cluster resource
 		if err = errors.Join(err, l.get(ctx, clusterPath, &cluster)); err != nil {
@@ -70,7 +70,7 @@ func restartAPIServer(ctx context.Context, l *lab, random *rand.Rand) error {
 	if _, err := l.host.AppsV1().Deployments(namespace).Patch(ctx, "guest", types.MergePatchType, patch, meta.PatchOptions{}); err != nil {
 		return err
 	}
-	return within(ctx, eventTimeout, func(ctx context.Context) error {
+	return within(ctx, l.perVolumeGiB(eventTimeout), func(ctx context.Context) error {
 		pods, err := l.readyPods(ctx, "app=guest", 1)
 		if err != nil {
 			return err
@@ -159,7 +159,7 @@ func outrunLog(ctx context.Context, l *lab, pod core.Pod) error {
 		}
 	}
 	// Each of kube-apiserver's compactions causes a checkpoint.
-	sleep(ctx, time.Duration(l.quota>>29)*20*time.Second)
+	sleep(ctx, l.perVolumeGiB(20*time.Second))
 	return ctx.Err()
 }
 

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -90,6 +91,11 @@ func connect(ctx context.Context, evaluator, rules string) (*lab, error) {
 	err = l.get(ctx, clusterPath, &cluster)
 	l.quota = cluster.Status.DefaultQuotaBytes
 	return l, err
+}
+
+// perVolumeGiB scales a duration for work that is proportional to the data. The quota is half of a volume.
+func (l *lab) perVolumeGiB(duration time.Duration) time.Duration {
+	return time.Duration(l.quota>>29) * duration
 }
 
 func (l *lab) get(ctx context.Context, path string, into any) error {

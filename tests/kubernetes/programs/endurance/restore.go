@@ -52,7 +52,7 @@ func restoreFromOutage(ctx context.Context, l *lab, random *rand.Rand) (err erro
 	})
 	sleep(ctx, 3*time.Second)
 	var schedule resource
-	err = errors.Join(err, l.patch(ctx, schedulePath, `{"suspend":false}`), within(ctx, eventTimeout, func(ctx context.Context) error {
+	err = errors.Join(err, l.patch(ctx, schedulePath, `{"suspend":false}`), within(ctx, l.perVolumeGiB(eventTimeout), func(ctx context.Context) error {
 		err := l.get(ctx, schedulePath, &schedule)
 		if !slices.ContainsFunc(schedule.Status.Windows, func(w window) bool { return w.Until.After(point) }) {
 			return errors.Join(err, fmt.Errorf("the windows %v end before %v", schedule.Status.Windows, point))
@@ -67,7 +67,7 @@ func restoreFromOutage(ctx context.Context, l *lab, random *rand.Rand) (err erro
 	// A nearly full store may discard the history that the agent missed. The restore must then be rejected.
 	isAdvertised := slices.ContainsFunc(schedule.Status.Windows, func(w window) bool { return !w.From.After(point) && w.Until.After(point) })
 	log.Printf("restoring %d objects as of %s (in a window: %t)", len(expected), point.Format(time.TimeOnly), isAdvertised)
-	return within(ctx, eventTimeout, func(ctx context.Context) error {
+	return within(ctx, l.perVolumeGiB(eventTimeout), func(ctx context.Context) error {
 		var restored resource
 		getErr := l.get(ctx, restoredPath, &restored)
 		if !isAdvertised && strings.Contains(restored.condition("Stalled").Message, "nearest restorable points") {
