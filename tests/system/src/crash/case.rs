@@ -13,7 +13,7 @@ use rand::Rng;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What a run of rounds amounted to.
 #[derive(Clone, Copy, Default, Debug)]
@@ -30,6 +30,10 @@ pub struct Sum {
 /// Begins a place that is the beginning of a sync; the power must be cut, too.
 pub const SYNC: &str = "sync of ";
 
+const EXIT_WAIT: Duration = Duration::from_millis(500);
+const LONG_EXIT_WAIT: Duration = Duration::from_secs(5);
+const FURTHER_SEEDS: u64 = 4;
+
 /// What one run is.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -42,6 +46,8 @@ pub struct Plan {
     /// Cut the power, not the process alone.
     pub power: bool,
     pub load: Load,
+    /// How long background work may take to reach the fail point after the last response.
+    exit_wait: Duration,
 }
 
 impl Plan {
@@ -49,7 +55,7 @@ impl Plan {
     #[must_use]
     pub fn new(seed: u64, rounds: u64) -> Self {
         let load = Load { clients: 6, requests: 60, keys: 40, value: 1500, life: 0, compact_to: 0 };
-        Self { seed, rounds, place: None, visits: 1, power: false, load }
+        Self { seed, rounds, place: None, visits: 1, power: false, load, exit_wait: EXIT_WAIT }
     }
 
     #[must_use]
@@ -79,12 +85,35 @@ struct Run {
     before: tree::Tree,
 }
 
+/// Runs the plans of `count` seeds. Together they must reach their fail point, and their power cuts must drop data.
+/// Both depend on chance and on the disk's speed, so further seeds with a longer wait follow if needed.
+///
+/// # Panics
+/// If a check fails, or if the further seeds do not meet these conditions either.
+pub fn run_seeds(count: u64, plan_for: impl Fn(u64) -> Plan) {
+    let requested = crate::crash::seeds(count);
+    let last = requested.last().copied().unwrap_or_default();
+    let further = (last + 1..=last + FURTHER_SEEDS).map(|seed| Plan { exit_wait: LONG_EXIT_WAIT, ..plan_for(seed) });
+    let (mut has_reached, mut has_dropped) = (false, false);
+    for plan in requested.into_iter().map(&plan_for).chain(further) {
+        let sum = run(&plan);
+        println!("{:?} seed {}: {sum:?}", plan.place, plan.seed);
+        has_reached |= plan.place.is_none() || sum.reached > 0;
+        has_dropped |= !plan.power || sum.losses.sectors_dropped + sum.losses.names_dropped > 0;
+        if plan.seed >= last && has_reached && has_dropped {
+            return;
+        }
+    }
+    assert!(has_reached, "the fail point was never reached");
+    assert!(has_dropped, "no power cut dropped any data");
+}
+
 /// Runs a plan.
 ///
 /// # Panics
 /// When a promise is broken; the text has the seed.
 #[must_use]
-pub fn run(plan: &Plan) -> Sum {
+fn run(plan: &Plan) -> Sum {
     let runtime = runtime();
     let scratch = tempfile::tempdir().expect("a temporary folder");
     let disk = scratch.path().join("disk-0");
@@ -143,7 +172,7 @@ impl Run {
         }
         let last = std::mem::take(&mut self.last);
         if let Err(why) = runtime.block_on(self.ledger.check(&server.client, &last)) {
-            let Some(status) = died(&mut server) else { return Err(why) };
+            let Some(status) = died(&mut server, LONG_EXIT_WAIT) else { return Err(why) };
             if point.is_none() || !server::was_killed(status) {
                 return Err(format!("{why}; the server ended with {status}; its log:\n{}", server.log()));
             }
@@ -169,7 +198,7 @@ impl Run {
             work.await
         });
         // A checkpoint or a purge may still be under way behind the last answer.
-        let by_itself = point.is_some() && died(&mut server).is_some();
+        let by_itself = point.is_some() && died(&mut server, self.plan.exit_wait).is_some();
         let status = server.process().kill();
         if !server::was_killed(status) {
             return Err(format!("the server ended with {status} by itself; its log:\n{}", server.log()));
@@ -230,9 +259,10 @@ impl Run {
     }
 }
 
-/// How the process ended, when it does within a moment.
-fn died(server: &mut harness::Member) -> Option<std::process::ExitStatus> {
-    for _ in 0..100 {
+/// How the process ended, when it does within `limit`.
+fn died(server: &mut harness::Member, limit: Duration) -> Option<std::process::ExitStatus> {
+    let began = Instant::now();
+    while began.elapsed() < limit {
         if let Some(status) = server.exit_status() {
             return Some(status);
         }

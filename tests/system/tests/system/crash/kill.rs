@@ -2,27 +2,12 @@
 //!
 //! Proves: whatever the moment at which the process dies, all it ever answered is there, at its revision, and nothing else is.
 
-use system_tests::crash::case::{Plan, Sum, run};
+use system_tests::crash::case::{Plan, run_seeds};
 use system_tests::runtime;
-
-/// Runs a place for a few seeds; one of them must reach it, or the test shows nothing.
-fn at(place: &'static str, visits: u64, rounds: u64) {
-    let mut reached = 0;
-    for seed in system_tests::crash::seeds(1) {
-        let sum = run(&Plan::new(seed, rounds).at(place, visits));
-        report(place, seed, &sum);
-        reached += sum.reached;
-    }
-    assert!(reached > 0, "{place} was never reached");
-}
-
-fn report(place: &str, seed: u64, sum: &Sum) {
-    println!("{place} seed {seed}: {sum:?}");
-}
 
 macro_rules! places {
     ($($test:ident: $place:literal, $visits:literal, $rounds:literal;)*) => {
-        $(#[test] fn $test() { at($place, $visits, $rounds); })*
+        $(#[test] fn $test() { run_seeds(1, |seed| Plan::new(seed, $rounds).at($place, $visits)); })*
     };
 }
 
@@ -86,7 +71,5 @@ fn a_new_member_with_a_log_elsewhere() {
 
 #[test]
 fn at_chance_moments() {
-    for seed in system_tests::crash::seeds(1) {
-        report("chance", seed, &run(&Plan::new(seed, 4)));
-    }
+    run_seeds(1, |seed| Plan::new(seed, 4));
 }

@@ -2,7 +2,7 @@
 //!
 //! Proves: an answer is given only for what is durable, names included, and no remains of unsynced writes are taken for data.
 
-use system_tests::crash::case::{Plan, run, shim};
+use system_tests::crash::case::{Plan, run_seeds, shim};
 use system_tests::crash::check::Ledger;
 use system_tests::crash::image::{Disk, Mercy};
 use system_tests::crash::load::{self, Load, Record};
@@ -10,32 +10,9 @@ use system_tests::crash::server::Start;
 use system_tests::crash::tree;
 use system_tests::runtime;
 
-/// Chance may let everything through, and how often a place is met depends on how the load goes: then further seeds follow.
-const FURTHER_SEEDS: u64 = 4;
-
-fn at(place: Option<(&'static str, u64)>, rounds: u64, seeds: u64) {
-    let mut dropped = 0;
-    let asked = system_tests::crash::seeds(seeds);
-    let last = asked.last().copied().unwrap_or_default();
-    for seed in asked.into_iter().chain(last + 1..=last + FURTHER_SEEDS) {
-        if seed > last && dropped > 0 {
-            break;
-        }
-        let plan = Plan::new(seed, rounds).power();
-        let plan = match place {
-            Some((place, visits)) => plan.at(place, visits),
-            None => plan,
-        };
-        let sum = run(&plan);
-        println!("{place:?} seed {seed}: {sum:?}");
-        dropped += sum.losses.sectors_dropped + sum.losses.names_dropped;
-    }
-    assert!(dropped > 0, "no cut dropped anything: the journal or the places are not what they seem");
-}
-
 macro_rules! places {
     ($($test:ident: $place:literal, $visits:literal, $rounds:literal;)*) => {
-        $(#[test] fn $test() { at(Some(($place, $visits)), $rounds, 1); })*
+        $(#[test] fn $test() { run_seeds(1, |seed| Plan::new(seed, $rounds).power().at($place, $visits)); })*
     };
 }
 
@@ -62,7 +39,7 @@ places! {
 
 #[test]
 fn at_chance_moments() {
-    at(None, 5, 2);
+    run_seeds(2, |seed| Plan::new(seed, 5).power());
 }
 
 /// A process ends by itself, the next one goes on with what the page cache holds, and then the power goes: all that the second one
