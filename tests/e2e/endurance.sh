@@ -27,15 +27,17 @@ apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration
 resources: [{resources: [secrets], providers: [{aesgcm: {keys: [{name: first, secret: "$(openssl rand -base64 32)"}]}}]}]
 YAML
+  # Two API servers that each cache 4 GiB of objects must fit in 24 GiB.
+  local settings='resources: {requests: {cpu: 250m}}\n          env: [{name: GOMEMLIMIT, value: 9GiB}]'
   # A stopping API server serves until kube-proxy has removed it, and then ends its watches.
-  GUEST_RESOURCES='requests: {cpu: 250m}' guest_up --encryption-provider-config=/keys/encryption.yaml "--etcd-compaction-interval=$((15 * ${VOLUME_GIB:-1}))s" \
+  GUEST_SETTINGS=$settings guest_up --encryption-provider-config=/keys/encryption.yaml "--etcd-compaction-interval=$((15 * ${VOLUME_GIB:-1}))s" \
     --shutdown-delay-duration=3s --shutdown-watch-termination-grace-period=2s &&
     k apply -f "$here/objects/endurance.yaml" && within 90 g get lease kube-scheduler -n kube-system
 }
 
 endurance_backups() {
   sed '/^  s3:/a\  pods: {resources: {requests: {cpu: 150m, memory: 128Mi}}}' "$here/objects/flowing.yaml" | k apply -f - &&
-    k patch quoratebackupschedule flowing --type=merge -p '{"spec":{"schedule":"* * * * *","verify":{"schedule":null}}}'
+    k patch quoratebackupschedule flowing --type=merge -p '{"spec":{"schedule":"*/'"${VOLUME_GIB:-1}"' * * * *","verify":{"schedule":null}}}'
 }
 
 # Prints the commands that upgrade both charts and the members.

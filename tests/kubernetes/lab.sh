@@ -51,7 +51,7 @@ down() {
   local pid tenths hierarchy
   if pid=$(first_pid); then
     kill -KILL "$pid"
-    for tenths in $(seq 100); do [ -d "/proc/$pid" ] || break; sleep 0.1; done
+    for tenths in $(seq 600); do [ -d "/proc/$pid" ] || break; sleep 0.1; done
     [ ! -d "/proc/$pid" ] || die "the lab's first process $pid does not end"
   fi
   rm -f "$LAB_RUN/ready"

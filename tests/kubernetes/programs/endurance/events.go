@@ -151,10 +151,10 @@ func outrunLog(ctx context.Context, l *lab, pod core.Pod) error {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, eventTimeout)
+	bounded, cancel := context.WithTimeout(ctx, eventTimeout)
 	defer cancel()
 	for range entries {
-		if _, err := client.Delete(ctx, "absent"); err != nil {
+		if _, err := client.Delete(bounded, "absent"); err != nil {
 			return err
 		}
 	}

@@ -246,7 +246,7 @@ func (m *monitor) checkAge(kind string, last time.Time, limit time.Duration) {
 
 // maxBackupAge limits a verification, and separately the wait for the next one.
 func (m *monitor) maxBackupAge() time.Duration {
-	return time.Duration(m.quota>>29+4) * time.Minute
+	return m.perVolumeGiB(5 * time.Minute)
 }
 
 func (m *monitor) sampleBackups(ctx context.Context) error {
