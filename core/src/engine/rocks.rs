@@ -59,7 +59,7 @@ pub struct RocksEngine {
     cache: Cache,
     staging: Option<Staging>,
     /// Set in a view.
-    snapshot: Option<Arc<view::OwnedSnapshot>>,
+    snapshot: Option<view::OwnedSnapshot>,
 }
 
 /// The open database, which an engine shares with its views.

@@ -3,13 +3,14 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use prost::Message;
+use quorate_proto::state::Applied;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile, SstFileWriter};
 
-use super::view::OwnedSnapshot;
 use super::{RocksEngine, Writer, family_options};
 use crate::engine::reclaim_plan::{self, Ledger, MARGIN_BYTES, Observation, Plan, Table};
 use crate::engine::rocksdb_errors::{fail, fail_io};
-use crate::engine::schema::sys;
+use crate::engine::schema::{log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError, ReclaimScope, ReclaimStep};
 
 const BOTTOM_LEVEL: i32 = 6;
@@ -178,20 +179,23 @@ impl RocksEngine {
         Ok(())
     }
 
+    /// Returns the revision of the last complete checkpoint. Seeking a view's last row would be more
+    /// exact, but reads every value that was written after the view.
+    fn applied_revision(&self) -> Option<i64> {
+        let row = self.get(ColumnFamilyId::Sys, &sys::single(sys::APPLIED)).ok()??;
+        Some(Applied::decode(row).ok()?.revision)
+    }
+
     /// See [`Engine::record_garbage`].
     pub(super) fn record_deletions(&self, rows: &[(Bytes, u64)]) {
         // Without the list of files, the planner finds the garbage by measuring.
         let tables = self.value_tables().unwrap_or_default();
-        let last_key = |snapshot: &OwnedSnapshot| {
-            let mut rows = snapshot.borrow_dependent().raw_iterator_cf(self.cf(ColumnFamilyId::Log));
-            rows.seek_to_last();
-            rows.key().map(<[u8]>::to_vec).unwrap_or_default()
-        };
-        let views: Vec<_> = self.db.views.open().iter().map(|(id, snapshot)| (*id, last_key(snapshot))).collect();
+        let views: Vec<_> = self.db.views.open().iter().map(|(id, view)| (*id, view.applied_revision())).collect();
         let mut reclaimer = self.db.reclaimer.lock();
         reclaimer.is_idle = false;
         for (key, bytes) in rows {
-            let mut readers = views.iter().filter(|(_, last_key)| key[..] <= last_key[..]).map(|(id, _)| *id);
+            let revision = log::parse_key(key).map_or(0, |(revision, _)| revision.main);
+            let mut readers = views.iter().filter(|(_, newest)| newest.is_none_or(|newest| revision <= newest)).map(|(id, _)| *id);
             let readers = readers.next().map(|oldest| oldest..=readers.next_back().unwrap_or(oldest));
             reclaimer.ledger.record_deletion(&tables, key, *bytes, readers);
         }

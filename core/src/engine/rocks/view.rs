@@ -42,9 +42,9 @@ pub(super) struct Views {
 }
 
 impl Views {
-    /// Returns the ID and the snapshot of each open view, oldest first.
-    pub fn open(&self) -> Vec<(u64, Arc<OwnedSnapshot>)> {
-        self.views.lock().iter().filter_map(|(id, view)| Some((*id, view.upgrade()?.load_full()?.snapshot.clone()?))).collect()
+    /// Returns the ID and the engine of each open view, oldest first.
+    pub fn open(&self) -> Vec<(u64, Arc<RocksEngine>)> {
+        self.views.lock().iter().filter_map(|(id, view)| Some((*id, view.upgrade()?.load_full()?))).collect()
     }
 
     /// Expires all open views, and returns their number. A reader notices at its next row.
@@ -57,7 +57,7 @@ impl Views {
 impl View {
     pub fn of(engine: &RocksEngine) -> Self {
         let RocksEngine { db, options, cache, .. } = engine;
-        let snapshot = Some(Arc::new(OwnedSnapshot::new(db.clone(), |db| db.snapshot())));
+        let snapshot = Some(OwnedSnapshot::new(db.clone(), |db| db.snapshot()));
         let reader = RocksEngine { db: db.clone(), options: *options, cache: cache.clone(), staging: None, snapshot };
         let mut views = db.views.views.lock();
         let view = Arc::new(ArcSwapOption::from_pointee((!db.folder.retired.load(Ordering::Acquire)).then_some(reader)));

@@ -148,6 +148,37 @@ fn view_keeps_its_rows_until_it_expires_and_reclaiming_still_ends() {
     fixture.assert_little_garbage();
 }
 
+/// Checkpoints, and thus writes, wait for each slice of a sweep.
+#[test]
+fn sweep_does_not_read_the_values_written_after_a_view() {
+    use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 1);
+    let (_view, pinned) = (fixture.store.view(), fixture.names());
+    (0..2).for_each(|_| fixture.put(0..FILE_VALUES, VALUE_BYTES));
+    fixture.store.compact(fixture.store.revision()).unwrap();
+    fixture.checkpoint();
+    let mut sweep = fixture.store.next_sweep().unwrap();
+    // The first slice hashes a store of this size.
+    assert!(!fixture.store.sweep(&mut sweep, 1).unwrap());
+    set_perf_stats(PerfStatsLevel::EnableCount);
+    let mut counters = PerfContext::default();
+    counters.reset();
+    assert!(fixture.store.sweep(&mut sweep, 1000).unwrap());
+    // Each value has its own block.
+    let blocks = counters.metric(PerfMetric::BlockReadCount) + counters.metric(PerfMetric::BlockCacheHitCount);
+    assert!((1..FILE_VALUES as u64).contains(&blocks), "the sweep read {blocks} blocks");
+    fixture.checkpoint();
+
+    let seen = fixture.engine.observe().unwrap();
+    if let Plan::Rewrite(files) = fixture.engine.db.reclaimer.lock().ledger.plan(&seen) {
+        assert!(seen.tables[files].iter().all(|table| !pinned.contains(&table.name)), "a rewrite of the view's file frees nothing");
+    }
+    fixture.reclaim();
+    let disk = fixture.engine.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size");
+    assert!(disk < 25 * MIB, "only the view's values and the newest ones remain, not {disk} bytes");
+}
+
 #[test]
 fn wide_tombstone_file_of_an_older_release_is_split_without_rewriting_values() {
     let dir = tempfile::tempdir().unwrap();
