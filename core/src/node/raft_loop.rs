@@ -5,6 +5,7 @@
 //! own callback, after the sync that covers them.
 //! What the loop does for snapshots, proposals and reads has a file each below this one.
 
+mod catch_up;
 mod failover;
 mod forward;
 mod health;
@@ -139,6 +140,7 @@ pub(super) struct RaftLoop {
     view_asked: bool,
     /// How the view for followers is getting on.
     view_use: SnapshotUsage,
+    catch_ups: catch_up::CatchUps,
     installing: Option<SnapshotInstall>,
     /// The durable rows reach this entry: the log up to it is kept for followers alone.
     durable: u64,
@@ -218,6 +220,7 @@ impl RaftLoop {
             last_index_at_tick: 0,
             view_asked: false,
             view_use: SnapshotUsage::default(),
+            catch_ups: catch_up::CatchUps::default(),
             installing: None,
             durable,
             written: None,

@@ -109,9 +109,11 @@ impl RaftLoop {
         let bytes = bytes_for_followers(self.driver.alone(), store_bytes, self.catch_up_entries);
         let useful = self.driver.store().first_within(bytes);
         let kept = self.durable.saturating_sub(self.catch_up_entries).max(useful.saturating_sub(1).min(self.durable));
+        let oldest = self.driver.store().first_within(bytes.max(store_bytes)).saturating_sub(1).max(self.driver.store().before());
+        let needed = self.catch_ups.trim_limit(oldest..kept, self.inner.time.now(), |id| Some(self.driver.progress(id)?.0));
         // Old log that cannot be read is of no use to a follower, and keeps this member from starting again.
-        let is_spoilt = self.driver.store().unreadable() >= kept.max(1);
-        let wanted = if is_spoilt { self.durable } else { kept }.min(viewed);
+        let is_spoilt = self.driver.store().unreadable() >= needed.max(1);
+        let wanted = if is_spoilt { self.durable } else { needed }.min(viewed);
         let affordable = self.driver.store().first_affordable();
         let index = wanted.max(affordable.saturating_sub(1)).min(self.durable).min(self.driver.applied_index());
         // A full disk asks again and again, and its log takes no second mark.

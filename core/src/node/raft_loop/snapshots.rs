@@ -93,7 +93,9 @@ impl RaftLoop {
     /// A transfer of the view ended.
     pub(super) fn view_sent(&mut self, id: MemberId, ok: bool) {
         self.driver.report_snapshot(id, ok);
-        if !ok {
+        if ok {
+            self.catch_ups.begin(id, self.inner.time.now());
+        } else {
             self.view_use.failed();
         }
     }

@@ -156,6 +156,32 @@ fn log_for_followers_leaves_room_on_the_disk() {
     assert!(next.get_snapshot().get_metadata().index > index + 1000);
 }
 
+#[test]
+fn log_after_a_snapshot_is_kept_while_its_receiver_advances() {
+    let mut world = World::new(10);
+    world.add_learner(8, true);
+    let offer = (0..100).find_map(|_| world.beat(true).pop()).expect("a snapshot is offered");
+    let start = offer.get_snapshot().get_metadata().index;
+    world.silent.push(8);
+    let write_for_20_seconds = |world: &mut World| {
+        world.now += Duration::from_secs(20);
+        drop(world.beat(true));
+        (0..60).for_each(|_| world.write());
+    };
+    write_for_20_seconds(&mut world);
+    world.node.handle().report_snapshot(8, true);
+    for index in start..start + 8 {
+        let mut stored = Message { from: 8, to: 7, term: offer.term, index, ..Default::default() };
+        stored.set_msg_type(MessageType::MsgAppendResponse);
+        world.node.handle().peer_messages(vec![stored]).expect("it is accepted");
+        write_for_20_seconds(&mut world);
+        assert!(world.first() <= index + 1, "the learner is at {index}, but the log begins at {}", world.first());
+    }
+    assert!(world.node.announced_view(start).is_none(), "the view no longer holds the log");
+    (0..4).for_each(|_| write_for_20_seconds(&mut world));
+    assert!(world.first() > start + 500, "a stalled learner holds the log from {}", world.first());
+}
+
 /// A new voter counts once it has caught up. Until then the one that is there writes on, may not go, and can remove the new one; on the
 /// list that clients see the new one is a voter at once.
 #[test]
