@@ -26,7 +26,7 @@ resources_are_guarded() {
 }
 
 # --- a kube-apiserver on it
-# guest_up [FLAG...]: GUEST_RESOURCES sets the resources of the container.
+# guest_up [FLAG...]: GUEST_SETTINGS replaces the container's line `resources: {}`.
 guest_up() {
   local keys=$work/guest flag flags=
   for flag; do flags+="\n            - $flag"; done

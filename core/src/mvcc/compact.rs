@@ -102,6 +102,16 @@ impl StoreVersion {
         (target > self.swept_revision()).then(|| CompactionScan { target, from: Bytes::new(), key: Vec::new() })
     }
 
+    /// See [`super::Store::sweep_offline`].
+    pub(super) fn sweep_offline(&self) -> Result<(), EngineError> {
+        const SLICE_ROWS: usize = 10_000;
+        let Some(mut sweep) = self.next_sweep() else { return Ok(()) };
+        // Skips the compaction's hash, which only a running member can serve.
+        self.part_swept.store(true, Ordering::Release);
+        while !self.sweep(&mut sweep, SLICE_ROWS)? {}
+        Ok(())
+    }
+
     /// Removes dead rows among the next `max` rows of `hist`; true when the sweep has ended. Every revision at or before the
     /// sweep's target must have been checkpointed, and the mark too: a member that starts again replays what came before the
     /// compaction, and must find what was there then.

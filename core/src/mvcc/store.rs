@@ -545,6 +545,14 @@ impl Store {
         self.rows.load().next_sweep()
     }
 
+    /// Removes all compacted history of a store that serves no clients, and frees its disk space.
+    /// All rows and the mark must be checkpointed.
+    pub(crate) fn sweep_offline(&self) -> Result<(), EngineError> {
+        self.rows.load_full().sweep_offline()?;
+        while matches!(self.reclaim_step(ReclaimScope::Excess), ReclaimStep::Progress { .. }) {}
+        Ok(())
+    }
+
     /// Removes dead rows among the next `max` rows of `hist`; true when the sweep has ended.
     pub fn sweep(&self, sweep: &mut CompactionScan, max: usize) -> Result<bool, EngineError> {
         self.rows.load_full().sweep(sweep, max)

@@ -108,9 +108,7 @@ pub(super) fn replay(
     }
     writer.mend_leases()?;
     let reached = at_target(writer.reached, deltas.until)?;
-    if let Some(mark) = writer.compacted {
-        store.put_sys(sys::single(sys::COMPACT), Some(Bytes::copy_from_slice(&mark.to_be_bytes())));
-    }
+    writer.checkpoint()?;
     (applied.revision, applied.time_ms) = (reached.revision, reached.time_ms);
     store.put_sys(sys::single(sys::APPLIED), Some(applied.encode_to_vec().into()));
     store.freeze();
@@ -139,7 +137,6 @@ struct ReplayWriter<'a> {
     last: Option<(i64, [u8; 32])>,
     /// Rows of a revision that is not complete yet.
     waiting: VecDeque<HistoryRow>,
-    compacted: Option<i64>,
     /// The last word about the rows beside the key space from before the snapshot. Such a word is never older than its revision, but it
     /// may be younger, and so than the snapshot too. If it is older after all, the word after it corrects it.
     early: Option<Delta>,
@@ -161,7 +158,6 @@ impl<'a> ReplayWriter<'a> {
             reached: full,
             last: None,
             waiting: VecDeque::new(),
-            compacted: None,
             early: None,
             named: BTreeSet::new(),
             gone: BTreeMap::new(),
@@ -217,15 +213,22 @@ impl<'a> ReplayWriter<'a> {
                 self.side(path, &delta)?;
                 self.reached.time_ms = self.reached.time_ms.max(delta.time_ms);
                 if delta.compacted > self.store.compact_revision() && delta.compacted <= self.reached.revision {
-                    self.compacted = self.compacted.max(Some(delta.compacted));
+                    self.store.compact(delta.compacted).map_err(|e| failed(path, e))?;
                 }
             }
             if self.store.wants_freeze() {
-                self.store.freeze();
-                self.store.checkpoint(false)?;
+                self.checkpoint()?;
             }
         }
         Ok(false)
+    }
+
+    /// Writes the replayed rows, and removes the history that the cluster had compacted by then.
+    /// The incremental files can be much larger than the volume.
+    fn checkpoint(&self) -> Result<(), EngineError> {
+        self.store.freeze();
+        self.store.checkpoint(false)?;
+        self.store.sweep_offline()
     }
 
     fn follows(&self, path: &Path, segment: &Segment) -> Result<(), SnapshotError> {

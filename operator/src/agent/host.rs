@@ -25,7 +25,7 @@ pub enum BackupsCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Restore a state into a temporary server and check it; TMPDIR needs twice the backup's size
+    /// Restore a state into a temporary server and check it; TMPDIR needs twice the database's peak size
     Verify {
         /// The state
         #[command(flatten)]

@@ -24,6 +24,7 @@ pub mod page;
 pub mod patience;
 mod plan;
 pub mod restore;
+mod segment_pipes;
 #[cfg(test)]
 mod standin;
 pub mod store;

@@ -12,6 +12,7 @@ use tokio::io::AsyncWriteExt;
 
 use super::catalog::Manifest;
 use super::plan::{Planned, Planner};
+use super::segment_pipes::{CONCURRENT_DOWNLOADS, SegmentPipes};
 use super::store::Store;
 use super::{DIGEST, DigestTrailer, Error, Source, io};
 use crate::crd::restore_plan::RestorePlan;
@@ -67,14 +68,13 @@ pub fn revision_bump(plan: &RestorePlan, reached: i64) -> i64 {
     highest.saturating_sub(plan.revision.unwrap_or(0)).max(0).saturating_add(REVISION_BUMP)
 }
 
-/// Files of deltas that are fetched at the same time.
-const AT_ONCE: usize = 8;
 /// Room that a volume must have for each byte of a full backup: for the store that is made of it, and for what RocksDB writes anew.
 pub const ROOM: u64 = 2;
 
-/// Where what is fetched lies until a member is made of it.
+/// Where a full backup without a manifest is stored until the member exists.
 struct DownloadDir {
     file: PathBuf,
+    /// Agents up to 0.2.0 download incremental files here, and an interrupted one leaves them behind.
     folder: PathBuf,
 }
 
@@ -157,7 +157,7 @@ pub async fn look(store: &Store, source: &Source, allows_empty: bool) -> Result<
     with_fallback(planner, async |planned: &Planned| {
         read_full(store, planned, async |_: &[u8]| Ok(())).await.map_err(Failed::Full)?;
         let reads = planned.segment_names().map(|name| async move { store.segment(&name).await.map(drop) });
-        futures::stream::iter(reads).buffered(AT_ONCE).try_collect::<()>().await.map_err(Failed::Else)
+        futures::stream::iter(reads).buffered(CONCURRENT_DOWNLOADS).try_collect::<()>().await.map_err(Failed::Else)
     })
     .await
 }
@@ -203,11 +203,11 @@ async fn execute(
     shelf.clear().await;
     let mut flags: Vec<String> =
         bump.iter().flat_map(|bump| [format!("--bump-revision={bump}"), "--mark-compacted".into()]).collect();
-    flags.extend(planned.segments.first().map(|_| format!("--delta={}", shelf.folder.display())));
+    let pipes = SegmentPipes::create(planned.segment_names()).map_err(Failed::Else)?;
+    flags.extend(planned.segments.first().map(|_| format!("--delta={}", pipes.directory().display())));
     flags.extend(source.revision.map(|revision| format!("--to-revision={revision}")));
     flags.extend(source.time.map(|time| format!("--to-time={time}")));
     let made = async {
-        fetch_segments(store, planned, &shelf.folder).await.map_err(Failed::Else)?;
         // An agent's backup has a manifest. Anything else may be a database of etcd, which is no stream.
         if planned.manifest.is_some() {
             return stream(store, member, planned, &flags).await;
@@ -215,7 +215,7 @@ async fn execute(
         fetch_full(store, planned, &shelf.file).await.map_err(Failed::Full)?;
         run_restore(member, &shelf.file, &flags).await.map_err(Failed::Else)
     };
-    let made = made.await;
+    let made = pipes.feed(store, Box::pin(made)).await.unwrap_or_else(|error| Err(Failed::Else(error)));
     shelf.clear().await;
     let Some((reached, expected)) = made?.zip(planned.plan.revision).filter(|(reached, expected)| reached != expected) else {
         return Ok(());
@@ -247,27 +247,6 @@ async fn fetch_full(store: &Store, wanted: &Planned, file: &Path) -> Result<(), 
     let mut out = tokio::fs::File::create(file).await.map_err(io(&shown))?;
     read_full(store, wanted, async |piece: &[u8]| out.write_all(piece).await.map_err(io(&shown))).await?;
     out.sync_all().await.map_err(io(&shown))
-}
-
-async fn fetch_segments(store: &Store, planned: &Planned, folder: &Path) -> Result<(), Error> {
-    if planned.segments.is_empty() {
-        return Ok(());
-    }
-    tokio::fs::create_dir_all(folder).await.map_err(io(folder.display().to_string()))?;
-    let fetched = planned.segment_names().map(|name| async move { fetch_segment(store, &name).await });
-    let mut fetched = futures::stream::iter(fetched).buffered(AT_ONCE).enumerate();
-    while let Some((at, content)) = fetched.next().await {
-        let file: PathBuf = folder.join(format!("{at:08}.segment"));
-        tokio::fs::write(&file, content?).await.map_err(io(file.display().to_string()))?;
-    }
-    Ok(())
-}
-
-async fn fetch_segment(store: &Store, name: &str) -> Result<Vec<u8>, Error> {
-    let content = store.get(name).await?;
-    // Named here, because the server knows it by another name.
-    quorate_client::proto::segment::decode(&content).map_err(|error| Error::Refuted(format!("{name} {error}")))?;
-    Ok(content)
 }
 
 /// The exit code of the server's program for data that cannot be used.

@@ -56,10 +56,11 @@ pub fn run(mut data: &[u8]) {
     if let ReplayTarget::Revision(revision) = until {
         assert_eq!(reached.revision, revision);
     }
-    // The history must have each row up to the revision reached, and none after it. Where files
+    // The history must have each uncompacted row up to the revision reached, and no other. Where files
     // overlap, the earlier file takes precedence.
     let history: Vec<_> = store::rows(engine.as_ref()).into_iter().filter(|row| row.0 == ColumnFamilyId::Log).collect();
-    let (mut known, mut expected) = (SNAPSHOT_REVISION, Vec::new());
+    let mut expected: Vec<_> = SNAPSHOT_ROWS.iter().filter(|row| row.0 == ColumnFamilyId::Log).cloned().collect();
+    let mut known = SNAPSHOT_REVISION;
     for segment in &segments[..reached.deltas] {
         let segment = segment.as_ref().expect("a file that cannot be decoded was replayed");
         for row in
@@ -69,10 +70,22 @@ pub fn run(mut data: &[u8]) {
         }
         known = known.max(segment.revision);
     }
-    assert_eq!(history[SNAPSHOT_ROWS.iter().filter(|row| row.0 == ColumnFamilyId::Log).count()..], expected);
     let store = store::open(engine).unwrap();
+    assert_eq!(history, compact(expected, store.compact_revision()));
     assert_eq!(store.revision(), reached.revision);
     store::read_and_write(&store).unwrap();
+}
+
+/// Returns the `log` rows that a compaction at `mark` keeps.
+fn compact(mut rows: Vec<(ColumnFamilyId, Bytes, Bytes)>, mark: i64) -> Vec<(ColumnFamilyId, Bytes, Bytes)> {
+    let mut keys = std::collections::HashSet::new();
+    rows.reverse();
+    rows.retain(|(_, row_key, kv)| {
+        let (revision, is_deletion) = log::parse_key(row_key).unwrap();
+        revision.main > mark || (keys.insert(KeyValue::decode(kv.clone()).unwrap().key) && (!is_deletion || revision.main == mark))
+    });
+    rows.reverse();
+    rows
 }
 
 fn put(main: i64, sub: i64, key: &'static str, create_revision: i64, version: i64, lease: i64) -> Row {

@@ -1,6 +1,7 @@
 //! Tests that run real server processes.
 
 mod backup {
+    mod long_chain;
     mod point_in_time;
     mod released;
     mod store;
