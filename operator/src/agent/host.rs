@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 use super::catalog::Summary;
 use super::restore::{self, Member};
 use super::store::Store;
-use super::temporary_server::private_directory;
-use super::{Error, Source, StoreFlags, told_to_stop, unless_stopped, verify};
+use super::{Error, Source, StoreFlags, private_directory, told_to_stop, unless_stopped, verify};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -328,6 +328,11 @@ fn sentence(words: &str) -> String {
     words.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(LONGEST).collect()
 }
 
+/// Creates a temporary directory that only this user can read.
+fn private_directory() -> Result<tempfile::TempDir, Error> {
+    tempfile::Builder::new().permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700)).tempdir().map_err(io("TMPDIR"))
+}
+
 fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
     let what = what.into();
     move |error| Error::Io { what, error }

@@ -13,8 +13,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe::{OpenOptions, Sender};
 
 use super::store::Store;
-use super::temporary_server::private_directory;
-use super::{Error, io};
+use super::{Error, io, private_directory};
 
 /// The number of incremental files that are downloaded concurrently.
 pub(super) const CONCURRENT_DOWNLOADS: usize = 8;

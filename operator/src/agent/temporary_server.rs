@@ -14,8 +14,10 @@ use tokio::process::Command;
 
 use super::full_backup::READ_ALL;
 use super::restore::{Member, WRONG_DATA};
-use super::{Error, client, io};
+use super::{Error, client, io, private_directory};
 
+/// The server has no peers. A port chosen before the restore could be taken by the time it starts.
+pub(super) const PEER_URL: &str = "http://127.0.0.1:0";
 /// Limits the startup and all measurements together.
 const MAX_LIFETIME: Duration = Duration::from_secs(300 + READ_ALL.as_secs());
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -150,13 +152,8 @@ fn root_certificate() -> Result<tempfile::TempDir, Error> {
     Ok(directory)
 }
 
-/// Creates a temporary directory that only this user can read.
-pub(super) fn private_directory() -> Result<tempfile::TempDir, Error> {
-    tempfile::Builder::new().permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700)).tempdir().map_err(io("TMPDIR"))
-}
-
 /// Returns a loopback URL whose port was just free.
-pub(super) fn loopback() -> Result<String, Error> {
+fn loopback() -> Result<String, Error> {
     let address = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).map_err(io("loopback"))?;
     Ok(format!("http://{address}"))
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::plan::Planner;
 use super::restore::{Member, fetch_and_make};
 use super::store::Store;
-use super::temporary_server::{Measured, TemporaryServer, loopback};
+use super::temporary_server::{Measured, PEER_URL, TemporaryServer};
 use super::{Error, Manifest, Restored, Source, io};
 use crate::crd::restore_plan::RestorePlan;
 
@@ -178,8 +178,7 @@ async fn show(
 ) -> Result<(Restored, Measured), Error> {
     tokio::fs::create_dir_all(folder).await.map_err(io(folder.display().to_string()))?;
     let data_dir = folder.join("data");
-    let peer_url = loopback()?;
-    let member = Member { data_dir: &data_dir, name: "verify", peer_url: &peer_url, token: "verify", server };
+    let member = Member { data_dir: &data_dir, name: "verify", peer_url: PEER_URL, token: "verify", server };
     let restored = fetch_and_make(store, source, is_excluded, &member).await?;
     let asked = TemporaryServer::run(&member, folder, async |copy| copy.measure(compacted).await).await;
     let _ = tokio::fs::remove_dir_all(folder).await;

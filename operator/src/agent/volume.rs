@@ -10,7 +10,7 @@ use quorate_client::proto::etcdserverpb as pb;
 
 use super::full_backup::READ_ALL;
 use super::restore::{Member, run_restore};
-use super::temporary_server::{Measured, TemporaryServer, loopback};
+use super::temporary_server::{Measured, PEER_URL, TemporaryServer};
 use super::verify::Verified;
 use super::{Error, Restored, client, io};
 
@@ -64,8 +64,7 @@ async fn remove(folder: &Path) -> Result<(), Error> {
 /// # Errors
 /// What is wrong, or why it could not be found out.
 pub async fn verify(data_dir: &Path, least: i64, (endpoint, tls): (&str, Option<&Path>), server: &Path) -> Result<Verified, Error> {
-    let peer_url = loopback()?;
-    let member = Member { data_dir, name: "verify", peer_url: &peer_url, token: "verify", server };
+    let member = Member { data_dir, name: "verify", peer_url: PEER_URL, token: "verify", server };
     make_over(&member, &[]).await?;
     let folder = data_dir.parent().unwrap_or(data_dir);
     let (found, not_compared) = TemporaryServer::run(&member, folder, async |copy| {
