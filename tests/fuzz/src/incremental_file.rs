@@ -125,10 +125,9 @@ mod tests {
     #[test]
     fn seed_replays_to_its_last_revision() {
         let files: Vec<_> = input::records(&seeds()[0][2..]).into_iter().map(file).collect();
-        assert_eq!(
-            replay(&files, ReplayTarget::Newest).unwrap().1,
-            ReplayResult { revision: 9, time_ms: 90, deltas: 2, has_nospace_alarm: false }
-        );
+        let (engine, reached) = replay(&files, ReplayTarget::Newest).unwrap();
+        assert_eq!(reached, ReplayResult { revision: 9, time_ms: 90, deltas: 2, has_nospace_alarm: false });
+        assert_eq!(store::open(engine).unwrap().compact_revision(), 6);
     }
 
     #[test]

@@ -55,7 +55,8 @@ impl Plan {
     #[must_use]
     pub fn new(seed: u64, rounds: u64) -> Self {
         let load = Load { clients: 6, requests: 60, keys: 40, value: 1500, life: 0, compact_to: 0 };
-        Self { seed, rounds, place: None, visits: 1, power: false, load, exit_wait: EXIT_WAIT }
+        let exit_wait = if std::env::var_os("CRASH_SEED").is_some() { LONG_EXIT_WAIT } else { EXIT_WAIT };
+        Self { seed, rounds, place: None, visits: 1, power: false, load, exit_wait }
     }
 
     #[must_use]
@@ -85,8 +86,8 @@ struct Run {
     before: tree::Tree,
 }
 
-/// Runs the plans of `count` seeds. Together they must reach their fail point, and their power cuts must drop data.
-/// Both depend on chance and on the disk's speed, so further seeds with a longer wait follow if needed.
+/// Runs the plans of `count` seeds. Together they must reach their fail point, and their power losses must drop data.
+/// Both depend on the seed and on the disk's speed, so further seeds with a longer wait follow if needed.
 ///
 /// # Panics
 /// If a check fails, or if the further seeds do not meet these conditions either.
@@ -105,7 +106,7 @@ pub fn run_seeds(count: u64, plan_for: impl Fn(u64) -> Plan) {
         }
     }
     assert!(has_reached, "the fail point was never reached");
-    assert!(has_dropped, "no power cut dropped any data");
+    assert!(has_dropped, "no power loss dropped any data");
 }
 
 /// Runs a plan.

@@ -154,7 +154,7 @@ fn sweep_does_not_read_the_values_written_after_a_view() {
     use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
     let dir = tempfile::tempdir().unwrap();
     let fixture = Fixture::filled(dir.path(), 1);
-    let (_view, pinned) = (fixture.store.view(), fixture.names());
+    let _view = fixture.store.view();
     (0..2).for_each(|_| fixture.put(0..FILE_VALUES, VALUE_BYTES));
     fixture.store.compact(fixture.store.revision()).unwrap();
     fixture.checkpoint();
@@ -168,12 +168,12 @@ fn sweep_does_not_read_the_values_written_after_a_view() {
     // Each value has its own block.
     let blocks = counters.metric(PerfMetric::BlockReadCount) + counters.metric(PerfMetric::BlockCacheHitCount);
     assert!((1..FILE_VALUES as u64).contains(&blocks), "the sweep read {blocks} blocks");
-    fixture.checkpoint();
 
-    let seen = fixture.engine.observe().unwrap();
-    if let Plan::Rewrite(files) = fixture.engine.db.reclaimer.lock().ledger.plan(&seen) {
-        assert!(seen.tables[files].iter().all(|table| !pinned.contains(&table.name)), "a rewrite of the view's file frees nothing");
-    }
+    let mut seen = fixture.engine.observe().unwrap();
+    seen.tables.truncate(1);
+    let plan = fixture.engine.db.reclaimer.lock().ledger.plan(&seen);
+    assert_eq!(plan, Plan::Nothing, "a rewrite of the view's file would free nothing");
+    fixture.checkpoint();
     fixture.reclaim();
     let disk = fixture.engine.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size");
     assert!(disk < 25 * MIB, "only the view's values and the newest ones remain, not {disk} bytes");
