@@ -173,7 +173,7 @@ impl Run {
         }
         let last = std::mem::take(&mut self.last);
         if let Err(why) = runtime.block_on(self.ledger.check(&server.client, &last)) {
-            let Some(status) = died(&mut server, LONG_EXIT_WAIT) else { return Err(why) };
+            let Some(status) = died(&mut server, EXIT_WAIT) else { return Err(why) };
             if point.is_none() || !server::was_killed(status) {
                 return Err(format!("{why}; the server ended with {status}; its log:\n{}", server.log()));
             }
