@@ -25,7 +25,7 @@ endurance_control_plane() {
   mkdir -p "$work/guest" && cat >"$work/guest/encryption.yaml" <<YAML || return 1
 apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration
-resources: [{resources: [secrets], providers: [{aesgcm: {keys: [{name: first, secret: "$(openssl rand -base64 32)"}]}}]}]
+resources: [{resources: [configmaps], providers: [{aesgcm: {keys: [{name: first, secret: "$(openssl rand -base64 32)"}]}}]}]
 YAML
   # Two API servers that each cache 4 GiB of objects must fit in 24 GiB.
   local settings='resources: {requests: {cpu: 250m}}\n          env: [{name: GOMEMLIMIT, value: 9GiB}]'

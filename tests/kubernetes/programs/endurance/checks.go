@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	keyPrefix   = "/guest/secrets/default/"
+	keyPrefix   = "/guest/configmaps/default/"
 	readTimeout = 2 * time.Minute
 )
 
@@ -99,12 +99,12 @@ func checkObjects(ctx context.Context, l *lab, informer cache.SharedInformer, ob
 	found.add("list", within(ctx, l.perVolumeGiB(readTimeout), func(ctx context.Context) error {
 		var seen []object
 		for options := (meta.ListOptions{Limit: 500}); ; {
-			page, err := l.guest.CoreV1().Secrets(meta.NamespaceDefault).List(ctx, options)
+			page, err := l.guest.CoreV1().ConfigMaps(meta.NamespaceDefault).List(ctx, options)
 			if err != nil {
 				return err
 			}
-			for _, secret := range page.Items {
-				seen = append(seen, object{name: secret.Name, revision: secret.ResourceVersion, checksum: checksum(&secret)})
+			for _, configMap := range page.Items {
+				seen = append(seen, object{name: configMap.Name, revision: configMap.ResourceVersion, checksum: checksum(&configMap)})
 			}
 			if options.Continue = page.Continue; page.Continue == "" {
 				found.add("list", compare(objects, seen))
@@ -115,8 +115,8 @@ func checkObjects(ctx context.Context, l *lab, informer cache.SharedInformer, ob
 	found.add("informer", within(ctx, l.perVolumeGiB(readTimeout), func(context.Context) error {
 		var seen []object
 		for _, item := range informer.GetStore().List() {
-			secret := item.(*core.Secret)
-			seen = append(seen, object{name: secret.Name, revision: secret.ResourceVersion, checksum: secret.StringData["checksum"]})
+			configMap := item.(*core.ConfigMap)
+			seen = append(seen, object{name: configMap.Name, revision: configMap.ResourceVersion, checksum: configMap.Data["checksum"]})
 		}
 		return compare(objects, seen)
 	}))

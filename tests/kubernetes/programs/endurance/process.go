@@ -51,13 +51,15 @@ func (p process) deviceWrites(path string) float64 {
 }
 
 // descriptors counts RocksDB's data files, which grow with the store, and all other descriptors.
-// A deleted data file counts among the others.
+// A data file that is deleted or open for writing counts among the others.
 func (p process) descriptors() (dataFiles, others float64) {
 	entries, _ := os.ReadDir(string(p) + "/fd")
 	for _, entry := range entries {
 		target, _ := os.Readlink(string(p) + "/fd/" + entry.Name())
 		if extension := filepath.Ext(target); extension == ".sst" || extension == ".blob" {
-			dataFiles++
+			if link, err := entry.Info(); err == nil && link.Mode()&unix.S_IWUSR == 0 {
+				dataFiles++
+			}
 		}
 	}
 	return dataFiles, float64(len(entries)) - dataFiles

@@ -32,19 +32,20 @@ const (
 	minFullPercent = 96
 )
 
-// object is the acknowledged state of a Secret.
+// object is the acknowledged state of a ConfigMap.
 type object struct {
 	name, revision, checksum string
 	bytes, writes            int64
 }
 
-// workload keeps the live Secrets at the current level, and updates some of them.
+// workload keeps the live ConfigMaps at the current level, and updates some of them.
+// Secrets would need twice the memory, because kube-apiserver also keeps them in an informer.
 type workload struct {
-	secrets  typed.SecretInterface
-	informer cache.SharedIndexInformer
-	found    *faults
-	quota    int64
-	level    atomic.Pointer[level]
+	configMaps typed.ConfigMapInterface
+	informer   cache.SharedIndexInformer
+	found      *faults
+	quota      int64
+	level      atomic.Pointer[level]
 	// A writer holds pause for reading during each write, and changes only its own objects.
 	pause   sync.RWMutex
 	objects [writers][]object
@@ -54,22 +55,22 @@ type workload struct {
 	slowest atomic.Int64
 }
 
-func checksum(secret *core.Secret) string {
-	return fmt.Sprint(crc32.ChecksumIEEE(secret.Data["value"]))
+func checksum(configMap *core.ConfigMap) string {
+	return fmt.Sprint(crc32.ChecksumIEEE(configMap.BinaryData["value"]))
 }
 
-// summarize replaces the data of a Secret by its checksum.
+// summarize replaces the data of a ConfigMap by its checksum.
 func summarize(item any) (any, error) {
-	if secret, ok := item.(*core.Secret); ok && secret.Data != nil {
-		return &core.Secret{ObjectMeta: secret.ObjectMeta, StringData: map[string]string{"checksum": checksum(secret)}}, nil
+	if configMap, ok := item.(*core.ConfigMap); ok && configMap.BinaryData != nil {
+		return &core.ConfigMap{ObjectMeta: configMap.ObjectMeta, Data: map[string]string{"checksum": checksum(configMap)}}, nil
 	}
 	return item, nil
 }
 
 func startWorkload(ctx context.Context, l *lab, found *faults, seed uint64) (*workload, error) {
-	w := &workload{secrets: l.guest.CoreV1().Secrets(meta.NamespaceDefault), found: found, quota: l.quota}
+	w := &workload{configMaps: l.guest.CoreV1().ConfigMaps(meta.NamespaceDefault), found: found, quota: l.quota}
 	w.level.Store(&levels[0])
-	w.informer = informers.NewSecretInformer(l.guest, meta.NamespaceDefault, 0, nil)
+	w.informer = informers.NewConfigMapInformer(l.guest, meta.NamespaceDefault, 0, nil)
 	if err := w.informer.SetTransform(summarize); err != nil {
 		return nil, err
 	}
@@ -176,20 +177,20 @@ func (w *workload) create(ctx context.Context, o *object) bool {
 func (w *workload) put(ctx context.Context, o *object) error {
 	value := make([]byte, o.bytes)
 	crand.Read(value)
-	secret := &core.Secret{ObjectMeta: meta.ObjectMeta{Name: o.name, ResourceVersion: o.revision}, Data: map[string][]byte{"value": value}}
-	var stored *core.Secret
+	configMap := &core.ConfigMap{ObjectMeta: meta.ObjectMeta{Name: o.name, ResourceVersion: o.revision}, BinaryData: map[string][]byte{"value": value}}
+	var stored *core.ConfigMap
 	var rejection error
 	began, isRetry := time.Now(), false
 	err := within(ctx, writeTimeout, func(ctx context.Context) (err error) {
 		if o.writes == 0 {
-			stored, err = w.secrets.Create(ctx, secret, meta.CreateOptions{})
+			stored, err = w.configMaps.Create(ctx, configMap, meta.CreateOptions{})
 		} else {
-			stored, err = w.secrets.Update(ctx, secret, meta.UpdateOptions{})
+			stored, err = w.configMaps.Update(ctx, configMap, meta.UpdateOptions{})
 		}
 		if errors.IsAlreadyExists(err) || errors.IsConflict(err) || isOverQuota(err) {
 			// An earlier attempt with an unknown outcome may have been applied.
 			rejection = err
-			if stored, err = w.secrets.Get(ctx, o.name, meta.GetOptions{}); errors.IsNotFound(err) {
+			if stored, err = w.configMaps.Get(ctx, o.name, meta.GetOptions{}); errors.IsNotFound(err) {
 				return nil
 			}
 		}
@@ -202,13 +203,13 @@ func (w *workload) put(ctx context.Context, o *object) error {
 	if err != nil {
 		return err
 	}
-	if checksum(stored) != checksum(secret) {
+	if checksum(stored) != checksum(configMap) {
 		return fmt.Errorf("%s does not have the written value: %v", o.name, rejection)
 	}
 	if rejection != nil && !isRetry {
 		w.found.add("rejected write was applied", rejection)
 	}
-	o.revision, o.checksum, o.writes = stored.ResourceVersion, checksum(secret), o.writes+1
+	o.revision, o.checksum, o.writes = stored.ResourceVersion, checksum(configMap), o.writes+1
 	w.writes.Add(1)
 	w.putBytes.Add(o.bytes)
 	w.slowest.Store(max(w.slowest.Load(), int64(time.Since(began))))
@@ -219,7 +220,7 @@ func (w *workload) delete(ctx context.Context, o object) error {
 	w.liveBytes.Add(-o.bytes)
 	isRetry := false
 	return within(ctx, writeTimeout, func(ctx context.Context) error {
-		err := w.secrets.Delete(ctx, o.name, *meta.NewRVDeletionPrecondition(o.revision))
+		err := w.configMaps.Delete(ctx, o.name, *meta.NewRVDeletionPrecondition(o.revision))
 		if errors.IsNotFound(err) {
 			if !isRetry {
 				w.found.add("lost object", err)
