@@ -19,14 +19,11 @@ fn pages() -> Vec<(PathBuf, String)> {
         "charts/quorate-cluster",
         "charts/quorate-operator",
         "tests",
-        "tests/e2e",
-        "tests/conformance",
-        "tests/released",
-        "tests/kubernetes",
     ];
+    let suites = std::fs::read_dir(root().join("tests")).expect("the suites").map(|entry| entry.expect("an entry").path());
     let mut found = Vec::new();
-    for folder in folders {
-        for entry in std::fs::read_dir(root().join(folder)).expect("a folder of pages") {
+    for folder in suites.filter(|path| path.is_dir()).chain(folders.map(|folder| root().join(folder))) {
+        for entry in std::fs::read_dir(folder).expect("a folder of pages") {
             let path = entry.expect("an entry").path();
             if path.extension().is_some_and(|e| e == "md") {
                 let text = std::fs::read_to_string(&path).expect("a page");

@@ -42,9 +42,15 @@ func TestBucketMayGrowOnlyDuringARestore(t *testing.T) {
 	}
 }
 
-func TestDeletedDataFileCountsAsAnOtherDescriptor(t *testing.T) {
+func TestDeletedOrWritableDataFileCountsAsAnOtherDescriptor(t *testing.T) {
 	self, table := process("/proc/self"), createFile(t, "1.sst")
-	createFile(t, "2.blob")
+	for _, writer := range []*os.File{table, createFile(t, "2.blob")} {
+		reader, err := os.Open(writer.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer reader.Close()
+	}
 	dataFiles, before := self.descriptors()
 	if err := os.Remove(table.Name()); err != nil {
 		t.Fatal(err)
