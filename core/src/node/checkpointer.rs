@@ -53,6 +53,8 @@ pub(super) struct Checkpointer {
     sweep_begun: Option<Instant>,
     /// The next slice does not wait for its pause.
     slice_due: bool,
+    /// Until this time, waiting tasks run before the next slice.
+    tasks_first_until: Duration,
     /// The mark moved again meanwhile.
     sweep_again: bool,
     /// When the next reclaim step is due.
@@ -67,6 +69,9 @@ const HELD_PAUSE: Duration = Duration::from_millis(50);
 const RECLAIM_PAUSE: Duration = Duration::from_secs(2);
 /// After this long, a checkpoint waits for no further reclaim step.
 const MAX_RECLAIM_DELAY: Duration = Duration::from_secs(1);
+/// After a slice of a sweep, waiting tasks have priority for this multiple of its duration. A slice
+/// that reads large values can take seconds, and one checkpoint per slice would then stall writes.
+const TASK_TIME_PER_SLICE: u32 = 3;
 /// Pause before a full disk is tried again.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
 /// Free bytes, beside those a checkpoint takes, at which a disk is no longer full.
@@ -103,6 +108,7 @@ impl Checkpointer {
             sweep: None,
             sweep_begun: None,
             slice_due: false,
+            tasks_first_until: Duration::ZERO,
             sweep_again: false,
             reclaim_at: Some(Instant::now()),
         };
@@ -195,9 +201,11 @@ impl Checkpointer {
                 Err(RecvTimeoutError::Disconnected) => return None,
             }
         }
-        // Between two slices there is a task or a pause.
-        if std::mem::take(&mut self.slice_due) {
-            return Some(None);
+        // Between two slices there is a pause, or at least one task.
+        if self.slice_due {
+            let task = if self.time.now() < self.tasks_first_until { self.tasks.try_recv().ok() } else { None };
+            self.slice_due = task.is_some();
+            return Some(task);
         }
         match self.tasks.recv_timeout(self.pace.pause) {
             Ok(task) => {
@@ -372,9 +380,11 @@ impl Checkpointer {
     pub fn sweep_slice(&mut self) {
         let Some(mut sweep) = self.sweep.take() else { return };
         let begun = *self.sweep_begun.get_or_insert_with(Instant::now);
-        let step = Instant::now();
+        let step = self.time.now();
         let swept = self.store.sweep(&mut sweep, self.pace.rows);
-        self.meter.sweep_step(step.elapsed());
+        let took = self.time.now().saturating_sub(step);
+        self.meter.sweep_step(took);
+        self.tasks_first_until = step + took + took * TASK_TIME_PER_SLICE;
         if swept.is_ok() {
             self.wrote();
         }
@@ -409,3 +419,6 @@ pub(super) fn give_up(e: &EngineError) -> ! {
         _ => abort::process(),
     }
 }
+
+#[cfg(test)]
+mod tests;
