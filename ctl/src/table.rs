@@ -297,8 +297,11 @@ mod tests {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let folder = std::fs::read_dir(root.join("docs")).expect("the pages").map(|entry| entry.expect("an entry").path());
         let mut count = 0;
-        let reference = ["backups", "configuration", "limits", "storage"].map(|name| root.join(format!("docs/reference/{name}.md")));
-        for page in folder.chain(reference).chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|end| end == "md")) {
+        let reference =
+            ["backups", "configuration", "limits", "storage"].map(|name| root.join(format!("docs/reference/{name}.md")));
+        for page in
+            folder.chain(reference).chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|end| end == "md"))
+        {
             let text = std::fs::read_to_string(&page).expect("a page").replace("\\\n", " ");
             for line in code_in(&text).into_iter().filter_map(arguments) {
                 // `a|b` stands for either.

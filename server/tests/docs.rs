@@ -10,16 +10,8 @@ fn root() -> PathBuf {
 
 /// Every page in the folders where there are some, with its text.
 fn pages() -> Vec<(PathBuf, String)> {
-    let folders = [
-        "",
-        "docs",
-        "docs/reference",
-        "examples",
-        "core/src/wal",
-        "charts/quorate-cluster",
-        "charts/quorate-operator",
-        "tests",
-    ];
+    let folders =
+        ["", "docs", "docs/reference", "examples", "core/src/wal", "charts/quorate-cluster", "charts/quorate-operator", "tests"];
     let suites = std::fs::read_dir(root().join("tests")).expect("the suites").map(|entry| entry.expect("an entry").path());
     let mut found = Vec::new();
     for folder in suites.filter(|path| path.is_dir()).chain(folders.map(|folder| root().join(folder))) {

@@ -29,6 +29,10 @@ const MAX_BACKUPS: usize = 16;
 /// [`MAX_COMPACT_RESPONSE_DELAY`], so that a physical compaction of a full store frees its space.
 const MAX_WAIT_WHEN_FULL: Duration = Duration::from_secs(1);
 
+pub(super) fn is_nearly_full(usage: u64, quota: u64) -> bool {
+    quota.saturating_sub(usage) <= quota / 20
+}
+
 /// Bounds on how long one sweep waits for all of its readers together.
 #[derive(Clone, Copy, Debug)]
 pub struct HoldLimits {
@@ -170,7 +174,7 @@ impl ReadHolds {
                 wait.progressed_at = now;
             }
             let waited = now.saturating_sub(wait.started_at);
-            let is_full = quota.saturating_sub(usage) <= quota / 20;
+            let is_full = is_nearly_full(usage, quota);
             let max_growth = self.limits.max_written_bytes.min(quota.saturating_sub(wait.usage_at_start) / 2);
             let is_within_reader_limits = now.saturating_sub(wait.progressed_at) < self.limits.max_idle
                 && waited < self.limits.max_wait

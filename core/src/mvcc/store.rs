@@ -411,6 +411,11 @@ impl Store {
         self.quota.store(bytes, Ordering::Relaxed);
     }
 
+    /// Returns whether at most 5% of the quota is free.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        super::read_hold::is_nearly_full(self.quota_usage(), self.quota.load(Ordering::Relaxed))
+    }
+
     /// Limits the memory in which a range is sorted, or filtered without values. The default is no limit.
     pub fn set_max_selection_bytes(&self, bytes: usize) {
         self.rows.load().selections.max_bytes.store(bytes, Ordering::Relaxed);

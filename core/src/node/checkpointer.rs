@@ -69,9 +69,9 @@ const HELD_PAUSE: Duration = Duration::from_millis(50);
 const RECLAIM_PAUSE: Duration = Duration::from_secs(2);
 /// After this long, a checkpoint waits for no further reclaim step.
 const MAX_RECLAIM_DELAY: Duration = Duration::from_secs(1);
-/// After a slice of a sweep, waiting tasks have priority for this multiple of its duration. A slice
+/// After a slice of a sweep, tasks have priority for up to this multiple of its duration. A slice
 /// that reads large values can take seconds, and one checkpoint per slice would then stall writes.
-const TASK_TIME_PER_SLICE: u32 = 3;
+const MAX_TASK_TO_SLICE_RATIO: u32 = 3;
 /// Pause before a full disk is tried again.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
 /// Free bytes, beside those a checkpoint takes, at which a disk is no longer full.
@@ -201,9 +201,11 @@ impl Checkpointer {
                 Err(RecvTimeoutError::Disconnected) => return None,
             }
         }
-        // Between two slices there is a pause, or at least one task.
+        // Between two slices of a sweep there is a pause, or at least one task.
         if self.slice_due {
-            let task = if self.time.now() < self.tasks_first_until { self.tasks.try_recv().ok() } else { None };
+            // The apply thread needs time to fill the next memtable from its backlog.
+            let left = self.tasks_first_until.saturating_sub(self.time.now());
+            let task = if left.is_zero() { None } else { self.tasks.recv_timeout(left / 10).ok() };
             self.slice_due = task.is_some();
             return Some(task);
         }
@@ -384,7 +386,9 @@ impl Checkpointer {
         let swept = self.store.sweep(&mut sweep, self.pace.rows);
         let took = self.time.now().saturating_sub(step);
         self.meter.sweep_step(took);
-        self.tasks_first_until = step + took + took * TASK_TIME_PER_SLICE;
+        // Near the quota, writes must not outrun the sweep that makes room for them.
+        let priority = if self.store.is_nearly_full() { Duration::ZERO } else { took * MAX_TASK_TO_SLICE_RATIO };
+        self.tasks_first_until = step + took + priority;
         if swept.is_ok() {
             self.wrote();
         }

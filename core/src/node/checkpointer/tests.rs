@@ -19,11 +19,11 @@ fn compacted_store(engine: &Arc<Hooked>) -> Arc<Store> {
     Arc::new(store)
 }
 
-/// Returns how many of `waiting` checkpoints, which take 1 s each, run between a slice that takes
-/// `slice_time` and the next slice.
-fn checkpoints_between_slices(slice_time: Duration, waiting: usize) -> u64 {
+/// Returns a checkpointer that has spent `slice_time` on the first slice of a sweep.
+fn after_slice(slice_time: Duration, quota: u64) -> (Checkpointer, Sender<CheckpointTask>, Arc<ManualClock>) {
     let (engine, clock) = (Arc::<Hooked>::default(), Arc::<ManualClock>::default());
     let (store, (sender, tasks)) = (compacted_store(&engine), queue::unbounded());
+    store.set_quota(quota);
     let mut checkpointer = Checkpointer {
         durable: store.revision(),
         marked: store.revision(),
@@ -51,23 +51,41 @@ fn checkpoints_between_slices(slice_time: Duration, waiting: usize) -> u64 {
     engine.before(At::LogCursor, 1, move || slow_clock.set(slice_time, Duration::ZERO));
     checkpointer.sweep_slice();
     assert!(engine.is_done());
+    (checkpointer, sender, clock)
+}
 
-    (0..waiting).for_each(|_| assert!(sender.send(CheckpointTask::Checkpoint(None)).is_ok()));
-    let mut count = 0;
-    while checkpointer.next().unwrap().is_some() {
-        count += 1;
-        clock.set(slice_time + Duration::from_secs(count), Duration::ZERO);
-    }
-    count
+/// Returns how many checkpoints of 1 s each run before the next slice, if another one always waits.
+fn checkpoints_between_slices(slice_time: Duration, quota: u64) -> Option<u64> {
+    let (mut checkpointer, sender, clock) = after_slice(slice_time, quota);
+    (0..100).find(|done| {
+        clock.set(slice_time + Duration::from_secs(*done), Duration::ZERO);
+        assert!(sender.send(CheckpointTask::Checkpoint(None)).is_ok());
+        checkpointer.next().unwrap().is_none()
+    })
 }
 
 #[test]
-fn checkpoints_catch_up_after_a_slow_slice() {
-    assert_eq!(checkpoints_between_slices(Duration::from_secs(5), 4), 4);
+fn checkpoints_get_time_in_proportion_to_the_slice() {
+    assert_eq!(checkpoints_between_slices(Duration::from_secs(5), u64::MAX), Some(15));
+    assert_eq!(checkpoints_between_slices(Duration::from_millis(5), u64::MAX), Some(1));
 }
 
 #[test]
-fn constant_checkpoints_do_not_starve_a_sweep() {
-    assert_eq!(checkpoints_between_slices(Duration::from_secs(5), 100), 15);
-    assert_eq!(checkpoints_between_slices(Duration::from_millis(5), 100), 1);
+fn sweep_of_a_full_store_waits_for_only_one_checkpoint() {
+    assert_eq!(checkpoints_between_slices(Duration::from_secs(5), 1), Some(1));
+}
+
+#[test]
+fn slow_sweep_waits_while_the_next_memtable_fills() {
+    let (mut checkpointer, sender, _) = after_slice(Duration::from_secs(600), u64::MAX);
+    let send = || assert!(sender.send(CheckpointTask::Checkpoint(None)).is_ok());
+    send();
+    assert!(checkpointer.next().unwrap().is_some());
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            std::thread::sleep(Duration::from_millis(50));
+            send();
+        });
+        assert!(checkpointer.next().unwrap().is_some());
+    });
 }
