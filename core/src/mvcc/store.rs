@@ -406,7 +406,7 @@ impl Store {
         self.rows.load().read_holds.raise_floor(revision);
     }
 
-    /// Sets the quota in bytes. Sweeps stop waiting for readers before the usage reaches it.
+    /// Sets the quota in bytes. Sweeps stop waiting for readers and for extra checkpoints before the usage reaches it.
     pub fn set_quota(&self, bytes: u64) {
         self.quota.store(bytes, Ordering::Relaxed);
     }

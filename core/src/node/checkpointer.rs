@@ -51,9 +51,9 @@ pub(super) struct Checkpointer {
     sweep: Option<CompactionScan>,
     /// When its first slice was done.
     sweep_begun: Option<Instant>,
-    /// The next slice does not wait for its pause.
+    /// The next slice skips [`CompactionThrottle::pause`].
     slice_due: bool,
-    /// Until this time, waiting tasks run before the next slice.
+    /// Until this time, further tasks may run before the next slice.
     tasks_first_until: Duration,
     /// The mark moved again meanwhile.
     sweep_again: bool,
@@ -203,9 +203,7 @@ impl Checkpointer {
         }
         // Between two slices of a sweep there is a pause, or at least one task.
         if self.slice_due {
-            // The apply thread needs time to fill the next memtable from its backlog.
-            let left = self.tasks_first_until.saturating_sub(self.time.now());
-            let task = if left.is_zero() { None } else { self.tasks.recv_timeout(left / 10).ok() };
+            let task = self.priority_task();
             self.slice_due = task.is_some();
             return Some(task);
         }
@@ -217,6 +215,18 @@ impl Checkpointer {
             Err(RecvTimeoutError::Timeout) => Some(None),
             Err(RecvTimeoutError::Disconnected) => None,
         }
+    }
+
+    /// Returns a further task to run before the next slice.
+    fn priority_task(&self) -> Option<CheckpointTask> {
+        let left = self.tasks_first_until.saturating_sub(self.time.now());
+        // Near the quota, writes must not outrun the sweep that makes room for them.
+        if left.is_zero() || self.store.is_nearly_full() {
+            return None;
+        }
+        // The apply thread needs time to fill the next memtable from its backlog. Without a
+        // backlog, the wait is wasted, so it takes only a small part of the remaining time.
+        self.tasks.recv_timeout(left / 10).ok()
     }
 
     /// Takes note that a task found no space: it is to be tried again after a pause. False when the checkpointer is to stop and the task is given
@@ -386,9 +396,7 @@ impl Checkpointer {
         let swept = self.store.sweep(&mut sweep, self.pace.rows);
         let took = self.time.now().saturating_sub(step);
         self.meter.sweep_step(took);
-        // Near the quota, writes must not outrun the sweep that makes room for them.
-        let priority = if self.store.is_nearly_full() { Duration::ZERO } else { took * MAX_TASK_TO_SLICE_RATIO };
-        self.tasks_first_until = step + took + priority;
+        self.tasks_first_until = step + took + took * MAX_TASK_TO_SLICE_RATIO;
         if swept.is_ok() {
             self.wrote();
         }

@@ -20,10 +20,9 @@ fn compacted_store(engine: &Arc<Hooked>) -> Arc<Store> {
 }
 
 /// Returns a checkpointer that has spent `slice_time` on the first slice of a sweep.
-fn after_slice(slice_time: Duration, quota: u64) -> (Checkpointer, Sender<CheckpointTask>, Arc<ManualClock>) {
+fn after_slice(slice_time: Duration) -> (Checkpointer, Sender<CheckpointTask>, Arc<ManualClock>) {
     let (engine, clock) = (Arc::<Hooked>::default(), Arc::<ManualClock>::default());
     let (store, (sender, tasks)) = (compacted_store(&engine), queue::unbounded());
-    store.set_quota(quota);
     let mut checkpointer = Checkpointer {
         durable: store.revision(),
         marked: store.revision(),
@@ -55,8 +54,8 @@ fn after_slice(slice_time: Duration, quota: u64) -> (Checkpointer, Sender<Checkp
 }
 
 /// Returns how many checkpoints of 1 s each run before the next slice, if another one always waits.
-fn checkpoints_between_slices(slice_time: Duration, quota: u64) -> Option<u64> {
-    let (mut checkpointer, sender, clock) = after_slice(slice_time, quota);
+fn checkpoints_between_slices(slice_time: Duration) -> Option<u64> {
+    let (mut checkpointer, sender, clock) = after_slice(slice_time);
     (0..100).find(|done| {
         clock.set(slice_time + Duration::from_secs(*done), Duration::ZERO);
         assert!(sender.send(CheckpointTask::Checkpoint(None)).is_ok());
@@ -66,18 +65,30 @@ fn checkpoints_between_slices(slice_time: Duration, quota: u64) -> Option<u64> {
 
 #[test]
 fn checkpoints_get_time_in_proportion_to_the_slice() {
-    assert_eq!(checkpoints_between_slices(Duration::from_secs(5), u64::MAX), Some(15));
-    assert_eq!(checkpoints_between_slices(Duration::from_millis(5), u64::MAX), Some(1));
+    assert_eq!(checkpoints_between_slices(Duration::from_secs(5)), Some(15));
+    assert_eq!(checkpoints_between_slices(Duration::from_millis(5)), Some(1));
 }
 
 #[test]
-fn sweep_of_a_full_store_waits_for_only_one_checkpoint() {
-    assert_eq!(checkpoints_between_slices(Duration::from_secs(5), 1), Some(1));
+fn checkpoints_lose_their_priority_when_the_store_fills() {
+    let (mut checkpointer, sender, _) = after_slice(Duration::from_secs(5));
+    (0..3).for_each(|_| assert!(sender.send(CheckpointTask::Checkpoint(None)).is_ok()));
+    (0..2).for_each(|_| assert!(checkpointer.next().unwrap().is_some()));
+    checkpointer.store.set_quota(1);
+    assert!(checkpointer.next().unwrap().is_none());
+}
+
+#[test]
+fn sweep_continues_if_no_further_checkpoint_arrives() {
+    let (mut checkpointer, sender, _) = after_slice(Duration::from_millis(5));
+    assert!(sender.send(CheckpointTask::Checkpoint(None)).is_ok());
+    assert!(checkpointer.next().unwrap().is_some());
+    assert!(checkpointer.next().unwrap().is_none());
 }
 
 #[test]
 fn slow_sweep_waits_while_the_next_memtable_fills() {
-    let (mut checkpointer, sender, _) = after_slice(Duration::from_secs(600), u64::MAX);
+    let (mut checkpointer, sender, _) = after_slice(Duration::from_secs(600));
     let send = || assert!(sender.send(CheckpointTask::Checkpoint(None)).is_ok());
     send();
     assert!(checkpointer.next().unwrap().is_some());
