@@ -26,7 +26,7 @@ TARGET = (ROOT / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 LOGS = TARGET / "test-logs"
 SKIP_STATUS = 77
 SUMMARY_LINE = re.compile(r"\s*Summary |test result:|\d+ passed|\d+ faults|lint: |downtime: |path hits: ")
-CAUSE_LINE = re.compile(r"violation|panicked at|FAILED|^\s*FAIL |^error")
+CAUSE_LINE = re.compile(r"violation|panicked at|FAILED|^\s*FAIL |^error|^failed: ")
 
 
 @dataclass
@@ -79,7 +79,8 @@ def execute(stage: Stage, full: bool, exports: dict[str, str]) -> Result:
         return Result("skipped", "".join(log_lines(stage.name)[-1:]))
     if process.returncode != 0:
         lines = log_lines(stage.name)
-        causes = list(dict.fromkeys(line for line in lines if CAUSE_LINE.search(line)))[:8] or lines[-4:]
+        causes = list(dict.fromkeys(line for line in lines if CAUSE_LINE.search(line)))[:8]
+        causes += [line for line in lines[-4:] if line not in causes]
         return Result("failed", "\n  ".join([f"exit status {process.returncode}", *(line[:400] for line in causes)]))
     if not stage.export:
         return Result("passed", exports=exports)

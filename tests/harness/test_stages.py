@@ -56,6 +56,9 @@ run = true
 [by-name]
 tier = manual
 run = false
+[etcd-suite]
+tier = manual
+run = echo "failed: TestAlarm"; seq 9; false
 """
 
 # The names that ONLY accepted in 0.2.0.
@@ -107,6 +110,9 @@ class Runner(TemporaryDirectoryTest):
 
     def test_other_stages_wait_for_a_stage_that_runs_alone(self):
         self.check("quick", {"ONLY": "after-exclusive exclusive"}, 0, "stages: 2 passed, 0 failed, 0 skipped")
+
+    def test_summary_has_the_failed_test_and_the_last_lines(self):
+        self.check("quick", {"ONLY": "etcd-suite"}, 1, "exit status 1\n  failed: TestAlarm\n  6\n  7\n  8\n  9\n")
 
     def test_full_tier_continues_after_failures_and_omits_manual_stages(self):
         failures = "failed fails-early: exit status 1", "failed uses-broken: its prerequisite broken failed"

@@ -5,7 +5,7 @@ use crate::mvcc::hooked_engine::{At, Hooked};
 use crate::queue;
 use crate::snapshot::data_dirs_mem::MemFolders;
 
-/// Returns a store whose durable rows have compacted history.
+/// Returns a store whose database has compacted history.
 fn compacted_store(engine: &Arc<Hooked>) -> Arc<Store> {
     let store = Store::open(Arc::new(engine.clone()), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap();
     for _ in 0..10 {
