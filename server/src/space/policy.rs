@@ -13,6 +13,9 @@ const REVISION_INTERVAL: Duration = Duration::from_secs(300);
 const PERIODIC_STEPS: u32 = 10;
 /// The usage at which the alarm is cleared, in percent. The next write does not raise it again.
 const CLEAR_ALARM_PERCENT: u64 = 90;
+/// The time with free space after which the alarm is cleared. Scripts for etcd compact, defragment
+/// (up to 3 s) and disarm, and expect the last response to list the alarm.
+const CLEAR_ALARM_DELAY: Duration = Duration::from_secs(5);
 /// A rejected write shows that the store is full only from this usage, in percent.
 const MIN_FULL_PERCENT: u64 = 95;
 /// The time at the quota after which the store is full. A compaction that can help is quicker.
@@ -52,6 +55,8 @@ pub(super) struct Policy {
     sampled_at: Instant,
     /// The highest usage since the alarm was last off. An alarm from before the start has the maximum.
     peak_usage: u64,
+    /// When to clear the alarm if the space stays free. Space that is free at the start needs no delay.
+    clear_at: Option<Instant>,
     at_quota_since: Option<Instant>,
 }
 
@@ -65,7 +70,16 @@ impl Policy {
             AutoCompaction::Revision(count) => Some((REVISION_INTERVAL, Duration::ZERO, i64::try_from(count).unwrap_or(i64::MAX))),
         };
         let (protection, samples) = (Planner::new(quota), VecDeque::new());
-        Self { quota, protection, retention, samples, sampled_at: now, peak_usage: u64::MAX, at_quota_since: None }
+        Self {
+            quota,
+            protection,
+            retention,
+            samples,
+            sampled_at: now,
+            peak_usage: u64::MAX,
+            clear_at: Some(now),
+            at_quota_since: None,
+        }
     }
 
     /// Returns the time until the next observation.
@@ -101,8 +115,10 @@ impl Policy {
         let expired = self.expired_revision(now, seen.revision).filter(|revision| *revision > compacted.max(0));
 
         let has_room = usage < self.peak_usage && usage <= self.quota / 100 * CLEAR_ALARM_PERCENT;
+        self.clear_at = has_room.then(|| self.clear_at.unwrap_or(now + CLEAR_ALARM_DELAY));
+        let is_due = self.clear_at.is_some_and(|at| now >= at);
         // Quota protection replaces the alarm, which an older build or a restored backup may have left.
-        let clear = (seen.has_alarm && (has_room || seen.is_protected)).then_some(Action::ClearAlarm);
+        let clear = (seen.has_alarm && (is_due || seen.is_protected)).then_some(Action::ClearAlarm);
         expired.map(Action::AutoCompact).or(clear).filter(|_| seen.is_leader).or_else(|| {
             self.needs_measurement(seen).then(|| self.protection.plan(seen.store, reclaimable)).flatten().map(Action::Protect)
         })
@@ -177,15 +193,34 @@ mod tests {
             (950, false, false),
             (1000, true, false),
             (901, true, false),
+            (900, true, false),
             (900, true, true),
             (900, true, true),
             (800, false, false),
             // One large write did not fit.
             (800, true, false),
+            (700, true, false),
             (700, true, true),
         ] {
             model.seen.has_alarm = has_alarm;
-            assert_eq!(model.after(1, 1, usage), clears.then_some(Action::ClearAlarm), "{usage} {has_alarm}");
+            assert_eq!(model.after(5, 1, usage), clears.then_some(Action::ClearAlarm), "{usage} {has_alarm}");
+        }
+    }
+
+    #[test]
+    fn client_that_frees_space_has_time_to_disarm_the_alarm() {
+        let mut model = Model::new(AutoCompaction::Off);
+        model.seen.has_alarm = true;
+        let actions = [(1, 1000), (60, 100), (4, 100), (1, 100)].map(|(seconds, usage)| model.after(seconds, 1, usage));
+        assert_eq!(actions, [None, None, None, Some(Action::ClearAlarm)]);
+    }
+
+    #[test]
+    fn alarm_is_cleared_without_delay_at_the_start_and_under_quota_protection() {
+        for (usage, is_protected) in [(100, false), (1000, true)] {
+            let mut model = Model::new(AutoCompaction::Off);
+            (model.seen.has_alarm, model.seen.is_protected) = (true, is_protected);
+            assert_eq!(model.after(0, 1, usage), Some(Action::ClearAlarm));
         }
     }
 
