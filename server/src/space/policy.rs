@@ -14,7 +14,7 @@ const PERIODIC_STEPS: u32 = 10;
 /// The usage at which the alarm is cleared, in percent. The next write does not raise it again.
 const CLEAR_ALARM_PERCENT: u64 = 90;
 /// The time with free space after which the alarm is cleared. Scripts for etcd compact, defragment
-/// (up to 3 s) and disarm, and expect the last response to list the alarm.
+/// (up to 3 s per member) and disarm, and expect the last response to list the alarm.
 const CLEAR_ALARM_DELAY: Duration = Duration::from_secs(5);
 /// A rejected write shows that the store is full only from this usage, in percent.
 const MIN_FULL_PERCENT: u64 = 95;
@@ -192,6 +192,7 @@ mod tests {
             (100, false, false),
             (950, false, false),
             (1000, true, false),
+            (900, true, false),
             (901, true, false),
             (900, true, false),
             (900, true, true),
