@@ -120,7 +120,7 @@ fileCheckFrequency: 1s
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: 100Mi, nodefs.available: 200Mi, imagefs.available: 200Mi}
 YAML
-  on 1 kubeadm init --config "$LAB_RUN/init.yaml" && write before
+  on 1 kubeadm init --config "$LAB_RUN/init.yaml" && write before && kubelet_has_synced 1
 }
 
 join() {
@@ -132,8 +132,11 @@ controlPlane: {localAPIEndpoint: {advertiseAddress: 10.90.0.1$1}}
 discovery: {file: {kubeConfigPath: $LAB_RUN/node1/etc/kubernetes/admin.conf}, tlsBootstrapToken: tester.0123456789abcdef}
 $registration
 YAML
-  on "$1" kubeadm join --config "$LAB_RUN/join.yaml"
+  on "$1" kubeadm join --config "$LAB_RUN/join.yaml" && kubelet_has_synced "$1"
 }
+
+# A kubelet stops no static pod until it has listed its pods. It then reports the status of the mirror pods.
+kubelet_has_synced() { within 180 on 1 kubectl -n kube-system wait "pod/etcd-node$1" --for=condition=Ready --timeout 5s; }
 
 write() { within 180 on 1 sh -c "kubectl create configmap $1 --request-timeout 5s || kubectl get configmap $1 --request-timeout 5s"; }
 has() { within 180 on 1 kubectl get configmap "$@" --request-timeout 5s; }
@@ -267,6 +270,7 @@ migrate() {
   [ "$failed" = 0 ] || return
   check "etcd is healthy" within 60 manual 1 'Switch three control planes' 1
   measured "three control planes: to Quorate by a snapshot" switch_three
+  [ "$failed" = 0 ] || return
   check "all pods run the drop-in image" within 300 all_run "$repository/etcd:$tag"
   check "Kubernetes writes" write after
   check "the API servers are connected to all members" connect_to_all_members
@@ -286,6 +290,13 @@ migrate() {
 
 # reset I: runs `kubeadm reset`, and stops the kubelet as kubeadm does under systemd.
 reset() { on "$1" kubeadm reset --force --cri-socket unix:///run/containerd/containerd.sock && on "$1" sh -c "kill \$(pidof kubelet)"; }
+# force_stop I: the manual's procedure for a kubelet that started without an API server.
+force_stop() {
+  on "$1" mv /etc/kubernetes/manifests/{etcd,kube-apiserver}.yaml /etc/kubernetes/ && on "$1" pkill -x kubelet || return 1
+  sleep 5
+  on "$1" sh -c 'pkill -KILL -x kube-apiserver; pkill -x etcd'
+  within 60 on "$1" sh -c '! pgrep -x "etcd|kube-apiserver"'
+}
 recover() {
   local section='Recover from a lost quorum'
   machines 1 2
@@ -294,7 +305,8 @@ recover() {
   [ "$failed" = 0 ] || return
   check "two voters" has_voters 2
   check "the second control plane fails" manual 2 "$one back" 1
-  check "the first one stops" manual 1 "$one back" 1
+  check "the first one's kubelet restarts" on 1 sh -c 'pkill -x kubelet && sleep 10'
+  check "the first one stops" force_stop 1
   check "the first one recovers" manual 1 "$section" 2
   check "no write is lost" has before
   check "one voter" has_voters 1
