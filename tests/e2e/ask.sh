@@ -64,7 +64,8 @@ member_id() { members | jq -r --arg name "$1" '.members[] | select(.name == $nam
 added_members_agree() { change '{"replicas":3}' && within 240 settled 3 && within 30 hashes_match; }
 hashes_match() {
   local slot
-  for slot in 0 1 2; do ctl "$slot" endpoint hashkv -w json; done |
+  # A full run writes over 200,000 keys, which a debug build on busy cores cannot hash in the default 5 s.
+  for slot in 0 1 2; do ctl "$slot" --command-timeout 60s endpoint hashkv -w json; done |
     jq -se 'map(.[0].HashKV.hash) | length == 3 and all(. != null) and (unique | length) == 1'
 }
 # The leader's pod, by what the members say.
