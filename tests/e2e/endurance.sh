@@ -29,8 +29,11 @@ resources: [{resources: [configmaps], providers: [{aesgcm: {keys: [{name: first,
 YAML
   # Two API servers that each cache 4 GiB of objects must fit in 24 GiB.
   local settings='resources: {requests: {cpu: 250m}}\n          env: [{name: GOMEMLIMIT, value: 9GiB}]'
+  # A list must end before its revision is compacted. Under this load, a list of 4 GiB takes minutes.
+  local interval=5m
+  [ "${VOLUME_GIB:-1}" != 1 ] || interval=15s
   # A stopping API server serves until kube-proxy has removed it, and then ends its watches.
-  GUEST_SETTINGS=$settings guest_up --encryption-provider-config=/keys/encryption.yaml "--etcd-compaction-interval=$((15 * ${VOLUME_GIB:-1}))s" \
+  GUEST_SETTINGS=$settings guest_up --encryption-provider-config=/keys/encryption.yaml "--etcd-compaction-interval=$interval" \
     --shutdown-delay-duration=3s --shutdown-watch-termination-grace-period=2s &&
     k apply -f "$here/objects/endurance.yaml" && within 90 g get lease kube-scheduler -n kube-system
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,6 +17,8 @@ import (
 const (
 	eventTimeout = 4 * time.Minute
 	annotation   = "quorate.test/restart"
+	// A new kube-apiserver first compacts after two intervals of up to 5 minutes.
+	compactionTimeout = 12 * time.Minute
 )
 
 // Each event returns when its effect is complete and the cluster has three healthy members.
@@ -158,9 +161,24 @@ func outrunLog(ctx context.Context, l *lab, pod core.Pod) error {
 			return err
 		}
 	}
-	// Each of kube-apiserver's compactions causes a checkpoint.
-	sleep(ctx, l.perVolumeGiB(20*time.Second))
+	// Each compaction causes a checkpoint.
+	if err := awaitCompaction(ctx, pod); err != nil {
+		return err
+	}
+	sleep(ctx, 20*time.Second)
 	return ctx.Err()
+}
+
+// awaitCompaction waits until the member's compaction revision rises.
+func awaitCompaction(ctx context.Context, pod core.Pod) error {
+	var first float64
+	return within(ctx, compactionTimeout, func(context.Context) error {
+		revision := numberAfter(readMetrics(pod), compactRevisionMetric)
+		if first = cmp.Or(first, revision); revision <= first {
+			return fmt.Errorf("%s has not compacted beyond revision %.0f", pod.Name, first)
+		}
+		return nil
+	})
 }
 
 // renewCertificates requests a new name, and waits until every member serves a certificate for it.

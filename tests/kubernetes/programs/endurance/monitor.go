@@ -29,6 +29,8 @@ const (
 	pruningDelay = 3 * time.Minute
 	// A trend needs this many cycles through all levels.
 	minTrendCycles = 4
+
+	compactRevisionMetric = "etcd_debugging_mvcc_compact_revision "
 )
 
 // The highest allowed value of each measurement. The bucket holds two kept backups, a new one in
@@ -218,7 +220,7 @@ func (m *monitor) sampleMetrics(pod core.Pod) {
 		return
 	}
 	m.record(pod.Name, "usage % of quota", 100*numberAfter(page, "quorate_quota_usage_bytes ")/float64(m.quota))
-	if revision := numberAfter(page, "etcd_debugging_mvcc_compact_revision "); revision > 0 {
+	if revision := numberAfter(page, compactRevisionMetric); revision > 0 {
 		m.compactions[revision] = true
 	}
 	if numberAfter(page, "quorate_reclaim_failing ") > 0 && m.filledVolume.Load() != pod.Name {
