@@ -14,7 +14,7 @@ endurance_programs() {
 endurance_cluster() {
   local charts=${OLDER:-$here/../..}/charts tag=e2e
   if [ -n "${OLDER:-}" ]; then tag=older; image_of_older || return 1; fi
-  sed 's/resources: {}/resources: {requests: {cpu: 500m}}/' "$here/objects/s3.yaml" | k apply -f - &&
+  k apply -f "$here/objects/s3.yaml" &&
     install_operator "$charts" "$tag" --set resources.requests.cpu=100m &&
     helm install kv "$charts/quorate-cluster" -n demo \
       --set "storage.size=${VOLUME_GIB:-1}Gi,storage.storageClassName=limited,resources.limits.memory=512Mi,resources.requests.cpu=100m" &&

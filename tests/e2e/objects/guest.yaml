@@ -32,7 +32,8 @@ spec:
             - --service-account-signing-key-file=/keys/accounts.key
             - --service-account-key-file=/keys/accounts.pub
             - --service-cluster-ip-range=10.93.0.0/16
-          resources: {}
+          # Without a CPU request, the server takes minutes to start on a busy node.
+          resources: {requests: {cpu: 100m}}
           readinessProbe: {httpGet: {path: /readyz, port: 6443, scheme: HTTPS}, periodSeconds: 1, timeoutSeconds: 5}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:

@@ -32,6 +32,7 @@ spec:
         - --key-file=/tls/tls.key
         - --trusted-ca-file=/tls/ca.crt
         - --client-cert-auth
+      resources: {requests: {cpu: 100m}}
       readinessProbe: {tcpSocket: {port: 2379}, periodSeconds: 1}
       volumeMounts:
         - {name: data, mountPath: /data}

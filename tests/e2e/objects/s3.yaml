@@ -38,7 +38,7 @@ spec:
       env:
         - {name: ROOT_ACCESS_KEY, valueFrom: {secretKeyRef: {name: bucket-keys, key: AWS_ACCESS_KEY_ID}}}
         - {name: ROOT_SECRET_KEY, valueFrom: {secretKeyRef: {name: bucket-keys, key: AWS_SECRET_ACCESS_KEY}}}
-      resources: {}
+      resources: {requests: {cpu: 500m}}
       readinessProbe: {tcpSocket: {port: 7070}}
       volumeMounts: [{name: data, mountPath: /data}]
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
