@@ -95,10 +95,16 @@ more_writes() { [ "$(writes)" -gt "$1" ]; }
 judged() { lab node 1 exec "$E2E" judge --endpoints "$(endpoints)" $(keys) --history "$HISTORY" --from "$1" --to "$2" "${@:3}"; }
 
 # --- the operator
-operator_log() { lab exec kubectl -n quorate-system logs deployment/quorate-operator --tail="${1:-100000}" --all-containers; }
+# operator_log [LINES]: includes the container before the last restart, whose log has the cause of a crash.
+operator_log() {
+  local logs=(lab exec kubectl -n quorate-system logs deployment/quorate-operator --tail="${1:-100000}" --all-containers)
+  "${logs[@]}" --previous 2>/dev/null
+  "${logs[@]}"
+}
 # install_operator [CHARTS TAG [HELM_FLAG...]]: the operator runs on node1, because the steps cut and kill the other nodes.
+# The tests saturate the cores. With a much smaller CPU request than the other pods, the operator loses its Lease.
 install_operator() {
   helm install quorate-operator "${1:-$here/../../charts}/quorate-operator" -n quorate-system --wait --timeout 120s \
     --set-json 'nodeSelector={"kubernetes.io/hostname":"node1"}' \
-    --set "image.repository=localhost/quorate,image.tag=${2:-e2e},image.pullPolicy=Never,logLevel=info" "${@:3}"
+    --set "image.repository=localhost/quorate,image.tag=${2:-e2e},image.pullPolicy=Never,logLevel=info,resources.requests.cpu=100m" "${@:3}"
 }

@@ -15,7 +15,7 @@ endurance_cluster() {
   local charts=${OLDER:-$here/../..}/charts tag=e2e
   if [ -n "${OLDER:-}" ]; then tag=older; image_of_older || return 1; fi
   k apply -f "$here/objects/s3.yaml" &&
-    install_operator "$charts" "$tag" --set resources.requests.cpu=100m &&
+    install_operator "$charts" "$tag" &&
     helm install kv "$charts/quorate-cluster" -n demo \
       --set "storage.size=${VOLUME_GIB:-1}Gi,storage.storageClassName=limited,resources.limits.memory=512Mi,resources.requests.cpu=100m" &&
     k wait --for=condition=Ready quoratecluster/kv pod/s3 --timeout=180s

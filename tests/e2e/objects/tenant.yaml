@@ -11,7 +11,7 @@ metadata: {name: kv}
 spec:
   replicas: 3
   storage: {size: 1Gi, whenDeleted: Delete}
-  resources: {requests: {cpu: 10m, memory: 32Mi}}
+  resources: {requests: {cpu: 100m, memory: 32Mi}}
 ---
 apiVersion: quorate.io/v1alpha1
 kind: QuorateBackupStore
