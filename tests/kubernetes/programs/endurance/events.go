@@ -126,8 +126,9 @@ func stopMember(ctx context.Context, l *lab, random *rand.Rand) error {
 	}
 	at := random.IntN(3)
 	stopped, other := pods[at], pods[(at+1)%3]
+	// The member's volume binds it to its node. Backup Jobs need the other nodes.
 	err = errors.Join(
-		l.cordonNodes(ctx, true),
+		l.cordonNode(ctx, stopped.Spec.NodeName, true),
 		l.host.CoreV1().Pods(namespace).Delete(ctx, stopped.Name, meta.DeleteOptions{}),
 		within(ctx, time.Minute, func(ctx context.Context) error {
 			pod, err := l.host.CoreV1().Pods(namespace).Get(ctx, stopped.Name, meta.GetOptions{})
@@ -137,7 +138,7 @@ func stopMember(ctx context.Context, l *lab, random *rand.Rand) error {
 			return err
 		}),
 		outrunLog(ctx, l, other),
-		l.cordonNodes(ctx, false))
+		l.cordonNode(ctx, stopped.Spec.NodeName, false))
 	return errors.Join(err, settle(ctx, l, 3, func(_ context.Context, pod core.Pod) error {
 		if pod.Name == stopped.Name && numberAfter(readMetrics(pod), "etcd_snap_db_save_total_duration_seconds_count ") == 0 {
 			return fmt.Errorf("%s has received no snapshot", pod.Name)

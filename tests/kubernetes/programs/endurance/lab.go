@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -160,15 +159,8 @@ func (l *lab) dialMember(ctx context.Context, pod core.Pod) (*clientv3.Client, e
 	return clientv3.New(clientv3.Config{Endpoints: []string{"https://" + name + ":2379"}, DialOptions: []grpc.DialOption{dialer}, TLS: config, Logger: zap.NewNop()})
 }
 
-func (l *lab) cordonNodes(ctx context.Context, isCordoned bool) error {
-	nodes, err := l.host.CoreV1().Nodes().List(ctx, meta.ListOptions{})
-	if err != nil {
-		return err
-	}
+func (l *lab) cordonNode(ctx context.Context, name string, isCordoned bool) error {
 	patch := fmt.Appendf(nil, `{"spec":{"unschedulable":%t}}`, isCordoned)
-	for _, node := range nodes.Items {
-		_, patchErr := l.host.CoreV1().Nodes().Patch(ctx, node.Name, types.MergePatchType, patch, meta.PatchOptions{})
-		err = errors.Join(err, patchErr)
-	}
+	_, err := l.host.CoreV1().Nodes().Patch(ctx, name, types.MergePatchType, patch, meta.PatchOptions{})
 	return err
 }
