@@ -12,12 +12,14 @@ endurance_programs() {
 }
 
 endurance_cluster() {
-  local charts=${OLDER:-$here/../..}/charts tag=e2e
+  local charts=${OLDER:-$here/../..}/charts tag=e2e cpu=100m
+  # With large volumes, a member shares its node with three busy backup agents for minutes.
+  [ "${VOLUME_GIB:-1}" = 1 ] || cpu=250m
   if [ -n "${OLDER:-}" ]; then tag=older; image_of_older || return 1; fi
   k apply -f "$here/objects/s3.yaml" &&
     install_operator "$charts" "$tag" &&
     helm install kv "$charts/quorate-cluster" -n demo \
-      --set "storage.size=${VOLUME_GIB:-1}Gi,storage.storageClassName=limited,resources.limits.memory=512Mi,resources.requests.cpu=100m" &&
+      --set "storage.size=${VOLUME_GIB:-1}Gi,storage.storageClassName=limited,resources.limits.memory=512Mi,resources.requests.cpu=$cpu" &&
     k wait --for=condition=Ready quoratecluster/kv pod/s3 --timeout=180s
 }
 

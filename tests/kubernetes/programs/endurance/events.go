@@ -120,7 +120,11 @@ func loseVolume(ctx context.Context, l *lab, random *rand.Rand) error {
 // stopMember keeps a random member down until it needs a snapshot. In a nearly full store, the
 // snapshot does not fit alongside the member's data, and the operator must replace the member.
 func stopMember(ctx context.Context, l *lab, random *rand.Rand) error {
-	pods, err := l.readyPods(ctx, memberSelector, 3)
+	var pods []core.Pod
+	err := within(ctx, time.Minute, func(ctx context.Context) (err error) {
+		pods, err = l.readyPods(ctx, memberSelector, 3)
+		return err
+	})
 	if err != nil {
 		return err
 	}
