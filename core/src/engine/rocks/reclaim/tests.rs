@@ -187,10 +187,11 @@ fn wide_tombstone_file_of_an_older_release_is_split_without_rewriting_values() {
     let unbounded = [("max_compaction_bytes", "4000000000"), ("target_file_size_base", "134217728")];
     engine.db.set_options_cf(engine.cf(ColumnFamilyId::Log), &unbounded).unwrap();
     let upper_files = |engine: &RocksEngine| tables_at(&engine.log_files().unwrap(), BOTTOM_LEVEL - 1).len();
-    // Four flushes start a compaction of level 0.
+    // Four flushes start a compaction of level 0. RocksDB weighs a tombstone as two values, so it would
+    // compact a level with many more tombstones into the values by itself.
     for round in 0..4 {
         let mut batch = Batch::default();
-        for revision in (2 + round..4 * FILE_VALUES as i64).step_by(20) {
+        for revision in (2 + round..4 * FILE_VALUES as i64).step_by(FILE_VALUES) {
             batch.delete(ColumnFamilyId::Log, crate::engine::schema::log::key(crate::types::Revision::new(revision, 0), false));
         }
         engine.write(batch).and_then(|()| engine.flush()).unwrap();
