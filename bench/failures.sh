@@ -11,10 +11,10 @@ cd "$(dirname "$0")/.."
 tests/kubernetes/availability.sh -server "$bin/quorate" -etcd "$etcd/etcd" -logs "$data/availability" -settle 3s "$@" | tee "$data/trials.md"
 awk -F ' *[|] *' '
   function pair(column) { return " | " etcd[column] " / " $column }
-  NR == 1 { print "| Scenario | Failed requests | Longest write gap, s | Controllers lost, of 10 | Failed requests, faulty member only |" }
-  NR == 2 { print "|---|---|---|---|---|" }
+  NR == 1 { print "| Scenario | Failed requests | Longest write gap, s | Longest watch delay, s | Controllers lost, of 10 | Failed requests, faulty member only |" }
+  NR == 2 { print "|---|---|---|---|---|---|" }
   NR > 2 && $11 != "" { print "failures.sh: " $2 " on " $3 ": " $11 > "/dev/stderr"; exit 1 }
   $3 == "etcd" { split($0, etcd) }
-  $3 == "Quorate" { print "| `" $2 "`" pair(4) pair(5) pair(8) pair(10) " |" }
+  $3 == "Quorate" { print "| `" $2 "`" pair(4) pair(5) pair(6) pair(8) pair(10) " |" }
 ' "$data/trials.md" | tee "$data/failures.md"
 publish failures
