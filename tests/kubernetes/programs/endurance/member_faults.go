@@ -55,7 +55,7 @@ func injectMemberFaults(ctx context.Context, l *lab, _ *rand.Rand) error {
 			return fmt.Errorf("%s has no process", pod.Name)
 		}
 		log.Printf("%s on %s (leader: %t)", fault.name, pod.Name, isLeader)
-		err = errors.Join(fault.inject(ctx, l, pod, p), settle(ctx, l, 3, checkReclaiming))
+		err = errors.Join(fault.inject(ctx, l, pod, p), settle(ctx, l, 3, checkRecovery))
 		l.filledVolume.Store("")
 		if err != nil {
 			return fmt.Errorf("%s: %w", fault.name, err)
@@ -64,7 +64,12 @@ func injectMemberFaults(ctx context.Context, l *lab, _ *rand.Rand) error {
 	return nil
 }
 
-func checkReclaiming(_ context.Context, pod core.Pod) error {
+// checkRecovery requires that checkpoints have resumed, which the kubelet's probe does not check.
+// Until they have, RocksDB can still reject a rewrite because the disk was full.
+func checkRecovery(_ context.Context, pod core.Pod) error {
+	if status, page := readPage(pod, "/readyz"); status != http.StatusOK {
+		return fmt.Errorf("%s is not ready: status %d: %s", pod.Name, status, page)
+	}
 	if page := readMetrics(pod); page == nil || numberAfter(page, "quorate_reclaim_failing ") > 0 {
 		return fmt.Errorf("%s does not report that it can free disk space", pod.Name)
 	}

@@ -216,6 +216,7 @@ func readMetrics(pod core.Pod) []byte {
 }
 
 func (m *monitor) sampleMetrics(pod core.Pod) {
+	wasFilled := m.filledVolume.Load() == pod.Name
 	page := readMetrics(pod)
 	if page == nil {
 		return
@@ -224,7 +225,7 @@ func (m *monitor) sampleMetrics(pod core.Pod) {
 	if revision := numberAfter(page, compactRevisionMetric); revision > 0 {
 		m.compactions[revision] = true
 	}
-	if numberAfter(page, "quorate_reclaim_failing ") > 0 && m.filledVolume.Load() != pod.Name {
+	if numberAfter(page, "quorate_reclaim_failing ") > 0 && !wasFilled && m.filledVolume.Load() != pod.Name {
 		m.found.add("reclaim", fmt.Errorf("%s cannot free its disk space", pod.Name))
 	}
 }
