@@ -25,7 +25,8 @@ if [ ! -x "$program" ]; then
   libraries=("$PWD/scripts/libraries.sh")
   # A commit without this script expects prefixed jemalloc symbols, so it builds its own library.
   [ -f "$work/scripts/jemalloc.sh" ] || libraries+=(env -u JEMALLOC_OVERRIDE)
-  (cd "$work" && CARGO_TARGET_DIR=$work/target "${libraries[@]}" cargo build --profile "$profile" -p quorate -p quoratectl -p quorate-operator --bins >&2)
+  # Package names differ between releases, but program names do not.
+  (cd "$work" && CARGO_TARGET_DIR=$work/target "${libraries[@]}" cargo build --profile "$profile" --workspace --bin={quorate,quoratectl,quorate-operator} >&2)
   made=$work/target/$profile
   [ "$profile" != dev ] || made=$work/target/debug
   mkdir -p "$release/bin"
