@@ -60,7 +60,7 @@ logLevel: info                # error, warn, info, debug, trace
 extraEnv: []
 
 resources:
-  requests: {cpu: 20m, memory: 48Mi}
+  requests: {cpu: 100m, memory: 48Mi}
   limits: {memory: 256Mi}
 
 podLabels: {}

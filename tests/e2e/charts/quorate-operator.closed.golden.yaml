@@ -505,7 +505,7 @@ spec:
             limits:
               memory: 256Mi
             requests:
-              cpu: 20m
+              cpu: 100m
               memory: 48Mi
           securityContext:
             allowPrivilegeEscalation: false
