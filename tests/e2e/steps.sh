@@ -355,9 +355,10 @@ deleted_without_operator() {
   helm install "$CLUSTER" "$here/../../charts/quorate-cluster" -n demo --set storage.size=1Gi,storage.whenDeleted=Delete,replicas=1 && k wait --for=condition=Ready "quoratecluster/$CLUSTER" --timeout=120s &&
     helm uninstall quorate-operator -n quorate-system --wait --timeout 60s && k delete quoratecluster "$CLUSTER" --timeout=60s && within 90 no_pods
 }
-# What the role lacks shows up as a refusal in the log.
+# A missing permission appears as "forbidden" in the log. The API server uses the same word when a reconciliation
+# races with the deletion of its namespace, which no permission prevents.
 operator_was_content() {
-  grep -q working "$work"/operator*.log && ! grep -iE 'forbidden|panicked' "$work"/operator*.log
+  grep -q working "$work"/operator*.log && ! grep -iP 'forbidden(?!: unable to create new content in namespace)|panicked' "$work"/operator*.log
 }
 
 # Were a write lost, the judge would say so: one that is taken away by hand is missed.
