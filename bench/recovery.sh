@@ -68,7 +68,7 @@ measure quorate "$bin/quorate" "$bin/quorate"
 {
   printf '| Seconds for %s GiB | etcd | Quorate |\n|---|---|---|\n' "${GIB:-1}"
   # shellcheck disable=SC2016
-  for row in 'crash:From SIGKILL to the first read' 'save:`etcdctl snapshot save`' 'restore:From that snapshot to the first read'; do
+  for row in 'crash:From a restart after SIGKILL to the first read' 'save:`etcdctl snapshot save`' 'restore:From that snapshot to the first read'; do
     echo "| ${row#*:} | $(median "etcd.${row%%:*}") | $(median "quorate.${row%%:*}") |"
   done
 } | tee "$data/recovery.md"
