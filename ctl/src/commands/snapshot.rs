@@ -28,7 +28,7 @@ use crate::print;
 pub const FLAGS: &[Flag] = &[flag(
     "format",
     Kind::Text,
-    "snapshot format: etcd (etcd and Quorate can restore it) or quorate (restores faster, but only to Quorate)",
+    "snapshot format: etcd (etcd and Quorate can restore it) or quorate (only Quorate can restore it)",
 )
 .or("etcd")];
 

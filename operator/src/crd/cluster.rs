@@ -167,7 +167,7 @@ pub struct BootstrapSpec {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_volumes: bool,
     /// Import a running etcd or Quorate cluster with its revisions, leases and users. Writes pause
-    /// for about a second at the cutover.
+    /// at the cutover for a few seconds and one HashKV, which grows with the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import_from: Option<ImportSource>,
 }

@@ -59,7 +59,7 @@ pub struct ClusterStatus {
     #[schemars(length(max = 32))]
     pub volume_size: Option<String>,
     /// Quota in bytes that applies without `spec.config.quotaBackendBytes`: half of
-    /// `spec.storage.size` at creation, and at least 2 GiB with `spec.bootstrap`. Not set for a
+    /// `spec.storage.size` at creation, and at least 2 GiB for existing data. Not set for a
     /// cluster that operator 0.1.0 created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_quota_bytes: Option<i64>,

@@ -105,7 +105,7 @@ spec:
                   importFrom:
                     description: |-
                       Import a running etcd or Quorate cluster with its revisions, leases and users. Writes pause
-                      for about a second at the cutover.
+                      at the cutover for a few seconds and one HashKV, which grows with the store.
                     nullable: true
                     properties:
                       credentialsSecretRef:
@@ -5103,7 +5103,7 @@ spec:
               defaultQuotaBytes:
                 description: |-
                   Quota in bytes that applies without `spec.config.quotaBackendBytes`: half of
-                  `spec.storage.size` at creation, and at least 2 GiB with `spec.bootstrap`. Not set for a
+                  `spec.storage.size` at creation, and at least 2 GiB for existing data. Not set for a
                   cluster that operator 0.1.0 created.
                 format: int64
                 nullable: true
