@@ -173,26 +173,31 @@ fn circle(mut known: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTr
     known
 }
 
-/// Nor do the parts of a module know each other in circles.
+/// Checks the submodules of every directory, at any depth.
 #[test]
-fn there_are_no_circles_inside() {
+fn sibling_modules_have_no_import_cycle() {
+    let mut cycles = Vec::new();
     for program in ["core", "http2", "insight", "server", "operator", "ctl", "kubectl", "client"] {
         let all = modules_of(program);
-        for module in all.iter().map(|(module, ..)| module).collect::<BTreeSet<_>>() {
+        let directories = all.iter().flat_map(|(_, file, _)| file.match_indices('/').map(|(at, _)| &file[..=at]));
+        for directory in directories.collect::<BTreeSet<_>>() {
             let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-            for (_, file, text) in all.iter().filter(|(of, ..)| of == module) {
-                let Some(inside) = file.strip_prefix(&format!("{module}/")).filter(|inside| *inside != "mod.rs") else { continue };
+            for (_, file, text) in &all {
+                let Some(inside) = file.strip_prefix(directory).filter(|inside| *inside != "mod.rs") else { continue };
                 let part = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs").to_string();
                 // As many steps up as there are folders down.
                 let steps = inside.trim_end_matches("/mod.rs").matches('/').count() + 1;
                 let mut to = named_after(&"super::".repeat(steps), text);
-                to.extend(named_after(&format!("crate::{module}::"), text));
+                to.extend(named_after(&format!("crate::{}", directory.replace('/', "::")), text));
                 known.entry(part).or_default().extend(to);
             }
-            let circle = circle(known);
-            assert!(circle.is_empty(), "{program}/{module}: a circle is among {circle:?}");
+            let cycle = circle(known);
+            if !cycle.is_empty() {
+                cycles.push(format!("{program}/src/{directory}: {cycle:?}"));
+            }
         }
     }
+    assert!(cycles.is_empty(), "these modules are in an import cycle or depend on one:\n{}", cycles.join("\n"));
 }
 
 /// Raft's node, clients' protobuf and RocksDB stay where they belong.

@@ -5,18 +5,9 @@ use std::io::Write;
 use std::path::Path;
 
 use super::log::{self, MemberChange, Metadata};
-use super::membership::{ADD_NODE, Membership};
+use super::membership::{ADD_NODE, EtcdMember, Membership};
 use super::{SnapshotError, Source, raft_snapshot, save, schema};
 use crate::mvcc::Store;
-
-/// A member as etcd stores it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
-pub struct EtcdMember {
-    pub id: u64,
-    #[serde(rename = "peerURLs")]
-    pub peer_urls: Vec<String>,
-    pub name: String,
-}
 
 /// An etcd cluster as one of its members knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]

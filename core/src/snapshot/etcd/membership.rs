@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message;
 use serde_json::Value;
 
-use super::data_dir::EtcdMember;
 use super::log::{self, MemberChange, Tail};
 use super::raft_snapshot::Snapshot;
 
@@ -17,6 +16,15 @@ pub(super) const ADD_NODE: i32 = 0;
 const REMOVE_NODE: i32 = 1;
 const UPDATE_NODE: i32 = 2;
 const ADD_LEARNER: i32 = 3;
+
+/// A member as etcd stores it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+pub struct EtcdMember {
+    pub id: u64,
+    #[serde(rename = "peerURLs")]
+    pub peer_urls: Vec<String>,
+    pub name: String,
+}
 
 #[derive(Clone, Default)]
 pub(super) struct Membership {

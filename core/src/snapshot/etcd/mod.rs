@@ -21,10 +21,11 @@ mod tests;
 mod users;
 mod v2_keys;
 
-pub use data_dir::{EtcdCluster, EtcdMember, read_etcd_cluster, write_etcd_member};
+pub use data_dir::{EtcdCluster, read_etcd_cluster, write_etcd_member};
 pub use export::{export_for_etcd, export_without_checkpoint};
 pub use founding::{Founding, founding};
 pub(super) use import::load;
+pub use membership::EtcdMember;
 pub use save::save;
 pub(super) use status::status;
 pub use v2_keys::etcd_v2_keys;

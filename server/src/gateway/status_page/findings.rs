@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::{SignedDuration, Timestamp, Unit};
 use quorate_cli::go_format::size;
 
 use super::finding::{Finding, Severity, finding};
@@ -195,9 +195,14 @@ fn certificates(view: &ClusterView) -> Vec<Finding> {
         let verb = if time.until <= view.at { "expired" } else { "expires" };
         finding(
             severity,
-            format!("The certificate that this member presents to {listener}s {verb} at {}.", super::page::time(time.until)),
+            format!("The certificate that this member presents to {listener}s {verb} at {}.", format_time(time.until)),
             "Replace the certificate file. The member reloads it within seconds, without a restart.",
         )
     });
     told.collect()
+}
+
+/// Formats `at` in RFC 3339, rounded to the second.
+pub(super) fn format_time(at: Timestamp) -> String {
+    at.round(Unit::Second).unwrap_or(at).to_string()
 }

@@ -1,22 +1,16 @@
 //! The page's HTML: headings, lists and tables that read well aloud, in the colours that the reader's system has, light or dark.
 
-use jiff::{Timestamp, Unit};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use quorate_cli::go_format::size;
 
 use super::finding::{Finding, Severity};
-use super::findings::findings;
+use super::findings::{findings, format_time};
 use super::{ClusterView, MemberView};
 
 /// Slow calls that are listed.
 const LISTED: usize = 10;
 
 const STYLE: &str = include_str!("style.css");
-
-/// A moment, to the second.
-pub(super) fn time(at: Timestamp) -> String {
-    at.round(Unit::Second).unwrap_or(at).to_string()
-}
 
 /// The whole page; it loads itself again after `refresh` seconds if that is asked for.
 pub fn page(view: &ClusterView, refresh: Option<u32>) -> String {
@@ -38,7 +32,7 @@ pub fn page(view: &ClusterView, refresh: Option<u32>) -> String {
                     h1 class=(findings.first().map_or("good", |worst| worst.severity.name())) { (verdict) }
                     p.soft {
                         "Cluster " code { (format!("{:x}", view.cluster_id)) } ", as seen by " (own(view)) " at "
-                        time datetime=(time(view.at)) { (time(view.at)) } ". "
+                        time datetime=(format_time(view.at)) { (format_time(view.at)) } ". "
                         @if refresh.is_some() { a href="?" { "Stop reloading" } } @else { a href="?refresh=10" { "Reload every 10 seconds" } }
                     }
                 }
@@ -159,7 +153,7 @@ fn slow_calls(view: &ClusterView) -> Markup {
                         tbody {
                             @for call in calls.iter().take(LISTED) {
                                 tr {
-                                    td { (time(call.ended)) }
+                                    td { (format_time(call.ended)) }
                                     td { code { (call.method) } }
                                     td.number { (format!("{:.2} s", call.took.as_secs_f64())) }
                                     td { @if call.failed { "failed" } @else { "succeeded" } }
