@@ -3,7 +3,6 @@
 # To be sourced after certificates.sh. The etcd is a real one, with certificates and users; it and the new cluster are the step's own.
 
 image_of_etcd() {
-  local i
   mkdir -p "$work/etcd" && cp "$("$here/../conformance/etcd.sh")/etcd" "$work/etcd/etcd" && "$here/../kubernetes/image.sh" localhost/etcd:e2e "$work/etcd" "$work/etcd.tar" /etcd &&
     lab node 1 exec ctr -n k8s.io images import "$work/etcd.tar" && rm -rf "$work/etcd" "$work/etcd.tar"
 }
@@ -56,7 +55,7 @@ longest_pause() { awk 'NR > 1 && $1 - last > most { most = $1 - last } { last = 
 imported() { taken_over; local result=$?; touch "$work/import-stop"; return $result; }
 taken_over() {
   local CLUSTER=taker KEYS=$work/keys-taker pause
-  mkdir -p "$KEYS" && rm -f "$work"/import-* && image_of_etcd && old_etcd_up || return 1
+  mkdir -p "$KEYS" && rm -f "$work"/import-* && old_etcd_up || return 1
   import_load &
   within 20 written 20 && k apply -f "$here/objects/imported.yaml" && within 60 is ImportFailed stalled_for && resource '.status.import.error' | grep 'secret old-client is not there' || { shown quoratecluster taker; return 1; }
   (KEYS=$OLD secret_of old-client tls) && k create secret generic old-root --from-literal=username=root --from-literal=password=secret && within 180 caught_up && take_keys &&
@@ -73,7 +72,7 @@ copied_all() { resource '.status.import | select(.phase == "Following" and .behi
 # The etcd is out of reach: the cluster that followed it goes on with what was copied, lets clients in, and closes the etcd once it answers.
 failed_over() {
   local CLUSTER=taker KEYS=$work/keys-taker revision id
-  mkdir -p "$KEYS" && image_of_etcd && old_etcd_up && (KEYS=$OLD secret_of old-client tls) && k create secret generic old-root --from-literal=username=root --from-literal=password=secret &&
+  mkdir -p "$KEYS" && old_etcd_up && (KEYS=$OLD secret_of old-client tls) && k create secret generic old-root --from-literal=username=root --from-literal=password=secret &&
     k apply -f "$here/objects/imported.yaml" && within 180 caught_up && take_keys && old_ctl put /own/1 value-1 && revision=$(old_ctl get /own/1 -w json | jq .header.revision) &&
     within 60 copied_all "$revision" || { shown quoratecluster taker; return 1; }
   k delete service old-etcd && id=$(resource .status.clusterID) &&

@@ -4,7 +4,7 @@
 # condition_says TYPE TEXT: the message of the cluster's condition contains TEXT.
 condition_says() { resource ".status.conditions[]? | select(.type == \"$1\") | .message" | grep -F -- "$2"; }
 # verdict_on KIND NAME: prints how Helm and Flux judge the object.
-verdict_on() { k get "$1" "$2" -o json | "$("$here/../kubernetes/build.sh" --kstatus)"; }
+verdict_on() { k get "$1" "$2" -o json | "$KSTATUS"; }
 sorted_member_ids() { members | jq -r '[.members[].ID] | sort | join(" ")'; }
 
 # Works on the cluster that clients write to.

@@ -29,6 +29,10 @@ for program in "$BIN"/{quorate,quoratectl,quorate-operator} "$E2E"; do [ -x "$pr
 export LAB_NODES=3 LAB_RUN=${LAB_RUN:-$(mktemp -d /var/tmp/quorate-e2e.XXXXXX)} LAB_SERVER=$BIN/quorate
 LAB_BIN=${LAB_BIN:-$("$here/../kubernetes/build.sh")} || exit 1
 export LAB_BIN
+# A build or a download inside a step competes with the writes that the step times.
+if [[ $tier = short || $tier = full ]]; then
+  KSTATUS=$("$here/../kubernetes/build.sh" --kstatus) && SNAPSHOT_CRDS=$("$here/../kubernetes/build.sh" --snapshots) || exit 1
+fi
 work=$(mktemp -d /var/tmp/quorate-e2e-work.XXXXXX)
 mkdir -p "$work/keys"
 . "$here/ask.sh"
@@ -65,6 +69,7 @@ images() {
   done
   lab node 1 exec ctr -n k8s.io images import "$work/kube.tar"
   rm -rf "$work/kube" "$work/kube.tar"
+  [ "$tier" != full ] || image_of_etcd || return 1
   [[ $tier = full || $tier = endurance ]] || return 0
   mkdir -p "$work/s3" && cp "$("$here/../harness/s3/build.sh")" "$work/s3/versitygw" && "$here/../kubernetes/image.sh" localhost/s3:e2e "$work/s3" "$work/s3.tar" /versitygw || return 1
   for i in 1 2 3; do lab node "$i" exec ctr -n k8s.io images import "$work/s3.tar" || return 1; done

@@ -5,7 +5,7 @@
 # A follower's volume is copied in the middle of its work. A server reads all of the copy and shows the same as the cluster; a cluster that
 # begins with it has what was acknowledged before the backup was asked for.
 volumes_snapshotted() {
-  lab exec kubectl apply -k "$("$here/../kubernetes/build.sh" --snapshots)" && within 30 lab exec kubectl get volumesnapshots -A && cp "$HISTORY" "$work/history-before" &&
+  lab exec kubectl apply -k "$SNAPSHOT_CRDS" && within 30 lab exec kubectl get volumesnapshots -A && cp "$HISTORY" "$work/history-before" &&
     k apply -f "$here/objects/snapshots.yaml" && within 60 is Succeeded phase_of quoratebackup disk && within 120 is True verified disk &&
     k get quoratebackup disk -o json | jq -e '.status | .keys > 0 and .hashKV > 0 and any(.conditions[]; .message | contains("same HashKV"))' ||
     { k get volumesnapshots,jobs,pods -o wide; k get quoratebackup disk -o json | jq -c .status; return 1; }
@@ -17,7 +17,7 @@ volumes_snapshotted() {
 # A schedule keeps no more than it should, and a cluster goes back to what it took, in place.
 back_to_a_volume_snapshot() {
   local CLUSTER=again KEYS
-  lab exec kubectl apply -k "$("$here/../kubernetes/build.sh" --snapshots)" && within 30 lab exec kubectl get volumesnapshots -A && k apply -f "$here/objects/snapshots.yaml" &&
+  lab exec kubectl apply -k "$SNAPSHOT_CRDS" && within 30 lab exec kubectl get volumesnapshots -A && k apply -f "$here/objects/snapshots.yaml" &&
     own replicas=1 && take_keys && fill 1 20 && scheduled_to_disks && fill 21 40 && restore_of "$(newest_of disks)" back && within 240 is Succeeded phase_of quoraterestore back && is 20 keys_held && added_members_agree || { shown quoraterestore back; return 1; }
   is disks k get quoratebackup back-safety -o 'jsonpath={.spec.storeRef.name}' && drop && k delete quoraterestore/back quoratebackup/disk quoratebackup/back-safety quoratebackupschedule/disks &&
     k delete volumesnapshots --all --timeout=30s
