@@ -82,7 +82,7 @@ leader() {
 # shellcheck disable=SC2046
 start_load() {
   rm -f "$work/stop"
-  lab node 1 exec "$E2E" load --endpoints "$(endpoints)" $(keys) --period "$([ "${tier:-}" = short ] && echo 100 || echo 20)" --history "$HISTORY" --stop "$work/stop" >"$work/load.log" 2>&1 &
+  lab node 1 exec "$E2E" load --endpoints "$(endpoints)" $(keys) --period "$([[ ${tier:-} = short || ${tier:-} = lifecycle ]] && echo 100 || echo 20)" --history "$HISTORY" --stop "$work/stop" >"$work/load.log" 2>&1 &
   load=$!
 }
 # The clients say when their last line is on file; whoever asks need not be their parent.

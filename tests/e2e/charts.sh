@@ -2,21 +2,22 @@
 # charts.sh           lints the charts, compares their renderings with those kept in charts/, and tries values that must be refused
 # charts.sh --write   keeps the renderings anew
 #
-# Needs Helm, which tests/kubernetes/build.sh builds. Each charts/CHART.CASE.values.yaml has a charts/CHART.CASE.golden.yaml beside it;
+# Needs Helm, which tests/kubernetes/build.sh provides. Each charts/CHART.CASE.values.yaml has a charts/CHART.CASE.golden.yaml beside it;
 # the definitions are left out of the renderings, a test of its own compares them. tests/e2e/run.sh also has a real API server
 # judge them.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../kubernetes/check.sh"
-LAB_BIN=${LAB_BIN:-$("$here/../kubernetes/build.sh")} || exit 1
+LAB_BIN=${LAB_BIN:-$("$here/../kubernetes/build.sh" --published)} || exit 1
 helm() { "$LAB_BIN/helm" "$@"; }
 charts=$here/../../charts
 
-# render CHART VALUES: as for a release `trial` in the namespace `ops`.
+# render CHART VALUES: as for a release `trial` in the namespace `ops`. Drops the blank lines after each document,
+# which only some versions of Helm keep.
 render() {
   local own=()
   [ "$1" != quorate-operator ] || own=(--set crds.enabled=false)
-  helm template trial "$charts/$1" --namespace ops --values "$2" "${own[@]}"
+  helm template trial "$charts/$1" --namespace ops --values "$2" "${own[@]}" | sed -zE 's/\n+(---\n|$)/\n\1/g'
 }
 as_kept() {
   local case=$1 chart

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # olm.sh     makes the bundle for the Operator Lifecycle Manager and has that project's own verifier judge it.
 #
-# Builds the verifier once; olm/go.mod pins it. Needs Go, and Helm, which tests/kubernetes/build.sh builds.
+# Builds the verifier once; olm/go.mod pins it. Needs Go, and Helm, which tests/kubernetes/build.sh provides.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../harness/lib.sh"
@@ -11,7 +11,7 @@ build_verifier() {
   go_build "$here/olm" "$1/operator-verify" github.com/operator-framework/api/cmd/operator-verify
 }
 verifier=$(once olm "$(key_of "$here"/olm/go.{mod,sum} <(declare -f build_verifier))" build_verifier)/operator-verify
-LAB_BIN=${LAB_BIN:-$("$here/../kubernetes/build.sh")}
+LAB_BIN=${LAB_BIN:-$("$here/../kubernetes/build.sh" --published)}
 bundle=$(mktemp -d); trap 'rm -rf "$bundle"' EXIT
 HELM=$LAB_BIN/helm "$here/../../scripts/olm-bundle.py" registry.example.com/quorate/quorate:0.3.0 "$bundle"
 said=$("$verifier" manifests "$bundle" 2>&1) || { echo "$said"; exit 1; }

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# run.sh [short|full|cert-manager|upgrade|endurance|quick-start]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
+# run.sh [lifecycle|short|full|cert-manager|upgrade|endurance|quick-start]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
 #
 # Brings up the lab with three nodes, builds and imports the image, installs the operator by its chart, makes a cluster of three,
 # puts a second kube-apiserver on it, and works on the cluster, step by step, while clients write and read. After each step every
 # acknowledged write must be there. Prints a line a step: seconds, longest time without an acknowledged write, lost writes.
+# lifecycle (CI) scales the cluster, backs it up and restores it in place under that API server.
 # short (make test-system) includes scaling, a rollout, a repair, quorum recovery and a restore in place. full runs every step.
 # cert-manager, upgrade, endurance and quick-start each run one scenario, without those clients.
 #
@@ -17,10 +18,10 @@ set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 tier=${1:-full}
 case $tier in
-  short|full|endurance|quick-start) ;;
+  lifecycle|short|full|endurance|quick-start) ;;
   upgrade) : "${OLDER:?must name the directory of an older release}" ;&
   cert-manager) : "${CERT_MANAGER:?must name the controller}" "${CERT_MANAGER_CRDS:?must name the directory of its CRDs}" ;;
-  *) echo "usage: run.sh [short|full|cert-manager|upgrade|endurance|quick-start]" >&2; exit 2 ;;
+  *) echo "usage: run.sh [lifecycle|short|full|cert-manager|upgrade|endurance|quick-start]" >&2; exit 2 ;;
 esac
 . "$here/../kubernetes/check.sh"
 BIN=$(realpath "${BIN:-$here/../../target/release}")
@@ -52,6 +53,7 @@ mkdir -p "$work/keys"
 . "$here/connections.sh"
 . "$here/endurance.sh"
 . "$here/quick_start.sh"
+. "$here/lifecycle.sh"
 load=
 finish() {
   [ -z "$load" ] || touch "$work/stop"
@@ -60,9 +62,12 @@ finish() {
 trap finish EXIT
 
 images() {
-  local i
+  local i loader
   "$here/../../scripts/dist.sh" "$BIN" "$work/dist" && "$here/../image/build.sh" localhost/quorate:e2e "$work/dist" "$work/quorate.tar" || return 1
-  mkdir -p "$work/kube" && cp "$LAB_BIN/kube" "$work/kube/kube-apiserver" && ln -s kube-apiserver "$work/kube/kube-scheduler" &&
+  # A published kube-apiserver is position-independent, so it needs the loader, but no library.
+  loader=$(readelf --program-headers "$LAB_BIN/kube-apiserver" 2>/dev/null | sed -n 's/.*interpreter: \(.*\)]$/\1/p')
+  [ -z "$loader" ] || install -D "$loader" "$work/kube$loader" || return 1
+  mkdir -p "$work/kube" && cp "$LAB_BIN/kube-apiserver" "$work/kube/kube-apiserver" && ln -s kube-apiserver "$work/kube/kube-scheduler" &&
     "$here/../kubernetes/image.sh" localhost/kube-apiserver:e2e "$work/kube" "$work/kube.tar" || return 1
   for i in 1 2 3; do
     lab node "$i" exec ctr -n k8s.io images import "$work/quorate.tar" && lab node "$i" exec ctr -n k8s.io images tag localhost/quorate:e2e localhost/quorate:next || return 1
@@ -125,7 +130,7 @@ case $tier in
     check "the quick start's commands create three members" quick_start
     conclude ;;
 esac
-[ "$tier" = short ] || check "the API server takes what the charts render" charts_accepted
+[ "$tier" != full ] || check "the API server takes what the charts render" charts_accepted
 check "helm installs the operator" install_operator
 check "helm installs a cluster of three, with TLS" cluster_up
 check "a kube-apiserver comes up on it, by the Secret for clients" guest_up
@@ -138,6 +143,10 @@ if [ "$failed" != 0 ]; then
 fi
 start_load
 check "clients write" within 30 more_writes 50
+if [ "$tier" = lifecycle ]; then
+  lifecycle
+  conclude
+fi
 [ "$tier" = short ] || check "the definition refuses what cannot be" resources_are_guarded
 step "kill the leader's pod" 15 leader_killed
 [ -z "${LAB_KUBE:-}" ] || step "without in-place resize, new resources restart the pods" 5 resized_by_restart

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # build.sh             builds once what the lab is made of and prints the folder that holds it:
-#                      kube (all Kubernetes programs), dns (CoreDNS), helm, and images/*.tar for the nodes
+#                      the Kubernetes programs (links to kube), dns (CoreDNS), helm, and images/*.tar for the nodes
+# build.sh --published the same with conda-forge's builds, which are older. Without micromamba, it builds as above.
 # build.sh --objects|--endurance|--availability|--kstatus   builds that program of programs/ and prints its path
 # build.sh --e2e       builds Kubernetes' e2e.test and prints its path
 # build.sh --snapshots prints the folder with the definitions of VolumeSnapshots, as their makers publish them
 #
 # programs/go.mod and go.sum pin Kubernetes, CoreDNS and Helm to one client-go, so that they share most of the compiling.
-# Cold: about eight minutes and 3.5 GB of memory on two cores.
+# Compiling them needs 3.5 GB of memory.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../harness/lib.sh"
@@ -46,13 +47,24 @@ build_images() {
 }
 
 build_lab() {
-  local bin=$1/bin
-  echo "building Kubernetes, CoreDNS and Helm once into $1: about eight minutes on two cores" >&2
+  local bin=$1/bin name
+  echo "building Kubernetes, CoreDNS and Helm once into $1" >&2
   mkdir -p "$bin"
   GO_LDFLAGS=$(version_flags)
   export GO_LDFLAGS
   go_build "$here/programs" "$bin/" ./kube ./dns ./pause helm.sh/helm/v4/cmd/helm
+  for name in kube-{apiserver,controller-manager,scheduler,proxy} kubelet kubectl; do ln -s kube "$bin/$name"; done
   build_images "$bin"
+}
+
+install_lab() {
+  mkdir -p "$1/bin"
+  micromamba create --yes --quiet --prefix "$1/env" --override-channels --channel conda-forge \
+    kubernetes-{server,node,client}=1.34.3 kubernetes-helm=4.2.0 coredns=1.8.4
+  ln -sr "$1"/env/bin/{kube*,helm} "$1/bin/"
+  ln -sr "$1/env/bin/coredns" "$1/bin/dns"
+  go_build "$here/programs" "$1/bin/" ./pause
+  build_images "$1/bin"
 }
 
 # The project's own test programs change more often than Kubernetes, so each has a key of its own.
@@ -68,6 +80,11 @@ case ${1:-} in
   dir=$(once lab "$(key_of "$here"/programs/go.{mod,sum} "$here"/programs/{kube,dns,pause}/main.go "$here/image.sh" <(declare -f version_flags build_images build_lab))" build_lab)
   echo "$dir/bin"
   ;;
+--published)
+  command -v micromamba >/dev/null || exec "$0"
+  dir=$(once lab-published "$(key_of "$here/programs/pause/main.go" "$here/image.sh" <(declare -f build_images install_lab))" install_lab)
+  echo "$dir/bin"
+  ;;
 --objects | --endurance | --availability | --kstatus)
   program=${1#--}
   dir=$(once "lab-$program" "$(key_of "$here"/programs/go.{mod,sum} "$here/programs/$program"/*.go <(declare -f build_program))" build_program)
@@ -81,5 +98,5 @@ case ${1:-} in
   module=$(cd "$here/snapshots" && go mod download -json github.com/kubernetes-csi/external-snapshotter/client/v8 | jq -er .Dir) || die "cannot get the definitions of VolumeSnapshots"
   echo "$module/config/crd"
   ;;
-*) die "usage: build.sh [--objects|--endurance|--availability|--kstatus|--e2e|--snapshots]" ;;
+*) die "usage: build.sh [--published|--objects|--endurance|--availability|--kstatus|--e2e|--snapshots]" ;;
 esac

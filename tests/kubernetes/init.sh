@@ -9,7 +9,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 mount --make-rprivate /
 mkdir -p "$LAB_RUN"/{programs,pids,path,keys,log,store,volumes}
 chmod 0700 "$LAB_RUN/store"
-for name in kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl; do ln -sf "$LAB_BIN/kube" "$LAB_RUN/path/$name"; done
+for name in kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl; do ln -sf "$LAB_BIN/$name" "$LAB_RUN/path/$name"; done
 [ -z "${LAB_KUBE:-}" ] || ln -sf "$LAB_KUBE"/kube* "$LAB_RUN/path/"
 ln -sf "$LAB_BIN/helm" "$LAB_RUN/path/helm"
 ln -sf "$LAB_SERVER" "$LAB_RUN/path/etcd"
@@ -50,8 +50,9 @@ define_controllers() {
     --cluster-signing-cert-file="$k/ca.crt" --cluster-signing-key-file="$k/ca.key" --allocate-node-cidrs=false \
     --kube-api-qps=500 --kube-api-burst=1000 --node-monitor-period=2s --node-monitor-grace-period=16s
   define kube-scheduler kube-scheduler --kubeconfig="$LAB_RUN/scheduler.conf" --leader-elect=false
+  # Two server blocks, because a standard CoreDNS runs `template` before `kubernetes`.
   cat > "$LAB_RUN/Corefile" <<C
-.:53 {
+cluster.local:53 in-addr.arpa:53 {
   bind $BRIDGE
   errors
   ready 127.0.0.1:8181
@@ -59,6 +60,9 @@ define_controllers() {
     kubeconfig $LAB_RUN/admin.conf lab
     ttl 1
   }
+}
+.:53 {
+  bind $BRIDGE
   template ANY ANY . {
     rcode NXDOMAIN
   }

@@ -21,7 +21,6 @@ spec:
   ingress:
     - ports:
         - port: metrics
-
 ---
 # Source: quorate-operator/templates/serviceaccount.yaml
 apiVersion: v1
@@ -38,7 +37,6 @@ metadata:
     helm.sh/chart: quorate-operator-0.3.0
   annotations:
     example.com/role: quorate
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -65,7 +63,6 @@ rules:
   - apiGroups: [quorate.io]
     resources: [quorateclusters]
     verbs: [get]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 # People who may edit or view a namespace may do so with its clusters. The status is the operator's journal: by it the operator keeps
@@ -90,7 +87,6 @@ rules:
   - apiGroups: [quorate.io]
     resources: [quorateclusters/scale]
     verbs: [update, patch]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -111,7 +107,6 @@ rules:
   - apiGroups: [quorate.io]
     resources: ["*"]
     verbs: [get, list, watch]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -133,7 +128,6 @@ subjects:
   - kind: ServiceAccount
     name: quorate
     namespace: ops
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -229,7 +223,6 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [list]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -325,7 +318,6 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [list]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 # The lease by which one of several operators acts, in the release's own namespace.
@@ -349,7 +341,6 @@ rules:
     resources: [leases]
     resourceNames: [trial-quorate-operator]
     verbs: [get, update]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -372,7 +363,6 @@ subjects:
   - kind: ServiceAccount
     name: quorate
     namespace: ops
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -395,7 +385,6 @@ subjects:
   - kind: ServiceAccount
     name: quorate
     namespace: ops
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -418,7 +407,6 @@ subjects:
   - kind: ServiceAccount
     name: quorate
     namespace: ops
-
 ---
 # Source: quorate-operator/templates/deployment.yaml
 apiVersion: apps/v1
@@ -518,7 +506,6 @@ spec:
       tolerations:
         - key: node-role.kubernetes.io/control-plane
           operator: Exists
-
 ---
 # Source: quorate-operator/templates/flowschema.yaml
 # Requests about the operator's lease go by the API server's own level for such leases. Without this they compete with those of every other
@@ -551,7 +538,6 @@ spec:
           resources: [leases]
           verbs: [get, create, update]
           namespaces: [ops]
-
 ---
 # Source: quorate-operator/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -577,7 +563,6 @@ spec:
     - port: metrics
       honorLabels: true
       interval: 30s
-
 ---
 # Source: quorate-operator/templates/monitoring.yaml
 # The members of every cluster that the operator looks after. The label `job` names the cluster, as etcd's dashboards expect.
@@ -607,7 +592,6 @@ spec:
   podMetricsEndpoints:
     - port: metrics
       interval: 30s
-
 ---
 # Source: quorate-operator/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

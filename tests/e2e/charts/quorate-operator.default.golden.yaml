@@ -12,7 +12,6 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
     helm.sh/chart: quorate-operator-0.3.0
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -113,7 +112,6 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [list]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 # People who may edit or view a namespace may do so with its clusters. The status is the operator's journal: by it the operator keeps
@@ -138,7 +136,6 @@ rules:
   - apiGroups: [quorate.io]
     resources: [quorateclusters/scale]
     verbs: [update, patch]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -159,7 +156,6 @@ rules:
   - apiGroups: [quorate.io]
     resources: ["*"]
     verbs: [get, list, watch]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -181,7 +177,6 @@ subjects:
   - kind: ServiceAccount
     name: trial-quorate-operator
     namespace: ops
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 # The lease by which one of several operators acts, in the release's own namespace.
@@ -205,7 +200,6 @@ rules:
     resources: [leases]
     resourceNames: [trial-quorate-operator]
     verbs: [get, update]
-
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -228,7 +222,6 @@ subjects:
   - kind: ServiceAccount
     name: trial-quorate-operator
     namespace: ops
-
 ---
 # Source: quorate-operator/templates/deployment.yaml
 apiVersion: apps/v1
