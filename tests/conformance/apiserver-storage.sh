@@ -47,7 +47,7 @@ build_tests() {
   chmod -R u+w "$1/apiserver"
   cp "$here/apiserver/testserver/test_server.go" "$1/apiserver/pkg/storage/etcd3/testserver/test_server.go"
   for package in etcd3 factory cacher; do
-    (cd "$1/apiserver" && CGO_ENABLED=0 GOFLAGS=-mod=readonly GOWORK=off go test -c -o "$1/$package.test" "./$(folder_of "$package")")
+    (cd "$1/apiserver" && CGO_ENABLED=0 GOFLAGS=-mod=readonly GOWORK=off go test -trimpath -vet=off -c -o "$1/$package.test" "./$(folder_of "$package")")
   done
 }
 tests=$(once apiserver-storage "$(key_of "$here"/apiserver/go.{mod,sum} "$here"/apiserver/testserver/*.go <(declare -f build_tests))" build_tests)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# etcd-suites.sh build     only builds the suites, once
+# etcd-suites.sh build [common|e2e|proxy]...     only builds these suites (default: all), once
 # etcd-suites.sh common|e2e|proxy [--bin-dir DIR] [--list FILE] [--test NAME]... [--jobs N] [--time-limit SECONDS] [--logs DIR]
 #
 # Runs etcd's own end-to-end suites (go.etcd.io/etcd/tests/v3, version in etcd-suites/go.mod) against the programs in DIR, which
@@ -12,9 +12,10 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../harness/lib.sh"
-suite=${1:-}
+suite=${1:-} to_build=''
 case $suite in
-common|e2e|proxy|build) shift ;;
+common|e2e|proxy) shift ;;
+build) shift; to_build=${*:-common e2e proxy}; set -- ;;
 *) die "usage: etcd-suites.sh common|e2e|proxy [--bin-dir DIR] [--list FILE] [--test NAME]... [--jobs N] [--time-limit SECONDS] [--logs DIR]" ;;
 esac
 bin_dir='' list=$here/lists/full-${suite/proxy/common}.txt tests=() jobs=2 limit=240 logs=''
@@ -36,9 +37,8 @@ need go flock jq timeout xargs
 need_namespaces
 
 # The tests read fixtures from ../fixtures, so they run inside a writable copy of their module.
-build_suites() {
-  local source name
-  echo "building etcd's suites once into $1: two to four minutes" >&2
+copy_module() {
+  local source
   source=$(cd "$here/etcd-suites" && go mod download -json go.etcd.io/etcd/tests/v3 | jq -r .Dir)
   cp -r "$source" "$1/tests"
   chmod -R u+w "$1/tests"
@@ -46,23 +46,19 @@ build_suites() {
   cp "$here/etcd-suites/sample.yml" "$1/etcd.conf.yml.sample"
   # keys in the fixtures are refused by some servers when others may read them
   chmod 0600 "$1"/tests/fixtures/*.key.insecure
-  for name in common e2e; do
-    (cd "$here/etcd-suites" && CGO_ENABLED=0 GOFLAGS=-mod=readonly GOWORK=off \
-      go test -tags e2e -c -o "$1/$name.test" "go.etcd.io/etcd/tests/v3/$name")
-  done
 }
-built=$(once etcd-suites "$(key_of "$here"/etcd-suites/{go.mod,go.sum,sample.yml} <(declare -f build_suites))" build_suites)
-folder=$built/tests/$suite program=$built/$suite.test
-build_proxy_suite() {
-  echo "building etcd's suite for proxies once into $1: one to three minutes" >&2
+# -trimpath, as in go_build, lets the suites reuse the packages that were compiled for etcd.
+build_suite() {
+  local tags=e2e
+  [ "$suite" != proxy ] || tags+=,cluster_proxy
+  echo "building etcd's suite $suite once into $1" >&2
   cd "$here/etcd-suites" && CGO_ENABLED=0 GOFLAGS=-mod=readonly GOWORK=off \
-    go test -tags e2e,cluster_proxy -c -o "$1/proxy.test" go.etcd.io/etcd/tests/v3/common
+    go test -trimpath -vet=off -tags "$tags" -c -o "$1/suite.test" "go.etcd.io/etcd/tests/v3/${suite/proxy/common}"
 }
-if [ "$suite" = proxy ] || [ "$suite" = build ]; then
-  folder=$built/tests/common
-  program=$(once etcd-suites-proxy "$(key_of "$here"/etcd-suites/{go.mod,go.sum} <(declare -f build_proxy_suite))" build_proxy_suite)/proxy.test
-fi
-[ "$suite" != build ] || exit 0
+key=$(key_of "$here"/etcd-suites/{go.mod,go.sum,sample.yml} <(declare -f copy_module build_suite))
+folder=$(once etcd-suites "$key" copy_module)/tests/${suite/proxy/common}
+for suite in ${to_build:-$suite}; do program=$(once "etcd-suite-$suite" "$key" build_suite)/suite.test; done
+[ -z "${to_build:-}" ] || exit 0
 [ -n "$bin_dir" ] || bin_dir=$("$here/etcd.sh")
 for name in etcd etcdctl etcdutl; do [ -x "$bin_dir/$name" ] || die "$bin_dir holds no program $name; bin-dir.sh makes such a folder"; done
 logs=${logs:-$(mktemp -d "/tmp/etcd-$suite.XXXXXX")}
