@@ -7,38 +7,45 @@ PORT ?= 2379
 DATA ?= quorate.data
 SEEDS ?= 1..2000
 ARGS ?=
+TIER ?= quick
 # A server for another architecture cannot be trained here.
 PGO ?= $(if $(CROSS),no,yes)
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(TARGET)/release
 DIST := $(TARGET)/dist
+# For optimised builds, which link RocksDB as it is shipped.
 CARGO := scripts/libraries.sh cargo
 STAGES := scripts/stages.py
 export PYTHONDONTWRITEBYTECODE := 1
 
-.PHONY: help setup python build ship run test test-system test-full stages lint verify fix unit sim sim-mutations sim-plants fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e endurance robustness upgrade
+.PHONY: help tools setup python build ship programs run test test-system test-full stages lint verify fix unit sim sim-mutations sim-plants fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e endurance robustness upgrade
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
-setup: ## the packages that a build needs
+tools:
 	@scripts/setup.sh
+
+setup: tools ## the packages and libraries that a build needs; afterwards, plain Cargo shares its build with make
+	@scripts/libraries.sh --configure
 
 python:
 	@scripts/setup.sh python3
 
-build: setup ## the programs, optimised
+build: tools ## the programs, optimised
 	$(CARGO) build --release --workspace --bins
 
-ship: setup ## the programs as they are shipped: optimised across crates, the server by a profile too (PGO=no spares that)
+ship: tools ## the programs as they are shipped: optimised across crates, the server by a profile too (PGO=no spares that)
 	$(CARGO) build --profile dist -p quorate -p quoratectl -p quorate-operator -p kubectl-quorate -p quorate-bench --bins
 	$(if $(filter no 0 false,$(PGO)),,scripts/libraries.sh scripts/pgo.sh $(DIST))
 
-run: ## one member on PORT (2379) in the foreground, built quickly
-	@scripts/setup.sh curl ca-certificates unzip
-	scripts/libraries.sh --quick cargo build -p quorate -p quoratectl --bins
+# Selecting a package with -p would leave out tests/feature-pins, and compile other variants of the dependencies.
+programs: setup
+	cargo build --bin quorate --bin quoratectl
+
+run: programs ## one member on PORT (2379) in the foreground, built quickly
 	@PORT=$(PORT) DATA=$(DATA) BIN=$(TARGET)/debug scripts/run.sh
 
-lint: setup ## rustfmt, Clippy, ShellCheck, ruff and mypy on files that are not exempt; cargo-deny
+lint: tools ## rustfmt, Clippy, ShellCheck, ruff and mypy on files that are not exempt; cargo-deny
 	@scripts/lint.sh
 
 verify: lint
@@ -47,13 +54,14 @@ fix: ## formats
 	cargo fmt --all
 
 unit: python
-	@ONLY='unit interleavings doctests' $(STAGES) quick
+	@ONLY='unit members backups test-tools interleavings doctests' $(STAGES) quick
 
 sim: setup ## clusters in virtual time from SEEDS (1..2000); ARGS=--trace shows one seed
-	$(CARGO) run -p sim -- --seeds $(SEEDS) $(ARGS)
+	cargo build --bin sim
+	$(TARGET)/debug/sim --seeds $(SEEDS) $(ARGS)
 
 sim-mutations: setup ## plants each known kind of mistake and looks for a seed that finds it
-	$(CARGO) run -p sim --features mutations -- --mutation all --seeds $(SEEDS) $(ARGS)
+	cargo run -p sim --features mutations -- --mutation all --seeds $(SEEDS) $(ARGS)
 
 # Its name of before.
 sim-plants: sim-mutations
@@ -61,10 +69,10 @@ sim-plants: sim-mutations
 fuzz: ## runs libFuzzer on each parser, or on FUZZ_TARGET, for FUZZ_MINUTES (20) each
 	@FUZZ_MINUTES=$(FUZZ_MINUTES) scripts/fuzz.sh $(FUZZ_TARGET)
 
-test: python ## lint, unit tests, simulator and member processes; ONLY='NAME...' selects any stages
-	@$(STAGES) quick
+test: python ## unit tests, member processes, released data and the simulator; TIER=ci adds CI's stages, ONLY='NAME...' selects any
+	@$(STAGES) $(TIER)
 
-test-system: python ## etcd's suites, Kubernetes, the operator and network faults (root, Go)
+test-system: python ## CI's stages, etcd's suites, Kubernetes, the operator and network faults (root, Go)
 	@$(STAGES) system
 
 test-full: python ## every stage, at full length (root, Go, Node.js)
@@ -117,9 +125,9 @@ packages-arm64: ## the same for arm64, built here; packages/ may hold both
 
 olm-bundle: ## a bundle of the operator for the Operator Lifecycle Manager, in olm-bundle/; IMAGE= is the image in a registry
 	@scripts/setup.sh python3-yaml jq busybox-static
-	@HELM=$${HELM:-$$(tests/kubernetes/build.sh)/helm} scripts/olm-bundle.py $(IMAGE) olm-bundle
+	@HELM=$${HELM:-$$(tests/kubernetes/build.sh --published)/helm} scripts/olm-bundle.py $(IMAGE) olm-bundle
 
-charts: setup ## the charts: schema, lint, golden renderings
+charts: tools ## the charts: schema, lint, golden renderings
 	@scripts/setup.sh jq busybox-static
 	@tests/e2e/charts.sh
 
@@ -132,7 +140,7 @@ upgrade: build ## three real members from an older build (OLDER=commit) to this 
 
 MINUTES ?= 30
 SEED ?= 1
-endurance: setup ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release, and UPGRADE=1 upgrades it midway (root)
+endurance: tools ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release, and UPGRADE=1 upgrades it midway (root)
 	$(CARGO) build --release --workspace $(addprefix --bin=,quorate quoratectl quorate-operator e2e member)
 	@ONLY='docker kubernetes-programs' $(STAGES) system
 	@scripts/setup.sh python3-matplotlib

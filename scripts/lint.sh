@@ -66,10 +66,9 @@ check_dependencies() {
 # belongs to the file that calls the macro. --cap-lints keeps a denied lint in an exempt file from
 # stopping the build; code that does not compile fails the check in any file.
 check_clippy() {
-  local messages findings status=0 cargo=(cargo)
-  scripts/setup.sh jq || return 1
-  [ -n "${JEMALLOC_OVERRIDE:-}" ] || cargo=(scripts/libraries.sh cargo)
-  messages=$("${cargo[@]}" clippy --quiet --workspace --all-targets --message-format=json -- --cap-lints warn) || status=1
+  local messages findings status=0
+  scripts/setup.sh jq && scripts/libraries.sh --configure || return 1
+  messages=$(cargo clippy --quiet --workspace --all-targets --message-format=json -- --cap-lints warn) || status=1
   findings=$(jq --raw-output --slurp --rawfile files <(printf '%s\n' "${files[@]}") '
     def call_site: if .expansion then .expansion.span | call_site else . end;
     # A module with a #[path] attribute has a name such as "tests/../src/file.rs".

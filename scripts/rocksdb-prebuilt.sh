@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# rocksdb-prebuilt.sh     fetches RocksDB as its authors build it for Java, once, and prints the folder that holds it.
+# rocksdb-prebuilt.sh     downloads the RocksDB project's build for Java with Maven, once, and prints its directory.
 #
-# That library has the C interface as well, and spares the first `make run` minutes. Tests and what is shipped use the one that
-# scripts/rocksdb.sh builds. Fails where there is none for this machine or for the version that Cargo.lock names.
+# That library also has the C API, and saves a debug build several minutes. Shipped programs use scripts/rocksdb.sh instead.
+# Fails if Maven is missing, or if there is no library for this machine or for the version in Cargo.lock.
 set -euo pipefail
 VERSION=11.8.1
 SHA256=826c39c35f6a59b7ec9833dd0a813188f310506129ef5e19518611ddbc67ad2d
@@ -20,14 +20,18 @@ dir=$cache/rocksdb-prebuilt-$VERSION
 mkdir -p "$cache"
 exec 9>"$cache/rocksdb-prebuilt.lock"; flock 9
 if [ ! -f "$dir/complete" ]; then
-  work=$(mktemp -d "$cache/rocksdb-prebuilt.XXXXXX"); trap 'rm -rf "$work"' EXIT
-  curl -fsSL --retry 3 --max-time 120 -o "$work/jar" \
-    "https://repo1.maven.org/maven2/org/rocksdb/rocksdbjni/$VERSION/rocksdbjni-$VERSION-linux64.jar"
-  echo "$SHA256  $work/jar" | sha256sum --check --quiet >&2
+  command -v mvn >/dev/null || { echo "rocksdb-prebuilt.sh: Maven (mvn) is not installed, so RocksDB must be compiled" >&2; exit 1; }
+  scripts/setup.sh unzip || exit 1
+  work=$(realpath "$(mktemp -d "$cache/rocksdb-prebuilt.XXXXXX")"); trap 'rm -rf "$work"' EXIT
+  echo "downloading RocksDB $VERSION once into $dir" >&2
+  (cd "$work" && timeout 300 mvn --quiet --batch-mode org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy \
+    -Dartifact=org.rocksdb:rocksdbjni:$VERSION:jar:linux64 -DoutputDirectory="$work" >&2 9>&-)
+  jar=$work/rocksdbjni-$VERSION-linux64.jar
+  echo "$SHA256  $jar" | sha256sum --check --quiet >&2
   mkdir -p "$dir"
-  unzip -qo "$work/jar" "$library" -d "$dir"
+  unzip -qo "$jar" "$library" -d "$dir"
   # Named by its place, it is found there when a program starts.
-  echo "INPUT($(realpath "$dir")/$library)" >"$dir/librocksdb.so"
+  echo "INPUT(\"$(realpath "$dir")/$library\")" >"$dir/librocksdb.so"
   touch "$dir/complete"
 fi
 echo "$dir"

@@ -3,7 +3,7 @@
 # rocksdb.sh --built     fails where that was not done yet.
 #
 # Every profile, target folder and clone of this project shares one build of it, keyed by the crate's version, its features and
-# the compiler. QUORATE_CACHE moves the cache (default: the user's cache folder). A plain `cargo build` works too: it compiles
+# the compiler. QUORATE_CACHE moves the cache (default: the user's cache folder). Without `make setup`, `cargo build` works too: it compiles
 # RocksDB into its own target folder, one source file at a time, which takes four times as long.
 #
 # Half of RocksDB's compile time is its headers, so its sources are compiled as a few large files, one or more for each core. What

@@ -7,7 +7,8 @@ import difflib
 import shlex
 from dataclasses import dataclass
 
-TIERS = ("quick", "system", "full")
+# Each tier includes those before it.
+TIERS = ("quick", "ci", "system", "full")
 KEYS = {"tier", "needs", "packages", "run", "full", "tests", "ignored", "threads", "files", "export", "alone"}
 
 
@@ -80,14 +81,14 @@ def load(text: str) -> dict[str, Stage]:
 
 
 def select(table: dict[str, Stage], tier: str, only: list[str]) -> list[Stage]:
-    """Returns the stages named in `only`, whatever their tier, or else the stages of `tier`."""
+    """Returns the stages named in `only`, whatever their tier, or else the stages up to `tier`."""
     for name in only:
         if name not in table:
             similar = "".join(f" Did you mean {match}?" for match in difflib.get_close_matches(name, table, n=1))
             raise StageError(f"unknown stage '{name}'.{similar} 'make stages' lists the stages.")
     if only:
         return [stage for stage in table.values() if stage.name in only]
-    return [stage for stage in table.values() if stage.tier in (TIERS if tier == "full" else (tier,))]
+    return [stage for stage in table.values() if stage.tier in TIERS[: TIERS.index(tier) + 1]]
 
 
 def with_prerequisites(table: dict[str, Stage], selected: list[Stage]) -> list[Stage]:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the test stages that tests/stages.ini defines. `make -j` schedules them.
 
-ONLY, a list of names, replaces the tier's selection. JOBS stages run at a time (default 2, or 3 for system).
+ONLY, a list of names, replaces the tier's selection. JOBS stages run at a time (default 2).
 A run fails if a stage fails or none passes. A skip fails it in CI, or if ONLY names the stage.
 """
 
@@ -25,6 +25,7 @@ ROOT = Path(__file__).resolve().parent.parent
 TARGET = (ROOT / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 LOGS = TARGET / "test-logs"
 SKIP_STATUS = 77
+SLOWEST_SHOWN = 8
 SUMMARY_LINE = re.compile(r"\s*Summary |test result:|\d+ passed|\d+ faults|lint: |downtime: |path hits: ")
 CAUSE_LINE = re.compile(r"violation|panicked at|FAILED|^\s*FAIL |^error|^failed: ")
 
@@ -35,6 +36,7 @@ class Result:
     reason: str = ""
     # Variables for the stages that need this one.
     exports: dict[str, str] = field(default_factory=dict)
+    seconds: float = 0
 
 
 def read_result(results: Path, name: str) -> Result:
@@ -101,10 +103,11 @@ def run_stage(stage: Stage, full: bool, results: Path) -> Result:
     print(f"=== {stage.name}", flush=True)
     started = time.monotonic()
     result = execute(stage, full, {key: value for need in needed.values() for key, value in need.exports.items()})
+    result.seconds = time.monotonic() - started
     lines = log_lines(stage.name)
     shown = lines[-150:] if result.outcome == "failed" else [line for line in lines if SUMMARY_LINE.match(line)][-5:]
     usage = os.times()
-    seconds = f"{time.monotonic() - started:.0f} s ({usage.children_user + usage.children_system:.0f} s of CPU)"
+    seconds = f"{result.seconds:.0f} s ({usage.children_user + usage.children_system:.0f} s of CPU)"
     print("\n".join([*shown, f"--- {stage.name} {result.outcome} in {seconds}"]), flush=True)
     return result
 
@@ -141,11 +144,20 @@ def report(results: dict[str, Result], counted: list[str], allow_skips: bool) ->
     return passed > 0 and not failed and (allow_skips or not skipped)
 
 
+def report_times(results: dict[str, Result], total_seconds: float) -> None:
+    """Prints the slowest stages and prerequisites, then the elapsed time of the run."""
+    slowest = sorted(((result.seconds, name) for name, result in results.items() if result.seconds), reverse=True)
+    print("slowest stages, which may have run concurrently:")
+    for seconds, name in [*slowest[:SLOWEST_SHOWN], (total_seconds, "total")]:
+        minutes, rest = divmod(round(seconds), 60)
+        print(f"{minutes:4} min {rest:02} s  {name}")
+
+
 def main() -> int:
+    started = time.monotonic()
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tier", choices=TIERS)
     parser.add_argument("--list", action="store_true", help="print the selected stages and run nothing")
-    parser.add_argument("--prepare", action="store_true", help="build only the prerequisites that need no Rust build")
     parser.add_argument("--table", type=Path, default=ROOT / "tests/stages.ini", help="the stage table")
     parser.add_argument("--stage", nargs=2, help=argparse.SUPPRESS)
     arguments = parser.parse_args()
@@ -159,12 +171,6 @@ def main() -> int:
     selected = select(table, arguments.tier, only)
     if arguments.list and arguments.tier == "full" and not only:
         selected += [stage for stage in table.values() if stage.tier == "manual"]
-    if arguments.prepare:
-        selected = [
-            stage
-            for stage in with_prerequisites(table, selected)
-            if stage.tier == "prerequisite" and all(need.name != "build" for need in with_prerequisites(table, [stage]))
-        ]
     if arguments.list:
         for stage in selected:
             print(f"{stage.name:27} {stage.tier:14}{' '.join(stage.needs)}")
@@ -172,20 +178,25 @@ def main() -> int:
 
     LOGS.mkdir(parents=True, exist_ok=True)
     stages = with_prerequisites(table, selected)
-    # Many system stages mostly wait. In the full tier, three Kubernetes labs would starve each other.
-    jobs = os.environ.get("JOBS") or (3 if arguments.tier == "system" else 2)
+    environment = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "MAKELEVEL")}
+    if any(stage.tier in ("system", "full") for stage in selected):
+        # These tiers test RocksDB as it is shipped. They also run the server where it cannot read the cache.
+        environment["ROCKSDB"] = "source"
+    jobs = os.environ.get("JOBS") or 2
     with tempfile.TemporaryDirectory(prefix="quorate-stages-") as directory:
         script = str(Path(__file__).resolve())
         command = [sys.executable, script, arguments.tier, f"--table={arguments.table.resolve()}", "--stage", directory]
         subprocess.run(
             ["make", "--file=-", "--no-builtin-rules", "--keep-going", f"--jobs={jobs}"],
             input=makefile(stages, shlex.join(command)),
-            env={name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "MAKELEVEL")},
+            env=environment,
             text=True,
             check=False,
         )
         outcomes = {stage.name: read_result(Path(directory), stage.name) for stage in stages}
-    return 0 if report(outcomes, [stage.name for stage in selected], not only and not os.environ.get("CI")) else 1
+    passed = report(outcomes, [stage.name for stage in selected], not only and not os.environ.get("CI"))
+    report_times(outcomes, time.monotonic() - started)
+    return 0 if passed else 1
 
 
 if __name__ == "__main__":

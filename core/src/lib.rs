@@ -1,7 +1,7 @@
 //! What a member is without its network: consensus, the log, the replicated state machine, revisions, leases, users and watches.
 //!
-//! The simulation runs all of it in one thread, with files and clocks of its own. `server/tests/module_dependencies.rs` holds which module
-//! may know which.
+//! The simulation runs all of it in one thread, with files and clocks of its own. `tests/sources` checks the imports
+//! between its modules.
 
 pub mod auth;
 pub mod bolt;

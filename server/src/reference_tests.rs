@@ -74,6 +74,12 @@ fn flags_page() -> String {
     let legacy: Vec<String> =
         flags().iter().filter(|flag| flag.kind == Kind::Ignored).map(|flag| format!("`--{}`", flag.name)).collect();
     page.push_str(&format!("\nLike etcd, Quorate also ignores these legacy flags: {}.\n", legacy.join(", ")));
+
+    page.push_str("\n## Proxy flags\n\n");
+    for (command, flags) in crate::proxy::flags_by_command() {
+        let names: Vec<String> = flags.iter().map(|flag| format!("`--{}`", flag.name)).collect();
+        page.push_str(&format!("- `quorate {command} start`: {}.\n", names.join(", ")));
+    }
     page
 }
 

@@ -1,6 +1,7 @@
-"""Tests the stage runner, the check for unstaged tests, and setup without dpkg."""
+"""Tests the stage runner, the check for unstaged tests, and the setup scripts."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -39,6 +40,9 @@ run = sleep 1; touch "$LOGS/exclusive-done"
 tier = quick
 needs = absent
 run = true
+[rocksdb]
+tier = ci
+run = echo "${ROCKSDB:-any}"
 [uses-tool]
 tier = system
 needs = tool
@@ -61,13 +65,18 @@ tier = manual
 run = echo "failed: TestAlarm"; seq 9; false
 """
 
-# The names that ONLY accepted in 0.2.0.
+# The names that ONLY accepted in 0.2.0 or 0.3.0.
 RELEASED_NAMES = """
 build lint s3 gcs azure unit crash sim ports robustness upgrade mixed etcd differential differential-3 etcd-3.4
 migration ctl users insight own-bin-dir etcdutl certificates h2spec docs bin-dir common e2e apiserver-storage proxy
 leasing objects smoke kubernetes definitions decode restore-object full-store full-store-3 prefix-quota prefix-quota-3
 kubernetes-tls-3 kubernetes-migration live-migration image-build image charts alerts olm operator kubeadm
 kubeadm-lifecycle kubeadm-migrate kubeadm-recover packages patroni-v3 patroni-v2 python-etcd status-page sim-mutations
+released interleavings doctests staged runner endurance sim-paths availability conversion check-config migrate-check
+host differential-scripts full-disk discovery ledger operator-upgrade operator-oldest-kubernetes quick-start
+conversion-all-releases operator-cert-manager upgrade-oldest availability-mixed availability-never-worse e2e-timed
+kubernetes-conformance cargo-install grpc-core advisories measurements operator-cost large-backup large-migration
+write-data-fixtures write-deletion-fixture write-backup-fixture write-etcd-fixture
 """
 
 
@@ -88,6 +97,7 @@ class Runner(TemporaryDirectoryTest):
         self.assertEqual(result.returncode, status, output)
         for text in texts:
             self.assertIn(text, output)
+        return output
 
     def test_unknown_name_fails(self):
         self.check("quick", {"ONLY": "plain plian"}, 2, "unknown stage 'plian'. Did you mean plain?")
@@ -114,9 +124,30 @@ class Runner(TemporaryDirectoryTest):
     def test_summary_has_the_failed_test_and_the_last_lines(self):
         self.check("quick", {"ONLY": "etcd-suite"}, 1, "exit status 1\n  failed: TestAlarm\n  6\n  7\n  8\n  9\n")
 
+    def test_tier_includes_the_tiers_before_it(self):
+        self.check("ci", {}, 0, "stages: 2 passed, 0 failed, 1 skipped")
+        self.check("system", {}, 0, "stages: 3 passed, 0 failed, 1 skipped")
+
+    def test_only_the_tiers_after_ci_require_rocksdbs_source_build(self):
+        log = self.directory / "test-logs/rocksdb.log"
+        self.check("ci", {}, 0)
+        self.assertEqual(log.read_text(), "any\n")
+        self.check("quick", {"ONLY": "rocksdb uses-tool"}, 0)
+        self.assertEqual(log.read_text(), "source\n")
+
+    def test_run_ends_with_its_slowest_stages_and_its_total(self):
+        output = self.check("quick", {"ONLY": "plain exclusive by-name"}, 1)
+        times = re.findall(r"(\d+) min (\d\d) s  (\S+)\n", output)
+        seconds = {name: 60 * int(minutes) + int(rest) for minutes, rest, name in times}
+        self.assertEqual(set(seconds), {"plain", "exclusive", "by-name", "total"})
+        self.assertTrue(output.endswith(" s  total\n"), output)
+        self.assertGreaterEqual(seconds["exclusive"], 1)
+        self.assertGreaterEqual(seconds.pop("total"), max(seconds.values()))
+        self.assertEqual(list(seconds.values()), sorted(seconds.values(), reverse=True))
+
     def test_full_tier_continues_after_failures_and_omits_manual_stages(self):
         failures = "failed fails-early: exit status 1", "failed uses-broken: its prerequisite broken failed"
-        self.check("full", {}, 1, *failures, "stages: 2 passed, 2 failed, 1 skipped")
+        self.check("full", {}, 1, *failures, "stages: 3 passed, 2 failed, 1 skipped")
         self.assertEqual((self.directory / "test-logs/uses-tool.log").read_text(), "long variant\n")
 
 
@@ -128,7 +159,7 @@ class Table(unittest.TestCase):
 
     def test_quick_tier_needs_only_the_rust_build(self):
         stages = stage_table.with_prerequisites(self.table, stage_table.select(self.table, "quick", []))
-        self.assertEqual([stage.name for stage in stages if stage.tier != "quick"], ["build"])
+        self.assertEqual([stage.name for stage in stages if stage.tier != "quick"], ["quick-build"])
 
     def test_invalid_stages_are_rejected(self):
         for body in ("tier = quik\nrun = x", "tier = quick", "tier = quick\nrun = x\nneed = b", "tier = quick\nrun = x\nneeds = a"):
@@ -165,3 +196,39 @@ class SetupWithoutDpkg(TemporaryDirectoryTest):
         result = self.run_setup("no-such-tool")
         self.assertEqual(result.returncode, 1)
         self.assertIn("missing: no-such-tool.", result.stderr)
+
+
+class LibraryChoice(TemporaryDirectoryTest):
+    """Runs libraries.sh beside stubs of the three scripts that provide the libraries."""
+
+    def configure(self, built=False, published=True, **variables):
+        scripts = self.directory / "scripts"
+        scripts.mkdir()
+        (self.directory / ".cargo").mkdir()
+        shutil.copy(ROOT / "scripts/libraries.sh", scripts)
+        stubs = {
+            "cargo": "true",
+            "jemalloc.sh": """echo '/a "b"/libjemalloc.a'""",
+            "rocksdb.sh": f'[ "$1" != --built ] || exit {int(not built)}; echo /source',
+            "rocksdb-prebuilt.sh": "echo /published" if published else "exit 1",
+        }
+        for name, script in stubs.items():
+            (scripts / name).write_text(f"#!/bin/sh\n{script}\n")
+            (scripts / name).chmod(0o755)
+        environment = {"PATH": f"{scripts}:{os.environ['PATH']}", **variables}
+        subprocess.run([scripts / "libraries.sh", "--configure"], env=environment, check=True)
+        return (self.directory / ".cargo/libraries.toml").read_text()
+
+    def test_published_build_is_preferred_to_compiling(self):
+        config = self.configure()
+        self.assertIn('ROCKSDB_LIB_DIR = "/published"\nROCKSDB_PUBLISHED = "1"\n', config)
+        self.assertIn(r'JEMALLOC_OVERRIDE = "/a \"b\"/libjemalloc.a"', config)
+
+    def test_source_build_is_used_without_a_published_build(self):
+        self.assertIn('"/source"\nROCKSDB_STATIC = "1"\n', self.configure(published=False))
+
+    def test_source_build_is_used_once_it_exists(self):
+        self.assertIn('"/source"\nROCKSDB_STATIC = "1"\n', self.configure(built=True))
+
+    def test_source_build_is_used_on_request(self):
+        self.assertIn('"/source"\nROCKSDB_STATIC = "1"\n', self.configure(ROCKSDB="source"))

@@ -8,12 +8,15 @@
 //! - `QUORATE_TEST_SIZES=delta=65536,segment=65536,entries=4096` sets the delta's and the log segments' first size, and what of the log is
 //!   kept in memory for followers, in bytes.
 //!
-//! Both variables are ignored unless the program is built with the `failpoints` feature.
+//! Both variables are ignored unless the program is built with debug assertions or the `failpoints` feature.
 //!
 //! Invariant: an unknown place, action or size stops the start. A test that misspells one must not pass for the lack of a crash.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// Debug builds have fail points without the feature, so that `make run` and the tests share this crate.
+const ENABLED: bool = cfg!(any(debug_assertions, feature = "failpoints"));
 
 /// The variable that arms places.
 pub const PLACES: &str = "QUORATE_FAILPOINT";
@@ -121,7 +124,7 @@ struct Kill {
 pub fn arm_from_env() -> Result<(), String> {
     let read = |name: &str| std::env::var(name).unwrap_or_default();
     let (places, sizes) = (read(PLACES), read(SIZES));
-    if !cfg!(feature = "failpoints") || (places.is_empty() && sizes.is_empty()) {
+    if !ENABLED || (places.is_empty() && sizes.is_empty()) {
         return Ok(());
     }
     let settings = parse(&places, &sizes)?;
@@ -183,7 +186,7 @@ pub fn is_armed(place: Failpoint) -> bool {
 /// Visits a place.
 #[inline]
 pub fn visit(place: Failpoint) {
-    if cfg!(feature = "failpoints") && ARMED.load(Ordering::Relaxed) {
+    if ENABLED && ARMED.load(Ordering::Relaxed) {
         visit_armed(place);
     }
 }

@@ -36,9 +36,10 @@ const GRPC_PROXY: Command = Command {
     flags: grpc::FLAGS,
 };
 
-/// The flags of both commands.
-pub fn flag_names() -> impl Iterator<Item = &'static str> {
-    GATEWAY.flags.iter().chain(GRPC_PROXY.flags).map(|flag| flag.name)
+/// Returns the name and the flags of each proxy command.
+#[cfg(test)]
+pub(crate) fn flags_by_command() -> [(&'static str, &'static [Flag]); 2] {
+    [GATEWAY, GRPC_PROXY].map(|command| (command.name, command.flags))
 }
 
 /// Runs the proxy that `args`, which follow the program's name, ask for, until the process is told to end. What it gives is to be printed.

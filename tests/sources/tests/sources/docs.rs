@@ -1,11 +1,10 @@
 //! The pages for users, held against what they speak of: links, files and the server's flags.
 
-use quorate::config::flags;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Every page in the folders where there are some, with its text.
@@ -142,7 +141,12 @@ fn flags_exist() {
         "yes",
         "help",
     ];
-    let known: BTreeSet<&str> = flags().iter().map(|flag| flag.name).chain(offline).chain(quorate::proxy::flag_names()).collect();
+    // The server's tests generate this page from its flags.
+    let reference = std::fs::read_to_string(root().join("docs/reference/flags.md")).expect("the flag reference");
+    let rows = reference.lines().filter(|line| line.starts_with("| `--")).filter_map(|row| row.split('|').nth(1));
+    let lists = reference.lines().filter(|line| line.starts_with("- `quorate ") || line.contains("legacy flags:"));
+    let documented = rows.chain(lists).flat_map(|text| text.split('`')).filter_map(|code| code.strip_prefix("--"));
+    let known: BTreeSet<&str> = offline.into_iter().chain(documented).collect();
     let mut unknown = Vec::new();
     for (path, text) in pages() {
         // A line that ends with a backslash goes on.

@@ -1,7 +1,6 @@
 //! Dependencies between modules, read off the sources: which may know which, what stays inside one, and that there are no circles.
 
-mod sources;
-
+use crate::files;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -73,18 +72,18 @@ fn modules() -> Vec<(String, String, String)> {
 
 /// The same of any crate.
 fn modules_of(name: &str) -> Vec<(String, String, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name).join("src");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name).join("src");
     let read = |path: PathBuf| {
         let name = path.strip_prefix(&root).expect("below the root").display().to_string();
         if name.contains("tests") || name == "lib.rs" {
             return None;
         }
         let module = name.split('/').next().unwrap_or_default().trim_end_matches(".rs").to_string();
-        let text = sources::shipped(&path);
+        let text = files::shipped(&path);
         let code: Vec<&str> = text.lines().filter(|l| !l.trim_start().starts_with("//")).collect();
         Some((module, name, code.join("\n")))
     };
-    sources::below(&root).into_iter().filter_map(read).collect()
+    files::below(&root).into_iter().filter_map(read).collect()
 }
 
 /// The modules named after `crate::`, one or a list in braces.

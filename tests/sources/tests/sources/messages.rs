@@ -1,7 +1,6 @@
 //! Messages of every program, as the sources have them.
 
-mod sources;
-
+use crate::files;
 use proc_macro2::{TokenStream, TokenTree};
 use std::path::Path;
 
@@ -43,15 +42,15 @@ fn has_gap(literal: &str) -> bool {
 #[test]
 fn messages_have_no_gaps() {
     assert!(has_gap("\"from    before\"") && has_gap("\"a\n  b\"") && !has_gap("\"a \\\n   b\\n  c\""));
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut gaps = Vec::new();
-    for path in CRATES.iter().flat_map(|name| sources::below(&root.join(name).join("src"))) {
+    for path in CRATES.iter().flat_map(|name| files::below(&root.join(name).join("src"))) {
         let name = path.strip_prefix(&root).expect("below the root").display().to_string();
         if name.contains("tests") || COLUMNS.contains(&name.as_str()) {
             continue;
         }
         let mut found = Vec::new();
-        literals(sources::shipped(&path).parse().unwrap_or_else(|e| panic!("{name}: {e}")), &mut found);
+        literals(files::shipped(&path).parse().unwrap_or_else(|e| panic!("{name}: {e}")), &mut found);
         gaps.extend(found.into_iter().filter(|text| has_gap(text)).map(|text| format!("{name}: {text}")));
     }
     assert!(gaps.is_empty(), "{}", gaps.join("\n"));
