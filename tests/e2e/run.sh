@@ -145,6 +145,7 @@ start_load
 check "clients write" within 30 more_writes 50
 if [ "$tier" = lifecycle ]; then
   lifecycle
+  load=
   conclude
 fi
 [ "$tier" = short ] || check "the definition refuses what cannot be" resources_are_guarded
