@@ -1,0 +1,11 @@
+//! Runs the built program. Cargo builds a package's programs for `cargo test` only if the package
+//! has an integration test, and `tests/system` needs this one.
+
+use std::process::Command;
+
+#[test]
+fn help_flag_prints_the_usage() {
+    let output = Command::new(env!("CARGO_BIN_EXE_member")).arg("--help").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("Usage: member"), "{output:?}");
+}
