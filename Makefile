@@ -85,7 +85,7 @@ stages: python ## lists the stages with their tiers and prerequisites
 bench: export PAGE ?= docs/performance.md
 bench: ## measures the Dockerfile's build alongside etcd, and rewrites the tables of docs/performance.md (root, Go, idle cores)
 	@$(MAKE) ship PGO=no
-	cargo build -p harness --bin member
+	cargo build --bin member
 	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static e2fsprogs strace
 	@BIN=$(DIST) bench/failures.sh
 	@BIN=$(DIST) bench/full-store.sh

@@ -5,7 +5,7 @@
 # --configure prefers RocksDB's source build if the cache has it or ROCKSDB=source is set, and otherwise the published build.
 set -euo pipefail
 scripts=$(dirname "$0")
-[ $# -gt 0 ] || { echo "usage: libraries.sh COMMAND... | --configure" >&2; exit 2; }
+[[ ${1:-} = --configure || ${1:--} != -* ]] || { echo "usage: libraries.sh COMMAND... | --configure" >&2; exit 2; }
 case ${ROCKSDB:-} in '' | source) ;; *) echo "libraries.sh: ROCKSDB must be 'source' or unset, not '$ROCKSDB'" >&2; exit 2 ;; esac
 # On the first cargo call, rustup installs the components in rust-toolchain.toml. Concurrent
 # installations fail, so that call must finish before the two builds start.

@@ -75,7 +75,7 @@ fn flags_page() -> String {
         flags().iter().filter(|flag| flag.kind == Kind::Ignored).map(|flag| format!("`--{}`", flag.name)).collect();
     page.push_str(&format!("\nLike etcd, Quorate also ignores these legacy flags: {}.\n", legacy.join(", ")));
 
-    page.push_str("\n## Proxy flags\n\n");
+    page.push_str("\n## Proxy flags\n\nEach command's `--help` describes its flags.\n\n");
     for (command, flags) in crate::proxy::flags_by_command() {
         let names: Vec<String> = flags.iter().map(|flag| format!("`--{}`", flag.name)).collect();
         page.push_str(&format!("- `quorate {command} start`: {}.\n", names.join(", ")));

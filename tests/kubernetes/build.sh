@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # build.sh             builds once what the lab is made of and prints the folder that holds it:
 #                      the Kubernetes programs (links to kube), dns (CoreDNS), helm, and images/*.tar for the nodes
-# build.sh --published the same with conda-forge's builds, which are older. Without micromamba, it builds as above.
+# build.sh --published the same with conda-forge's builds, which are older. If micromamba is missing or fails, it builds as above.
 # build.sh --objects|--endurance|--availability|--kstatus   builds that program of programs/ and prints its path
 # build.sh --e2e       builds Kubernetes' e2e.test and prints its path
 # build.sh --snapshots prints the folder with the definitions of VolumeSnapshots, as their makers publish them
@@ -82,7 +82,10 @@ case ${1:-} in
   ;;
 --published)
   command -v micromamba >/dev/null || exec "$0"
+  # In a condition, Bash would ignore errexit inside `once` too, and mark a failed installation complete.
+  set +e
   dir=$(once lab-published "$(key_of "$here/programs/pause/main.go" "$here/image.sh" <(declare -f build_images install_lab))" install_lab)
+  [ -n "$dir" ] || { echo "cannot install the published builds, so they are compiled" >&2; exec "$0"; }
   echo "$dir/bin"
   ;;
 --objects | --endurance | --availability | --kstatus)

@@ -48,7 +48,7 @@ func program(t *testing.T) string {
 		_, err = os.Stat(path)
 	}
 	if err != nil {
-		t.Fatalf("%v: build the server (cargo build -p quorate), or name it in QUORATE_BIN", err)
+		t.Fatalf("%v: build the server (cargo build), or name it in QUORATE_BIN", err)
 	}
 	return path
 }

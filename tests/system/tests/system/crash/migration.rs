@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! export ETCD_DIR=$(tests/conformance/etcd.sh) OLD_ETCD_BIN=$(tests/conformance/etcd-3.4.sh)
-//! cargo test --release --workspace --test system -- --ignored crash::migration::
+//! cargo test --workspace --test system -- --ignored crash::migration::
 //! ```
 //! Proves: what etcd had is here, at every revision that could still be read, with leases; and the same the other way.
 
