@@ -54,7 +54,7 @@ fix: ## formats
 	cargo fmt --all
 
 unit: python
-	@ONLY='unit members backups test-tools interleavings doctests' $(STAGES) quick
+	@ONLY='unit unit-long members backups test-tools interleavings doctests' $(STAGES) quick
 
 sim: setup ## clusters in virtual time from SEEDS (1..2000); ARGS=--trace shows one seed
 	cargo build --bin sim
