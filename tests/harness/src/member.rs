@@ -1,7 +1,6 @@
 //! The configuration and the process of one Quorate or etcd member.
 
 use std::io;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
@@ -41,8 +40,6 @@ pub struct Member {
     pub inherits_environment: bool,
     /// A command that executes the server, such as `nsenter` and its arguments.
     pub wrapper: Vec<String>,
-    /// The user and group ID of the server. Setting it requires root.
-    pub user: Option<u32>,
     pub working_dir: Option<PathBuf>,
     /// The file to which every start appends its output.
     pub log_file: PathBuf,
@@ -129,9 +126,6 @@ impl Member {
         }
         if !self.inherits_environment {
             command.env_clear();
-        }
-        if let Some(user) = self.user {
-            command.uid(user).gid(user);
         }
         if let Some(dir) = &self.working_dir {
             command.current_dir(dir);

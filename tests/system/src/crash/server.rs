@@ -20,8 +20,6 @@ pub struct Start {
     pub fatal_sync: Option<String>,
     /// The sync that it has fail.
     pub failing_sync: Option<String>,
-    /// User to run as; the caller must be root.
-    pub user: Option<u32>,
     pub arguments: Vec<String>,
     /// A program and its arguments that run the server as theirs, such as `ip netns exec`.
     pub wrapper: Vec<String>,
@@ -55,7 +53,6 @@ impl Start {
         member.initial_cluster = Some(harness::initial_cluster([&member]));
         member.inherits_environment = true;
         member.wrapper = self.wrapper.clone();
-        member.user = self.user;
         member.args(["--log-format", "console"]).args(&self.arguments);
         if self.small {
             member.env("QUORATE_TEST_SIZES", "delta=49152,segment=32768").args(["--snapshot-catchup-entries", "20"]);

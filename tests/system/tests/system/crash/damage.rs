@@ -320,12 +320,12 @@ fn an_unreadable_folder() {
     use std::os::unix::fs::PermissionsExt;
     let closed = member(false);
     let mode = |path: &Path, mode| std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).expect("ours");
-    // Everybody may pass through the temporary folder; nobody but root may enter the data.
-    mode(closed.path(), 0o755);
     mode(&closed.path().join("data"), 0o000);
-    // Root ignores file permissions, so root runs the server as another user.
-    let user = rustix::process::geteuid().is_root().then_some(65534);
-    let start = Start { user, ..Start::at(&closed.path().join("data")) };
+    let mut start = Start::at(&closed.path().join("data"));
+    // Root drops the capabilities that override permissions. Another user might be unable to read the program or its libraries.
+    if rustix::process::geteuid().is_root() {
+        start.wrapper = ["setpriv", "--inh-caps=-all", "--bounding-set=-dac_override,-dac_read_search"].map(String::from).to_vec();
+    }
     refused_somewhere(&start, DISK, &["ermission denied", "data"]);
     mode(&closed.path().join("data"), 0o700);
 }
