@@ -72,6 +72,10 @@ mod tests {
     /// Fails when two holders can have one port, or a dropped one is lost: more are asked for than there are, in turns.
     #[test]
     fn a_port_has_one_holder() {
+        use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+        // Each port holds a descriptor, and the usual soft limit is 1,024.
+        let limit = getrlimit(Resource::Nofile);
+        setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).expect("the soft limit can be raised");
         for _ in 0..3 {
             let held: Vec<Port> = (0..COUNT / 2 - 100).map(|_| Port::free()).collect();
             let mut numbers: Vec<u16> = held.iter().map(Port::number).collect();
