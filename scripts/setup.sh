@@ -41,7 +41,7 @@ is_present() {
 }
 
 missing=()
-for package in libclang-dev clang cmake make g++ "$@"; do is_present "$package" || missing+=("$package"); done
+for package in libclang-dev clang cmake make g++ ca-certificates "$@"; do is_present "$package" || missing+=("$package"); done
 [ ${#missing[@]} -gt 0 ] || exit 0
 fail() { echo "setup: missing: ${missing[*]}. Install these Debian packages, or your system's equivalents." >&2; exit 1; }
 has apt-get || fail

@@ -199,7 +199,7 @@ class SetupWithoutDpkg(TemporaryDirectoryTest):
 
 
 class LibraryChoice(TemporaryDirectoryTest):
-    """Runs libraries.sh beside stubs of the three scripts that provide the libraries."""
+    """Runs libraries.sh with stubs of the three scripts that provide the libraries."""
 
     def configure(self, built=False, published=True, **variables):
         scripts = self.directory / "scripts"
