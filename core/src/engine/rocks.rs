@@ -2,6 +2,7 @@
 //! so that what is on disk is always a prefix of the batches written.
 
 mod reclaim;
+mod table_properties;
 mod view;
 
 use super::rocksdb_errors::{fail, fail_io};

@@ -1,13 +1,15 @@
 //! Frees the disk space of deleted rows, one SST file at a time. [`reclaim_plan`] chooses the files.
 
-use std::collections::HashSet;
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
+use std::io;
 
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::state::Applied;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile, SstFileWriter};
 
-use super::{RocksEngine, Writer, family_options};
+use super::{RocksEngine, Writer, family_options, table_properties};
 use crate::engine::reclaim_plan::{self, Ledger, MARGIN_BYTES, Observation, Plan, Table};
 use crate::engine::rocksdb_errors::{fail, fail_io};
 use crate::engine::schema::{log, sys};
@@ -19,12 +21,14 @@ const MIN_UPPER_TABLE_BYTES: u64 = 1 << 20;
 /// Below this much free space, views that keep garbage on the disk expire. It is room for two WAL
 /// segments, a checkpoint and a rewrite.
 const MIN_FREE_BYTES_FOR_VIEWS: u64 = (64 + 32 + 16) << 20;
-/// The sequence number and type that RocksDB appends to each key.
-const INTERNAL_KEY_BYTES: u64 = 8;
+/// How often the files are listed if compactions keep replacing them.
+const MAX_LISTINGS: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Reclaimer {
     ledger: Ledger,
+    /// The uncompressed size of the rows of each file, by file name.
+    raw_bytes: HashMap<String, u64>,
     /// The last plan found nothing to do, and no row was deleted since.
     is_idle: bool,
     /// The file size that RocksDB is configured with.
@@ -68,14 +72,31 @@ impl RocksEngine {
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
-    fn observe(&self) -> Result<Observation, EngineError> {
-        let properties = self.db.property_value_cf(self.cf(ColumnFamilyId::Log), "rocksdb.aggregated-table-properties");
-        let properties = properties.map_err(fail)?.unwrap_or_default();
-        let property = |name: &str| {
-            let value = properties.split("; ").find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')?.parse::<u64>().ok());
-            value.ok_or_else(|| EngineError::Io(format!("RocksDB does not report the table property {name:?}")))
-        };
-        let raw_bytes = property("raw key size")? + property("raw value size")? - property("# entries")? * INTERNAL_KEY_BYTES;
+    /// Returns the uncompressed size of all rows in the files of `log`. Only new files are read.
+    fn raw_bytes(&self, known: &mut HashMap<String, u64>) -> Result<u64, EngineError> {
+        for _ in 0..MAX_LISTINGS {
+            let names: HashSet<String> = self.log_files()?.into_iter().map(|file| file.name).collect();
+            known.retain(|name, _| names.contains(name));
+            for name in &names {
+                if let Entry::Vacant(entry) = known.entry(name.clone()) {
+                    let path = self.db.folder.path.join(name.trim_start_matches('/'));
+                    match table_properties::raw_bytes(&path) {
+                        Ok(bytes) => drop(entry.insert(bytes)),
+                        // A compaction has replaced the file since the listing.
+                        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                        Err(error) => return Err(fail_io(&path)(error)),
+                    }
+                }
+            }
+            if known.len() == names.len() {
+                return Ok(known.values().sum());
+            }
+        }
+        Err(EngineError::Io(format!("the files of {} disappear before they can be read", self.db.folder.path.display())))
+    }
+
+    fn observe(&self, reclaimer: &mut Reclaimer) -> Result<Observation, EngineError> {
+        let raw_bytes = self.raw_bytes(&mut reclaimer.raw_bytes)?;
         // The quota usage is the size of the live rows, counted in the same way.
         let usage = self.get(ColumnFamilyId::Sys, &sys::single(sys::USAGE))?;
         let usage = usage.and_then(|row| row.as_ref().try_into().ok()).map_or(raw_bytes, u64::from_be_bytes);
@@ -208,7 +229,7 @@ impl RocksEngine {
             return Ok(ReclaimStep::Idle);
         }
         self.configure(&mut reclaimer);
-        let seen = self.observe()?;
+        let seen = self.observe(&mut reclaimer)?;
         self.expire_views_on_a_full_disk(&seen);
         let open_views: Vec<u64> = self.db.views.open().iter().map(|(id, _)| *id).collect();
         reclaimer.ledger.update(&seen.tables, &open_views);

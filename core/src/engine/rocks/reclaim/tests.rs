@@ -141,7 +141,8 @@ fn view_keeps_its_rows_until_it_expires_and_reclaiming_still_ends() {
     assert_eq!(fixture.reclaim(), ReclaimStep::Postponed);
     assert_eq!(view.hash_kv(0), hash);
 
-    let seen = Observation { free_bytes: MIN_FREE_BYTES_FOR_VIEWS - 1, ..fixture.engine.observe().unwrap() };
+    let seen =
+        Observation { free_bytes: MIN_FREE_BYTES_FOR_VIEWS - 1, ..fixture.engine.observe(&mut Reclaimer::default()).unwrap() };
     fixture.engine.expire_views_on_a_full_disk(&seen);
     assert_eq!(view.hash_kv(0), Err(crate::mvcc::ReadError::Compacted));
     assert_eq!(fixture.reclaim(), ReclaimStep::Idle);
@@ -169,7 +170,7 @@ fn sweep_does_not_read_the_values_written_after_a_view() {
     let blocks = counters.metric(PerfMetric::BlockReadCount) + counters.metric(PerfMetric::BlockCacheHitCount);
     assert!((1..FILE_VALUES as u64).contains(&blocks), "the sweep read {blocks} blocks");
 
-    let mut seen = fixture.engine.observe().unwrap();
+    let mut seen = fixture.engine.observe(&mut Reclaimer::default()).unwrap();
     seen.tables.truncate(1);
     let plan = fixture.engine.db.reclaimer.lock().ledger.plan(&seen);
     assert_eq!(plan, Plan::Nothing, "a rewrite of the view's file would free nothing");
