@@ -98,8 +98,8 @@ pub enum Mutation {
     VoteWhileLeaderConfirmed = 48,
     /// A leader whose entries reach no follower keeps its leadership.
     BlockedLeaderStays = 49,
-    /// Leaders keep resigning at the same rate when no link carries entries.
-    ResignWithoutBackoff = 50,
+    /// A leader resigns although the followers' links carry no entries either.
+    ProbesIgnored = 50,
     /// A follower behind the same faulty links as a resigned leader campaigns.
     ResignedZoneCampaigns = 51,
     /// A leader whose links lose packets keeps leading.
@@ -120,8 +120,8 @@ pub enum Mutation {
     SilentQuorumKeepsLeader = 59,
     /// A leader resigns although the other voters lack a quorum.
     ResignWithoutSuccessor = 60,
-    /// A leader treats a long write as a stall although all disks are slow.
-    StallTimeoutNotDoubled = 61,
+    /// A leader counts on voters with slow disks for the next election.
+    SlowVotersElect = 61,
     /// A leader may choose a successor that refuses connections.
     TransferToStoppedVoter = 62,
     /// A leader whose disk is slower than its followers' keeps leading.
@@ -130,11 +130,15 @@ pub enum Mutation {
     StuckMemberServes = 64,
     /// A member that cannot reach a quorum keeps its clients.
     IsolatedMemberServes = 65,
+    /// The election timer runs while votes wait for their disks.
+    SlowVotesTimeOut = 66,
+    /// Followers that have all lost the leader send their clients away.
+    StrandedPeersServe = 67,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 62] = [
+    pub const ALL: [Mutation; 64] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -181,7 +185,7 @@ impl Mutation {
         Mutation::ResentAfterSnapshot,
         Mutation::VoteWhileLeaderConfirmed,
         Mutation::BlockedLeaderStays,
-        Mutation::ResignWithoutBackoff,
+        Mutation::ProbesIgnored,
         Mutation::ResignedZoneCampaigns,
         Mutation::LossyLeaderStays,
         Mutation::FailedTransferKeepsLeader,
@@ -192,11 +196,13 @@ impl Mutation {
         Mutation::PauseEndsBlockage,
         Mutation::SilentQuorumKeepsLeader,
         Mutation::ResignWithoutSuccessor,
-        Mutation::StallTimeoutNotDoubled,
+        Mutation::SlowVotersElect,
         Mutation::TransferToStoppedVoter,
         Mutation::SlowLeaderStays,
         Mutation::StuckMemberServes,
         Mutation::IsolatedMemberServes,
+        Mutation::SlowVotesTimeOut,
+        Mutation::StrandedPeersServe,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

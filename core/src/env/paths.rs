@@ -27,8 +27,8 @@ paths! {
     ReadIndexWithoutRound,
     /// A follower sent a batch again after a reconnection.
     BatchResent,
-    /// A leader started a transfer because one write had waited for its disk for one or two election timeouts.
-    StalledLeaderTransfer,
+    /// A leader started a transfer because of a fault.
+    FaultyLeaderTransfer,
     /// A proposal was lost with its leader, and queued again.
     ProposalResubmitted,
     /// A follower's catch-up used up a turn's WAL reads.

@@ -6,11 +6,14 @@
 //!
 //! A record is cleared in the log before a renewal is acknowledged. This also holds with the gate
 //! off, because the record may come from another leader and the next leader may use it.
+//!
+//! A new leader records only the time of its takeover. It derives the deadlines from that time in
+//! batches, so that the number of leases does not delay its heartbeats or its first writes.
 
 use super::Lease;
 use crate::env::mutation::{self, Mutation};
 use crate::types::LeaseId;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 /// Deadlines of all leases, kept by the leader. Times are since an arbitrary start, monotone.
@@ -24,7 +27,9 @@ pub struct LeaseClock {
     /// The end of a migration hold in milliseconds since the Unix epoch, or 0. It is kept here so
     /// that a hold ends under the same lock that resets the deadlines.
     hold_until_ms: i64,
-    leases: HashMap<LeaseId, Kept>,
+    takeover: Option<Takeover>,
+    /// A hash map would pause its caller while it grows.
+    leases: BTreeMap<LeaseId, Kept>,
     order: BTreeSet<(Duration, LeaseId)>,
     /// When what is left of each is written down next.
     notes: BTreeSet<(Duration, LeaseId)>,
@@ -32,6 +37,16 @@ pub struct LeaseClock {
     stale: BTreeSet<LeaseId>,
     /// Asked to be revoked and not yet gone: neither renewed nor asked again before the retry time.
     expiring: HashMap<LeaseId, Duration>,
+}
+
+/// The start of this leadership, while some of the leases that existed then have no deadline.
+#[derive(Clone, Copy)]
+struct Takeover {
+    at: Duration,
+    grace: Duration,
+    term_before: u64,
+    /// The leases with a lower ID have a deadline.
+    next_id: LeaseId,
 }
 
 #[derive(Clone, Copy)]
@@ -77,26 +92,51 @@ impl LeaseClock {
         Self { checkpoints, ..Self::default() }
     }
 
-    /// Starts the deadlines of a new leader whose predecessor led in the term `before`.
+    /// Starts the clock of a new leader whose predecessor led in `term_before`. The caller then calls
+    /// [`LeaseClock::inherit`] until it returns false.
     ///
     /// Each lease gets its full TTL, or its recorded time if checkpoints are enabled. `grace` is
     /// added because clients could not renew during the election.
-    pub fn lead(&mut self, leases: impl Iterator<Item = Lease>, before: u64, now: Duration, grace: Duration) {
-        self.follow();
+    pub fn lead(&mut self, term_before: u64, now: Duration, grace: Duration) {
         self.leading = true;
-        for lease in leases {
-            let left = if self.checkpoints { lease.seconds_after(before) } else { lease.ttl };
-            // A record is valid for one successor only, so this leader rewrites it immediately.
-            let note = if left < lease.ttl { now } else { whole(now + grace + seconds(lease.ttl) / 2) };
-            let left = if mutation::is(Mutation::LeaseExpiresEarly) { 0 } else { left };
-            let record = Record { stands: lease.has_record(), going: 0 };
-            self.set(lease.id, Kept { deadline: now + seconds(left) + grace, grace, ttl: lease.ttl, note, record });
+        self.takeover = Some(Takeover { at: now, grace, term_before, next_id: LeaseId::MIN });
+    }
+
+    /// Sets the deadlines of the next batch of leases, which `batch_from` returns for the lowest ID
+    /// in ascending order. Returns false once no lease is left.
+    ///
+    /// No grant may be in progress, because a new lease would get a deadline from the takeover time.
+    pub fn inherit(&mut self, batch_from: impl FnOnce(LeaseId) -> Vec<Lease>) -> bool {
+        let Some(takeover) = self.takeover else { return false };
+        let batch = batch_from(takeover.next_id);
+        for lease in &batch {
+            if !self.leases.contains_key(&lease.id) {
+                self.set(lease.id, self.inherited(lease, takeover));
+            }
+        }
+        self.takeover = batch.last().and_then(|last| last.id.checked_add(1)).map(|next_id| Takeover { next_id, ..takeover });
+        self.takeover.is_some()
+    }
+
+    fn inherited(&self, lease: &Lease, Takeover { at, grace, term_before, .. }: Takeover) -> Kept {
+        let left = if self.checkpoints { lease.seconds_after(term_before) } else { lease.ttl };
+        // A record is valid for one successor only, so this leader rewrites it immediately.
+        let note = if left < lease.ttl { at } else { whole(at + grace + seconds(lease.ttl) / 2) };
+        let left = if mutation::is(Mutation::LeaseExpiresEarly) { 0 } else { left };
+        let record = Record { stands: lease.has_record(), going: 0 };
+        Kept { deadline: at + seconds(left) + grace, grace, ttl: lease.ttl, note, record }
+    }
+
+    /// Prepares the renewal of a `lease` that may not have been inherited yet. Its TTL starts at `now`.
+    pub fn inherit_now(&mut self, lease: &Lease, now: Duration) {
+        if self.takeover.is_some() && !self.leases.contains_key(&lease.id) {
+            self.granted(lease.id, lease.ttl, lease.has_record(), now);
         }
     }
 
-    /// Stops being the leader's clock.
-    pub fn follow(&mut self) {
-        *self = Self { is_suspended: self.is_suspended, ..Self::new(self.checkpoints) };
+    /// Stops being the leader's clock. Returns the old deadlines, which can take long to drop.
+    pub fn follow(&mut self) -> Self {
+        std::mem::replace(self, Self { is_suspended: self.is_suspended, ..Self::new(self.checkpoints) })
     }
 
     /// Suspends expiry for the lifetime of this clock.
@@ -190,10 +230,10 @@ impl LeaseClock {
         !self.stale.is_empty()
     }
 
-    /// Returns the leases that were renewed while they had a record. The caller must propose the
+    /// Returns up to `max` leases that were renewed while they had a record. The caller must propose the
     /// clearing of these records after all earlier results of [`LeaseClock::notes`].
-    pub fn take_stale_records(&mut self) -> Vec<LeaseId> {
-        let ids = Vec::from_iter(std::mem::take(&mut self.stale));
+    pub fn take_stale_records(&mut self, max: usize) -> Vec<LeaseId> {
+        let ids: Vec<_> = std::iter::from_fn(|| self.stale.pop_first()).take(max).collect();
         for id in &ids {
             if let Some(kept) = self.leases.get_mut(id) {
                 kept.record = Record { stands: false, going: kept.record.going + 1 };
@@ -202,10 +242,10 @@ impl LeaseClock {
         ids
     }
 
-    /// Returns up to `max` leases that are due for a checkpoint, each with its remaining seconds.
+    /// Visits up to `max` leases that are due for a checkpoint. Returns the unexpired ones with their remaining seconds.
     pub fn notes(&mut self, now: Duration, max: usize) -> Vec<(LeaseId, i64)> {
-        let mut notes = Vec::new();
-        while notes.len() < max
+        let (mut notes, mut visits) = (Vec::new(), 0..max);
+        while visits.next().is_some()
             && let Some(&(_, id)) = self.notes.first().filter(|(due, _)| *due <= now)
             && let Some(mut kept) = self.leases.get(&id).copied()
         {
@@ -221,9 +261,10 @@ impl LeaseClock {
         notes
     }
 
-    /// Seconds left, rounded down; `None` when there is no such lease.
-    pub fn remaining(&self, id: LeaseId, now: Duration) -> Option<i64> {
-        Some(self.leases.get(&id)?.deadline.saturating_sub(now).as_secs() as i64)
+    /// Returns the seconds that `lease` has left, rounded down.
+    pub fn remaining(&self, lease: &Lease, now: Duration) -> i64 {
+        let kept = self.leases.get(&lease.id).copied().or_else(|| self.takeover.map(|takeover| self.inherited(lease, takeover)));
+        kept.map_or(lease.ttl, |kept| kept.deadline.saturating_sub(now).as_secs() as i64)
     }
 
     /// Up to `max` leases that have run out and should be revoked now.
@@ -240,7 +281,7 @@ impl LeaseClock {
     /// Returns true if no lease expires or needs a log entry up to the time `until`.
     pub fn is_quiet(&self, until: Duration) -> bool {
         let due = |times: &BTreeSet<(Duration, LeaseId)>| times.first().is_some_and(|(at, _)| *at <= until);
-        self.stale.is_empty() && self.expiring.is_empty() && !due(&self.order) && !due(&self.notes)
+        self.takeover.is_none() && self.stale.is_empty() && self.expiring.is_empty() && !due(&self.order) && !due(&self.notes)
     }
 }
 
@@ -252,21 +293,54 @@ mod tests {
         Lease { id, ttl, ..Default::default() }
     }
 
+    /// Inherits the next one of `leases`.
+    fn inherit(clock: &mut LeaseClock, leases: &[Lease]) -> bool {
+        clock.inherit(|first| leases.iter().filter(|lease| lease.id >= first).take(1).copied().collect())
+    }
+
+    fn lead(clock: &mut LeaseClock, leases: &[Lease], term_before: u64, now: Duration, grace: Duration) {
+        clock.lead(term_before, now, grace);
+        while inherit(clock, leases) {}
+    }
+
+    #[test]
+    fn late_batches_keep_the_takeover_time_and_earlier_renewals() {
+        let at = Duration::from_secs;
+        let leases = [lease(LeaseId::MIN, 10), lease(2, 10), lease(3, 10), lease(LeaseId::MAX, 10)];
+        let mut clock = LeaseClock::default();
+        clock.lead(1, at(100), at(1));
+        assert!(inherit(&mut clock, &leases) && !clock.is_quiet(at(100)));
+        assert_eq!(clock.remaining(&leases[3], at(105)), 6);
+        clock.inherit_now(&leases[1], at(105));
+        assert!(clock.renew(2, at(105), false));
+        clock.granted(3, 10, false, at(106));
+        assert_eq!([(); 3].map(|()| inherit(&mut clock, &leases)), [true, true, false]);
+        assert_eq!(clock.expired(at(114), 10), [LeaseId::MIN, LeaseId::MAX]);
+        assert_eq!(clock.expired(at(116), 10), [2, 3]);
+    }
+
+    #[test]
+    fn expired_leases_count_toward_the_limit_of_a_checkpoint() {
+        let mut clock = LeaseClock::new(true);
+        lead(&mut clock, &[lease(1, 10), lease(2, 10), lease(3, 30)], 1, Duration::ZERO, Duration::ZERO);
+        assert_eq!([(); 2].map(|()| clock.notes(Duration::from_secs(20), 2)), [vec![], vec![(3, 10)]]);
+    }
+
     /// A lease runs out at its deadline, a renewal moves it, and one asked to be revoked is neither renewed nor asked for twice.
     #[test]
     fn deadlines() {
         let at = Duration::from_secs;
         let mut clock = LeaseClock::default();
         assert!(!clock.renew(1, at(0), false), "a follower's clock knows nothing");
-        clock.lead([lease(1, 10), lease(2, 20)].into_iter(), 1, at(100), at(1));
+        lead(&mut clock, &[lease(1, 10), lease(2, 20)], 1, at(100), at(1));
         assert_eq!(clock.expired(at(110), 10), Vec::<i64>::new());
         assert!(clock.renew(1, at(110), false));
         assert_eq!(clock.expired(at(119), 10), Vec::<i64>::new());
-        assert_eq!(clock.remaining(1, at(115)), Some(5));
+        assert_eq!(clock.remaining(&lease(1, 10), at(115)), 5);
         assert_eq!(clock.expired(at(121), 10), vec![1, 2]);
         assert!(!clock.renew(1, at(121), false) && !clock.renew(1, at(121), true));
         assert_eq!(clock.expired(at(122), 10), Vec::<i64>::new());
-        assert!(clock.revoked(1) && clock.remaining(1, at(122)).is_none());
+        assert!(clock.revoked(1) && !clock.leases.contains_key(&1));
         assert_eq!(clock.expired(at(125), 10), vec![2], "an unanswered revoke is asked again");
     }
 
@@ -281,7 +355,7 @@ mod tests {
         /// nothing will be due, nothing is.
         fn life(&mut self, length: u64, mut renews: impl FnMut(&mut LeaseClock, Duration)) -> Vec<LeaseId> {
             let mut clock = LeaseClock::new(true);
-            clock.lead(self.leases.clone().into_iter(), self.term, Duration::ZERO, Duration::from_secs(1));
+            lead(&mut clock, &self.leases, self.term, Duration::ZERO, Duration::from_secs(1));
             self.term += 1;
             let (mut ended, mut quiet_until) = (Vec::new(), None);
             for now in (0..length * 10).map(|tick| Duration::from_millis(100 * tick)) {
@@ -290,7 +364,7 @@ mod tests {
                     quiet_until = Some(soon);
                 }
                 renews(&mut clock, now);
-                let cleared = clock.take_stale_records();
+                let cleared = clock.take_stale_records(10);
                 let notes = clock.notes(now, 10);
                 let is_due = quiet_until.is_none_or(|until| now > until);
                 assert!(notes.is_empty() || is_due, "{notes:?} at {now:?}, said to be quiet until {quiet_until:?}");
@@ -349,23 +423,23 @@ mod tests {
         let at = Duration::from_secs;
         let mut clock = LeaseClock::new(false);
         let leases = [Lease { left: 3, left_term: 5, ..lease(1, 20) }, Lease { remaining: 3, ..lease(2, 20) }, lease(3, 20)];
-        clock.lead(leases.into_iter(), 5, at(0), at(1));
-        assert_eq!([1, 2, 3].map(|id| clock.remaining(id, at(0))), [Some(21); 3]);
+        lead(&mut clock, &leases, 5, at(0), at(1));
+        assert_eq!(leases.map(|lease| clock.remaining(&lease, at(0))), [21; 3]);
         assert_eq!(clock.notes(at(19), 10), []);
         assert!([1, 2, 3].into_iter().all(|id| clock.renew(id, at(19), false)));
-        assert_eq!(clock.take_stale_records(), [1, 2]);
+        assert_eq!(clock.take_stale_records(10), [1, 2]);
     }
 
     #[test]
     fn import_and_release_of_a_hold_clear_records() {
         let at = Duration::from_secs;
         let mut clock = LeaseClock::new(true);
-        clock.lead([lease(1, 20)].into_iter(), 1, at(0), at(0));
+        lead(&mut clock, &[lease(1, 20)], 1, at(0), at(0));
         assert_eq!(clock.notes(at(15), 10), [(1, 5)]);
         // The record of lease 1 is proposed and not yet in the table. Lease 2 is imported with one.
         clock.granted(1, 20, false, at(16));
         clock.granted(2, 20, true, at(16));
-        assert_eq!(clock.take_stale_records(), [1, 2]);
+        assert_eq!(clock.take_stale_records(10), [1, 2]);
     }
 
     /// A leader that writes nothing down, as older builds do, may have renewed a lease that the one before it had written down.
@@ -374,10 +448,10 @@ mod tests {
         let noted = Lease { left: 3, left_term: 5, ..lease(1, 20) };
         assert_eq!((noted.seconds_after(5), noted.seconds_after(6)), (3, 20));
         let mut clock = LeaseClock::new(true);
-        clock.lead([noted].into_iter(), 6, Duration::ZERO, Duration::ZERO);
+        lead(&mut clock, &[noted], 6, Duration::ZERO, Duration::ZERO);
         // What still stands there must go before its owner is told: the next leader's predecessor could have that very term after a restore.
         assert!(clock.renew(1, Duration::ZERO, false) && clock.has_record(1));
-        assert_eq!(clock.take_stale_records(), [1]);
+        assert_eq!(clock.take_stale_records(10), [1]);
         clock.record_gone(1);
         assert!(!clock.has_record(1));
     }

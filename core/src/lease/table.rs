@@ -72,6 +72,11 @@ impl LeaseTable {
         self.leases.values().copied()
     }
 
+    /// Returns the leases whose ID is at least `first`, in ascending order.
+    pub fn starting_at(&self, first: LeaseId) -> impl Iterator<Item = Lease> + '_ {
+        self.leases.range(first..).map(|(_, lease)| *lease)
+    }
+
     pub fn len(&self) -> usize {
         self.leases.len()
     }

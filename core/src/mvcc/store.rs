@@ -239,6 +239,11 @@ impl Store {
         self.rows.load().base.has_slow_reads()
     }
 
+    /// Estimates the size of a snapshot, which is compressed like the files. Takes RocksDB's mutex.
+    pub fn compressed_bytes(&self) -> u64 {
+        self.quota_usage().min(self.sizes().on_disk)
+    }
+
     pub fn sizes(&self) -> Sizes {
         self.rows.load().sizes()
     }

@@ -13,7 +13,7 @@ use crate::env::paths::{self, Path};
 use crate::mvcc::{EventSink, Store};
 use crate::queue::{Receiver, Sender};
 use crate::state::{Applied, ApplyHost, EntryResult, LeaseChange, StateMachine, brief};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use quorate_proto::entry::Batch;
 use quorate_proto::state::MemberChange;
@@ -22,6 +22,11 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+
+/// The leases that change under one hold of the clock's lock, which the Raft loop takes at every tick.
+const LEASE_BATCH: usize = 1024;
+/// The batches of a new leader's leases that delay the next entry, by about 1 ms each.
+const INHERITED_BATCHES: usize = 8;
 
 /// The loop's way to the applier.
 pub(super) struct ApplyTasks {
@@ -55,6 +60,8 @@ pub(super) struct Applier {
     pub machine: StateMachine,
     pub inner: Arc<Inner>,
     pub checkpointer: Sender<CheckpointTask>,
+    /// This thread's own queue.
+    pub tasks: Sender<ApplyTask>,
     pub sink: Box<dyn EventSink>,
     /// Gives the loop a committed change of raft's configuration and waits for the new one; `None` when the loop has ended.
     pub reconfigure: Reconfigure,
@@ -146,6 +153,8 @@ impl Applier {
             }
             ApplyTask::Install(_) => unreachable!("an install is done in two halves"),
             ApplyTask::Freeze => self.settle(true),
+            ApplyTask::InheritLeases => self.inherit_leases(),
+            ApplyTask::DropDeadlines(deadlines) => drop(deadlines),
             ApplyTask::View(whom) => {
                 self.settle(true);
                 let _ = self.checkpointer.send(CheckpointTask::View(whom));
@@ -157,6 +166,18 @@ impl Applier {
             }
         }
         true
+    }
+
+    /// Sets the deadlines of some of a new leader's leases. The rest queues behind the entries that commit meanwhile.
+    fn inherit_leases(&self) {
+        let mut clock = self.inner.clock.lock();
+        for _ in 0..INHERITED_BATCHES {
+            if !clock.inherit(|first| self.inner.shared.leases_from(first, LEASE_BATCH)) {
+                return;
+            }
+            MutexGuard::bump(&mut clock);
+        }
+        let _ = self.tasks.send(ApplyTask::InheritLeases);
     }
 
     /// Applies entries on the loop's thread, if they are the next, none takes long, and no change of the configuration is among them, which would
@@ -275,8 +296,14 @@ impl Applier {
         }
         if !applied.leases.is_empty() {
             let mut clock = self.inner.clock.lock();
-            let now = self.inner.time.now();
-            for change in applied.leases {
+            let mut now = self.inner.time.now();
+            for (count, change) in (1..).zip(applied.leases) {
+                // A migration changes every lease, which must not block the Raft loop. Its hold ends with the last
+                // change, so no lease expires meanwhile. An older `now` would shorten a renewal from the pause.
+                if count % LEASE_BATCH == 0 {
+                    MutexGuard::bump(&mut clock);
+                    now = self.inner.time.now();
+                }
                 match change {
                     LeaseChange::Granted { id, ttl, has_record } => {
                         self.inner.meter.lease_granted(id, ttl);

@@ -325,7 +325,7 @@ impl Checkpointer {
         }
         if let Some(position) = position {
             self.read_mark();
-            let _ = self.node.send(LoopEvent::Checkpointed(position));
+            let _ = self.node.send(LoopEvent::Checkpointed { index: position.index, store_bytes: self.store.compressed_bytes() });
         }
     }
 

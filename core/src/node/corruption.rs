@@ -1,10 +1,9 @@
-//! Integrity: what the loop does so that a member with wrong data, or a leader with a disk that stands still, is found and set aside.
+//! Finds members with wrong data, fences them, and has them rebuilt.
 //!
-//! In: each tick; what members say of their state, riding on their answers. Out: commands to propose (fences, hashes, an alarm when
-//! there is no telling who is wrong), leadership handed over, and, on the member that is fenced, a snapshot asked for in place of its
-//! rows. The judging is [`super::compare`]'s and [`super::slow_disk`]'s. The same reports carry the input of [`super::leader_priority`].
+//! The inputs are ticks and the digests on the members' responses, which [`compare`] judges. The outputs are commands to propose:
+//! fences, hashes, and an alarm if no majority agrees. A fenced member requests a snapshot to replace its rows.
 //!
-//! Invariants: a fenced member does not stay leader and sends nobody a snapshot; it keeps its log and its vote, so the cluster loses no
+//! Invariants: a fenced member proposes nothing and sends nobody a snapshot; it keeps its log and its vote, so the cluster loses no
 //! member over it; its fence is lifted only after it was rebuilt and compared again.
 
 mod compare;
@@ -13,9 +12,8 @@ use self::compare::{DigestComparison, Recovery};
 use super::digest_report::{DigestReport, HistoryHash};
 use super::driver::RaftDriver;
 use super::handle::Inner;
-use super::leader_priority::{LeaderPlacement, Preference};
+use super::leadership::Preference;
 use super::peer_reports::PeerReports;
-use super::slow_disk::StallDetector;
 use crate::env::mutation::{self, Mutation};
 use crate::state::FENCE_LEVEL;
 use crate::types::MemberId;
@@ -57,8 +55,6 @@ pub(super) struct CorruptionMonitor {
     /// Something was heard since the last judgement.
     heard: bool,
     leading: bool,
-    slow: StallDetector,
-    pub placement: LeaderPlacement,
     /// When the history was last asked to be hashed, and what compactions left was last compared.
     hashed: Duration,
     compared: Duration,
@@ -84,8 +80,6 @@ impl CorruptionMonitor {
             comparison: DigestComparison::default(),
             heard: false,
             leading: false,
-            slow: StallDetector::new(election),
-            placement: LeaderPlacement::new(election),
             hashed: now,
             compared: now,
             told: Duration::ZERO,
@@ -99,15 +93,13 @@ impl CorruptionMonitor {
     }
 
     /// Puts this member's standing into an answer that is about to leave, now and then.
-    pub fn tell(&mut self, messages: &mut [Message], inner: &Inner) {
+    pub fn tell(&mut self, messages: &mut [Message], inner: &Inner, preference: Preference) {
         let answer = messages.iter_mut().find(|m| is_answer(m) && m.context.is_empty());
         let Some(answer) = answer else { return };
         let now = inner.time.now();
         if now.saturating_sub(self.told) < self.pace && !self.told.is_zero() {
             return;
         }
-        let priority = inner.gauges.leader_priority.load(Ordering::Relaxed);
-        let preference = Preference { priority, has_stepped_down: self.placement.has_stepped_down(now) };
         let standing = DigestReport { preference, ..own(inner) };
         if standing.newest.0 > 0 {
             self.told = now;
@@ -115,18 +107,14 @@ impl CorruptionMonitor {
         }
     }
 
-    /// Takes a member's standing out of its answer.
-    pub fn hear(&mut self, message: &mut Message, inner: &Inner) {
-        if !is_answer(message) {
-            return;
+    /// Takes a member's standing out of its answer, and returns it.
+    pub fn hear(&mut self, message: &mut Message, inner: &Inner) -> Option<DigestReport> {
+        let standing = is_answer(message).then(|| DigestReport::decode(&message.context))??;
+        message.context.clear();
+        if self.leading {
+            self.take(message.from, &standing, inner);
         }
-        if let Some(standing) = DigestReport::decode(&message.context) {
-            message.context.clear();
-            if self.leading {
-                self.take(message.from, &standing, inner);
-                self.placement.record(message.from, standing.preference, standing.newest.0);
-            }
-        }
+        Some(standing)
     }
 
     fn take(&mut self, member: MemberId, standing: &DigestReport, inner: &Inner) {
@@ -136,32 +124,20 @@ impl CorruptionMonitor {
     }
 
     /// What is due at a tick: the commands to propose, which count only while this member leads.
-    /// `eligible` lists the possible targets of a leadership transfer, with their match indexes.
-    pub fn tick(
-        &mut self,
-        driver: &mut RaftDriver,
-        inner: &Inner,
-        peers: &PeerReports,
-        eligible: &[(MemberId, u64)],
-        now: Duration,
-    ) -> Vec<Op> {
-        self.mend(driver, inner, eligible, now);
+    pub fn tick(&mut self, driver: &mut RaftDriver, inner: &Inner, peers: &PeerReports, now: Duration) -> Vec<Op> {
+        self.mend(driver, inner, now);
         if !driver.is_leader() {
             if std::mem::take(&mut self.leading) {
                 self.comparison.clear();
                 self.proposed.clear();
                 self.unhashed.clear();
-                self.placement.reset();
             }
-            self.slow.follows();
             return Vec::new();
         }
         self.leading = true;
-        self.leave_slow_disk(driver, eligible, now);
         if !driver.may_serve_reads() || inner.is_fenced() {
             return Vec::new();
         }
-        self.follow_priorities(driver, inner, eligible, now);
         let mut ops = if driver.voters().is_empty() { Vec::new() } else { self.hash_when_due(now) };
         self.judge(driver, inner, now, &mut ops);
         self.take_back(driver, inner, now, &mut ops);
@@ -295,38 +271,12 @@ impl CorruptionMonitor {
         may
     }
 
-    fn leave_slow_disk(&mut self, driver: &mut RaftDriver, eligible: &[(MemberId, u64)], now: Duration) {
-        let to = self.slow.tick(now, driver.owed(), driver.committed(), eligible.iter().copied());
-        if let Some(to) = to.filter(|_| !driver.transferring()) {
-            let member_id = format!("{to:016x}");
-            tracing::warn!(to = member_id, "log disk stalled; transferring leadership");
-            self.placement.step_down(now);
-            driver.transfer(to);
-        }
-    }
-
-    fn follow_priorities(&mut self, driver: &mut RaftDriver, inner: &Inner, eligible: &[(MemberId, u64)], now: Duration) {
-        let priority = inner.gauges.leader_priority.load(Ordering::Relaxed);
-        let to = self.placement.tick(now, priority, driver.committed(), eligible);
-        if let Some(to) = to.filter(|_| !driver.transferring()) {
-            tracing::info!(to = format!("{to:016x}"), "another voter has a higher leader priority; transferring leadership");
-            driver.transfer(to);
-        }
-    }
-
     // === the fenced member ===
 
-    /// Gets this member's rows replaced when it is fenced.
-    fn mend(&mut self, driver: &mut RaftDriver, inner: &Inner, eligible: &[(MemberId, u64)], now: Duration) {
-        let fenced = inner.shared.fenced_at(inner.member_id);
-        let damaged = fenced.filter(|since| inner.standing.rebuilt_at() < *since);
-        if fenced.is_some() && driver.is_leader() {
-            let best = eligible.iter().map(|(id, has)| (*has, *id)).max();
-            if let Some((_, to)) = best.filter(|_| !driver.transferring()) {
-                tracing::warn!(to = format!("{to:016x}"), "this member's data may be corrupt; transferring leadership");
-                driver.transfer(to);
-            }
-        } else if damaged.is_some() {
+    /// Gets this member's rows replaced when it is fenced. A leader must first give up leadership.
+    fn mend(&mut self, driver: &mut RaftDriver, inner: &Inner, now: Duration) {
+        let is_damaged = inner.shared.fenced_at(inner.member_id).is_some_and(|since| inner.standing.rebuilt_at() < since);
+        if is_damaged && !driver.is_leader() {
             self.ask(driver, inner, now);
         } else {
             if driver.requested().is_some() {

@@ -5,7 +5,7 @@
 //! kept for each entry whose index all members know to keep, so that members at different positions have some in common; everything
 //! here is bounded, and costs a write nothing but a look at its index.
 
-use super::leader_priority::Preference;
+use super::leadership::Preference;
 use crate::state::{AppliedPosition, HistoryHashRequest};
 use bytes::Bytes;
 use parking_lot::Mutex;

@@ -19,14 +19,12 @@ use super::backlog::Backlog;
 use super::commit_broadcast::CommitBroadcast;
 use super::log_store::{LogStore, to_log, weight};
 use super::read_index::{self, ReadIndexQueue, last_heartbeats};
-use super::slow_disk::PendingSync;
 use crate::env::mutation::{self, Mutation};
 use crate::wal::{Group, HardState as LogHardState, SnapshotMark};
 use bytes::Bytes;
 use prost::Message as _;
 use raft::eraftpb::{ConfChangeType, ConfChangeV2, ConfState, Entry, EntryType, Message, MessageType, Snapshot};
 use raft::{ProgressState, RawNode, SnapshotStatus, StateRole, Storage};
-use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -79,8 +77,8 @@ const MAX_UNAPPLIED: usize = 128 << 20;
 
 pub(super) struct RaftDriver {
     raw: RawNode<LogStore>,
-    /// The groups the log is writing: their numbers, rising, and the last entry of each.
-    writing: VecDeque<(u64, u64)>,
+    /// The numbers of the groups that the log is writing, rising.
+    writing: VecDeque<u64>,
     /// Entries that the log is writing, by the numbers of their groups.
     unwritten_entries: Backlog,
     /// Committed entries that were given out and are not applied, by index.
@@ -420,7 +418,7 @@ impl RaftDriver {
         let number = if number >= self.logged { self.handed } else { number };
         if number > self.durable {
             self.durable = number;
-            while self.writing.front().is_some_and(|(first, _)| *first <= number) {
+            while self.writing.front().is_some_and(|first| *first <= number) {
                 self.writing.pop_front();
             }
             self.unwritten_entries.done(number);
@@ -538,7 +536,7 @@ impl RaftDriver {
             };
             out.log.push(LogWrite { group, after });
             self.logged = self.handed;
-            self.writing.push_back((self.handed, self.raw.raft.raft_log.last_index()));
+            self.writing.push_back(self.handed);
             self.unwritten_entries.add(self.handed, ready.entries().iter().map(weight).sum());
             self.raw.advance_append_async(ready);
         }

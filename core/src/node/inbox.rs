@@ -2,6 +2,7 @@
 //! [`ApplyTask`]s, the checkpointer [`CheckpointTask`]s.
 
 use super::proposal_claim::SendClaim;
+use crate::lease::LeaseClock;
 use crate::queue::{Sender, WakeClass};
 use crate::snapshot::{PinnedSnapshot, SnapshotError};
 use crate::state::AppliedPosition;
@@ -57,8 +58,11 @@ pub(super) enum LoopEvent {
         change: ConfChangeV2,
         reply: Sender<ConfState>,
     },
-    /// A checkpoint made everything up to this position durable.
-    Checkpointed(AppliedPosition),
+    /// A checkpoint made everything up to `index` durable.
+    Checkpointed {
+        index: u64,
+        store_bytes: u64,
+    },
     /// A disk has no space for the log or the rows: log that is kept for followers alone goes.
     DiskFull,
     Unreachable(MemberId),
@@ -86,6 +90,10 @@ pub(super) enum ApplyTask {
     Freeze,
     /// Make everything applied so far durable, then pin it.
     View(SnapshotConsumer),
+    /// Set the deadlines of the next batch of a new leader's leases.
+    InheritLeases,
+    /// Free the lease deadlines of a former leader.
+    DropDeadlines(Box<LeaseClock>),
     Stop,
 }
 

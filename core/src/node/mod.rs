@@ -8,8 +8,8 @@
 //!
 //! [`start`] puts them together over a member's folder, which [`open`] reads; [`bootstrap`], [`restore`], [`recover`],
 //! [`defragment`] and [`force_new_cluster`] make or change such a folder. [`sim`] puts them together without threads, for simulation.
-//! [`corruption`] finds members whose data or disk cannot be trusted, by the [`digest_report`]s that [`hasher`] computes and by
-//! [`slow_disk`]. [`leader_priority`] moves leadership to the preferred voter.
+//! [`corruption`] finds members whose data cannot be trusted, by the [`digest_report`]s that [`hasher`] computes.
+//! [`leadership`] decides when a leader gives up leadership, and [`outage`] when a member sends its clients away.
 
 mod apply;
 mod backlog;
@@ -29,14 +29,14 @@ mod handle;
 mod hasher;
 mod identity;
 mod inbox;
-mod leader_priority;
+mod leadership;
 mod log_store;
-mod lossy_links;
 mod member_rows;
 mod neighbours;
 mod observer;
 mod open;
 mod outage;
+mod peer_notices;
 mod peer_reports;
 mod proposal_claim;
 mod raft_loop;
@@ -46,7 +46,6 @@ mod restore;
 mod salvage;
 mod settings;
 pub mod sim;
-mod slow_disk;
 mod start;
 mod start_check;
 mod start_error;

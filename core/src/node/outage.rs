@@ -13,8 +13,10 @@ pub enum OutageCause {
     Corrupt,
     #[error("its disk is full")]
     DiskFull,
-    #[error("it is not storing or applying entries; its disk may be stalled")]
+    #[error("it is not storing or applying entries")]
     Stalled,
+    #[error("it is short of CPU time, or was paused")]
+    Starved,
     #[error("it cannot communicate with a leader or a quorum")]
     PeersLost,
     #[error("it is behind the other members")]
@@ -38,6 +40,8 @@ pub enum OutageStage {
 pub struct Outage {
     pub cause: OutageCause,
     pub stage: OutageStage,
+    /// Another voter has recently reported that it serves. Without that, the fault may affect every member.
+    pub is_peer_serving: bool,
 }
 
 impl Outage {
@@ -62,6 +66,8 @@ pub(super) struct Symptoms {
     pub is_disk_full: bool,
     pub is_corrupt: bool,
     pub is_leaving: bool,
+    pub is_starved: bool,
+    pub is_peer_serving: bool,
     /// This member cannot reach a quorum that the other voters may form.
     pub is_isolated: bool,
 }
@@ -93,7 +99,8 @@ impl OutageDetector {
             (Some(cause), current) => self.current = Some((cause, current.map_or(now, |(_, began, _)| began), now)),
             // Without progress, the next heartbeat may still show that the member is behind.
             (None, Some((cause, _, observed))) if has_progressed || now - observed >= self.election / 4 => {
-                (self.current, self.last_stall_ended) = (None, (cause == OutageCause::Stalled).then_some(now));
+                (self.current, self.last_stall_ended) =
+                    (None, matches!(cause, OutageCause::Stalled | OutageCause::Starved).then_some(now));
             }
             (None, _) => {}
         }
@@ -105,12 +112,12 @@ impl OutageDetector {
             age if (age >= self.election * 2 && !is_recurring) || cause == OutageCause::Corrupt => OutageStage::Confirmed,
             _ => OutageStage::Suspected,
         };
-        Some(Outage { cause, stage })
+        Some(Outage { cause, stage, is_peer_serving: symptoms.is_peer_serving })
     }
 
-    /// Returns true if the tick at `now` found a cause. An outage briefly outlasts its cause.
-    pub fn has_cause_at(&self, now: Duration) -> bool {
-        self.current.is_some_and(|(_, _, observed)| observed == now)
+    /// Returns how long the outage has lasted, if the tick at `now` found a cause. An outage briefly outlasts its cause.
+    pub fn duration_at(&self, now: Duration) -> Option<Duration> {
+        self.current.filter(|(_, _, observed)| *observed == now).map(|(_, began, _)| now - began)
     }
 
     fn find_cause(&mut self, now: Duration, symptoms: Symptoms, has_progressed: bool) -> Option<OutageCause> {
@@ -128,6 +135,7 @@ impl OutageDetector {
         let causes = [
             (symptoms.is_corrupt, OutageCause::Corrupt),
             (is_stuck && symptoms.is_disk_full, OutageCause::DiskFull),
+            (is_stuck && symptoms.has_backlog && symptoms.is_starved, OutageCause::Starved),
             (is_stuck && symptoms.has_backlog, OutageCause::Stalled),
             (symptoms.is_leaving, OutageCause::Leaving),
             (symptoms.is_isolated && !mutation::is(Mutation::IsolatedMemberServes), OutageCause::PeersLost),
@@ -169,6 +177,11 @@ mod tests {
     #[test]
     fn full_disk_is_an_outage_as_soon_as_a_peer_is_ahead() {
         assert_eq!(changes(|tick| Symptoms { is_disk_full: true, ..at(10, tick) })[0], (11, Some((DiskFull, Suspected))));
+    }
+
+    #[test]
+    fn stall_of_a_starved_member_is_reported_as_starvation() {
+        assert_eq!(changes(|tick| Symptoms { is_starved: true, ..at(10, tick) })[0], (16, Some((Starved, Suspected))));
     }
 
     #[test]

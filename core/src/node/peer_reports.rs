@@ -26,6 +26,15 @@ pub(super) struct Report {
     pub has_overdue_proposals: bool,
     /// The sender is about to propose the recipient's removal.
     pub is_recipient_leaving: bool,
+    /// The notices of a quorum of followers have recently reached the sender without a pause.
+    pub has_steady_peers: bool,
+    /// The sender and the voters whose notices and probes reach it, as a [`voter_bit`] each. Releases up to 0.3.0 send 0.
+    pub connected_voters: u32,
+}
+
+/// Returns the bit for the rank of `id` among the `voters`.
+pub(super) fn voter_bit(id: MemberId, voters: &[MemberId]) -> u32 {
+    1u32.rotate_left(voters.iter().filter(|voter| **voter < id).count() as u32)
 }
 
 pub(super) fn carries_report(message: &Message) -> bool {
@@ -43,9 +52,11 @@ impl Report {
             self.must_abstain,
             self.has_overdue_proposals,
             self.is_recipient_leaving,
+            self.has_steady_peers,
         ];
         message.index = self.applied;
         message.reject_hint = flags.into_iter().enumerate().map(|(bit, flag)| u64::from(flag) << bit).sum();
+        message.reject_hint |= u64::from(self.connected_voters) << 32;
     }
 
     fn of(message: &Message) -> Self {
@@ -60,7 +71,14 @@ impl Report {
             must_abstain: flag(5),
             has_overdue_proposals: flag(6),
             is_recipient_leaving: flag(7),
+            has_steady_peers: flag(8),
+            connected_voters: (message.reject_hint >> 32) as u32,
         }
+    }
+
+    /// Releases up to 0.2.0 send no reports.
+    pub fn is_from_older_release(self) -> bool {
+        self == Self::default()
     }
 }
 
@@ -69,8 +87,6 @@ struct Peer {
     silence: Duration,
     report: Option<Report>,
     report_age: Duration,
-    /// Its last message belonged to an election.
-    is_electing: bool,
 }
 
 /// Recent messages by peer. Ages are sums of ticks, so a pause of this process ages nothing.
@@ -79,17 +95,12 @@ pub(super) struct PeerReports(BTreeMap<MemberId, Peer>);
 
 impl PeerReports {
     pub fn record(&mut self, message: &Message) {
-        use MessageType::{MsgRequestPreVote, MsgRequestPreVoteResponse, MsgRequestVote, MsgRequestVoteResponse};
         // A follower keeps sending these while it hears nothing from the leader.
         if message.get_msg_type() == MessageType::MsgReadIndex {
             return;
         }
         let peer = self.0.entry(message.from).or_default();
         peer.silence = Duration::ZERO;
-        peer.is_electing = matches!(
-            message.get_msg_type(),
-            MsgRequestPreVote | MsgRequestPreVoteResponse | MsgRequestVote | MsgRequestVoteResponse
-        );
         if carries_report(message) {
             (peer.report, peer.report_age) = (Some(Report::of(message)), Duration::ZERO);
         }
@@ -110,8 +121,9 @@ impl PeerReports {
         self.0.get(&id).is_none_or(|peer| peer.silence > limit)
     }
 
-    pub fn is_electing(&self, id: MemberId) -> bool {
-        self.0.get(&id).is_some_and(|peer| peer.is_electing)
+    /// Returns the last report of `id`, and its age.
+    pub fn last_report(&self, id: MemberId) -> Option<(Report, Duration)> {
+        self.0.get(&id).and_then(|peer| Some((peer.report?, peer.report_age)))
     }
 
     /// Returns the last report of `id`, or an empty one if that is older than `max_age`.
@@ -126,7 +138,7 @@ impl PeerReports {
 
     /// Returns true unless `id` is silent, or reports a fault that can keep it from storing entries.
     pub fn can_store_entries(&self, id: MemberId, max_age: Duration) -> bool {
-        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block || report == Report::default())
+        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block || report.is_from_older_release())
     }
 
     fn find(&self, id: MemberId, max_age: Duration) -> Option<Report> {

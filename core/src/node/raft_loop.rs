@@ -6,6 +6,7 @@
 //! What the loop does for snapshots, proposals and reads has a file each below this one.
 
 mod catch_up;
+mod elections;
 mod failover;
 mod forward;
 mod health;
@@ -108,6 +109,8 @@ pub(super) struct RaftLoop {
     /// Entries kept for followers that lag, before the durable applied position.
     pub catch_up_entries: u64,
     pub no_sync: bool,
+    /// Set only by the simulator: Raft's own timers alone decide who leads.
+    pub is_plain_raft: bool,
     waiting: Proposals,
     in_flight: InFlight,
     accepted: AcceptedBatches,
@@ -115,6 +118,7 @@ pub(super) struct RaftLoop {
     has_requeued: bool,
     health: health::Health,
     failover: failover::Failover,
+    elections: elections::Elections,
     pace_of_entries: EntryPace,
     /// Followers whose clients made some of those that wait.
     forwarders: Vec<MemberId>,
@@ -144,6 +148,8 @@ pub(super) struct RaftLoop {
     installing: Option<SnapshotInstall>,
     /// The durable rows reach this entry: the log up to it is kept for followers alone.
     durable: u64,
+    /// The store's size at the last checkpoint. The loop does not ask RocksDB, because that takes RocksDB's mutex.
+    store_bytes: u64,
     /// The log is durable up to here, by a write of this thread; the driver is to be told.
     written: Option<u64>,
     /// When this thread may write the log again by itself.
@@ -187,13 +193,15 @@ impl RaftLoop {
     ) -> Self {
         // Contexts of an earlier life may still be answered: those of two lives differ.
         let next_context = u64::from(life) << 32;
-        let durable = driver.applied_index();
+        let (durable, health) = (driver.applied_index(), health::Health::new(inner.limits));
         Self {
             in_flight: InFlight::new(inner.member_id, life),
             accepted: AcceptedBatches::default(),
             has_requeued: false,
-            health: health::Health::new(inner.limits),
-            failover: failover::Failover::default(),
+            failover: failover::Failover::new(health.timeout, tick),
+            health,
+            elections: elections::Elections::default(),
+            store_bytes: inner.store.compressed_bytes(),
             driver,
             inner,
             inbox,
@@ -203,6 +211,7 @@ impl RaftLoop {
             tick,
             catch_up_entries,
             no_sync,
+            is_plain_raft: false,
             waiting: Proposals::default(),
             pace_of_entries: EntryPace::default(),
             forwarders: Vec::new(),
@@ -252,10 +261,12 @@ impl RaftLoop {
             let mut taken = 0;
             let mut input = match moved {
                 true => self.inbox.try_recv().ok(),
-                false => match next(&self.inbox, self.wakes_for(), &mut alarm, wake).await {
-                    Ok(input) => input,
-                    Err(RecvError) => break,
-                },
+                false => {
+                    let due = wake.max(self.inner.time.now());
+                    let Ok(input) = next(&self.inbox, self.wakes_for(), &mut alarm, wake).await else { break };
+                    self.record_wake_delay(self.inner.time.now().saturating_sub(due));
+                    input
+                }
             };
             while let Some(i) = input {
                 if matches!(i, LoopEvent::Stop) {
@@ -317,15 +328,20 @@ impl RaftLoop {
     /// One tick of raft's clock, and all that waits for time to pass.
     pub fn tick(&mut self, now: Duration) {
         self.driver.set_time(now);
-        self.tick_raft(now);
-        self.check_health();
+        if self.is_plain_raft {
+            self.driver.tick();
+            self.check_health();
+        } else {
+            self.tick_raft(now);
+            self.check_health();
+            self.tick_leadership();
+        }
         self.forget_the_late(now);
         self.retry_reads(now);
         self.tick_leases(now);
         self.drop_old_view(now);
         self.enfranchise();
-        let eligible = self.eligible_leaders();
-        for op in self.integrity.tick(&mut self.driver, &self.inner, &self.health.peers, &eligible, now) {
+        for op in self.integrity.tick(&mut self.driver, &self.inner, &self.health.peers, now) {
             self.propose_own(op);
         }
     }
@@ -350,7 +366,9 @@ impl RaftLoop {
             LoopEvent::Heirs(answer) => drop(answer.send(self.transfer_candidates())),
             LoopEvent::Peer(messages) => {
                 for mut message in messages {
-                    self.integrity.hear(&mut message, &self.inner);
+                    if let Some(standing) = self.integrity.hear(&mut message, &self.inner) {
+                        self.failover.evidence.record_preference(message.from, standing.preference, standing.newest.0);
+                    }
                     // A snapshot counts only with its rows, and those come another way.
                     if message.get_msg_type() != MessageType::MsgSnapshot {
                         self.step_message(message);
@@ -369,8 +387,8 @@ impl RaftLoop {
             LoopEvent::ApplyChange { change, reply } => {
                 let _ = reply.send(self.reconfigure(&change));
             }
-            LoopEvent::Checkpointed(position) => {
-                self.durable = position.index;
+            LoopEvent::Checkpointed { index, store_bytes } => {
+                (self.durable, self.store_bytes) = (index, store_bytes);
                 self.trim_log();
             }
             LoopEvent::DiskFull => self.trim_log(),
@@ -474,11 +492,11 @@ impl RaftLoop {
             if self.no_sync {
                 write.group.must_sync = false;
             }
-            self.integrity.tell(&mut write.after, &self.inner);
+            self.integrity.tell(&mut write.after, &self.inner, self.preference());
             self.log(write.group, write.after);
         }
         if !effects.send.is_empty() {
-            self.integrity.tell(&mut effects.send, &self.inner);
+            self.integrity.tell(&mut effects.send, &self.inner, self.preference());
             self.attach_reports(&mut effects.send);
             self.peers.send(effects.send);
         }

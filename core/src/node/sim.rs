@@ -184,6 +184,7 @@ pub struct SteppedNode {
     writer: SteppedWriter<Vec<Message>>,
     /// The checkpointer takes this up; apply goes on once it has.
     installing: Option<(Snapshot, Receiver<()>)>,
+    next_tick: Option<Duration>,
 }
 
 /// A request that waits for its answer. Dropping it gives the answer up.
@@ -254,11 +255,26 @@ impl SteppedNode {
         *main.lock() = Arc::downgrade(&body);
         body.lock().begin();
         let writer = writer.expect("the node took the log");
-        Ok(Self { handle: NodeHandle(inner), main: body, applier, apply_tasks, checkpointer, writer, installing: None })
+        Ok(Self {
+            handle: NodeHandle(inner),
+            main: body,
+            applier,
+            apply_tasks,
+            checkpointer,
+            writer,
+            installing: None,
+            next_tick: None,
+        })
     }
 
     pub fn handle(&self) -> &NodeHandle {
         &self.handle
+    }
+
+    /// Turns off the leadership policy, the waits for votes and the outages, as a baseline for comparisons.
+    pub fn use_plain_raft(&mut self) {
+        self.handle.hide_outages();
+        self.main.lock().is_plain_raft = true;
     }
 
     // === steps ===
@@ -266,7 +282,10 @@ impl SteppedNode {
     /// One tick of raft's clock; the effects come with the next step of the loop.
     pub fn tick(&mut self) {
         let now = self.handle.0.time.now();
-        self.main.lock().tick(now);
+        let mut main = self.main.lock();
+        let delay = self.next_tick.replace(now + main.tick).map_or(Duration::ZERO, |due| now.saturating_sub(due));
+        main.record_wake_delay(delay);
+        main.tick(now);
     }
 
     /// True when an input waits for the loop.
@@ -486,8 +505,9 @@ mod followers;
 mod tests {
     use super::*;
     use crate::env::clock::ManualClock;
+    use crate::node::Renewal;
     use crate::state::ApplyResult;
-    use quorate_proto::entry::{Put, command::Op};
+    use quorate_proto::entry::{LeaseGrant, Put, command::Op};
     use quorate_proto::state::Member;
 
     pub(super) const SETTINGS: SteppedSettings = SteppedSettings {
@@ -557,6 +577,39 @@ mod tests {
         assert!(first.poll().is_none() && node.apply_has_work());
         node.step_apply();
         assert!(first.poll().is_some());
+    }
+
+    #[test]
+    fn new_leader_inherits_leases_outside_its_loop_and_expires_all_but_the_renewed_one() {
+        let disk = MemDisk::new(1);
+        found(&disk);
+        let mut node = start(&disk, 1);
+        step_all(&mut node, true);
+        for id in 1..=9000 {
+            drop(node.propose(Command { op: Some(Op::LeaseGrant(LeaseGrant { id, ttl: 10 })) }).unwrap());
+        }
+        step_all(&mut node, true);
+        drop(node);
+
+        let (time, identity) = (Arc::new(ManualClock::default()), Identity { cluster: 1, member: 7 });
+        let (life, clock) = (Incarnation { number: 2, seed: 5 }, Clock::manual(time.clone()));
+        let mut node = SteppedNode::start(&disk, &SETTINGS, identity, life, clock, Arc::new(()), |_| Box::new(())).unwrap();
+        let has_taken_over = (0..1000).any(|_| {
+            node.step_apply();
+            node.step_keeper();
+            node.step_log();
+            node.step_loop(100);
+            node.handle().0.clock.lock().leading()
+        });
+        assert!(has_taken_over && node.handle().0.clock.lock().expired(Duration::MAX / 2, 1).is_empty());
+        time.set(Duration::from_secs(5), Duration::from_secs(5));
+        assert_eq!(node.handle().try_renew(&[2000]), Ok(Some(vec![Renewal::Full(10)])));
+        time.set(Duration::from_secs(12), Duration::from_secs(12));
+        for _ in 0..40 {
+            step_all(&mut node, true);
+            node.tick();
+        }
+        assert_eq!(node.handle().shared().leases().iter().map(|lease| lease.id).collect::<Vec<_>>(), [2000]);
     }
 
     /// A lone member answers a write only after the sync that covers it; a crash before that may lose it, one after it may not, and

@@ -284,6 +284,7 @@ impl NodeBuilder {
             machine: self.machine,
             inner: inner.clone(),
             checkpointer,
+            tasks: apply.clone(),
             sink,
             reconfigure: reconfigure(inbox),
             ended: false,

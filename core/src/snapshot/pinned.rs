@@ -57,7 +57,8 @@ pub struct PinnedSnapshot {
     /// Raft's configuration at that position.
     pub configuration: Configuration,
     rows: Arc<dyn Engine>,
-    /// The thread that reads the rows, unless they are in memory.
+    /// The thread that reads the rows, unless they are in memory. It is declared after `rows`, so that this thread
+    /// drops the last reference. That takes RocksDB's mutex, which the Raft loop must not do.
     thread: Option<Sender<ChunkRequest>>,
     /// The furthest place up to which rows were read.
     reached: Mutex<ReadCursor>,

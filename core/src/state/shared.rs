@@ -128,6 +128,11 @@ impl Shared {
         self.importing.load(Ordering::Acquire)
     }
 
+    /// Returns up to `max` leases whose ID is at least `first`, in ascending order.
+    pub fn leases_from(&self, first: LeaseId, max: usize) -> Vec<Lease> {
+        self.leases.read().starting_at(first).take(max).collect()
+    }
+
     /// Every lease, by id.
     pub fn leases(&self) -> Vec<Lease> {
         self.leases.read().all().collect()

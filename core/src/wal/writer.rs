@@ -279,7 +279,7 @@ impl<T: Send + 'static> SteppedWriter<T> {
                 return Err(error);
             }
         }
-        Ok(true)
+        Ok(self.written.as_ref().is_none_or(Batch::must_sync))
     }
 }
 

@@ -36,11 +36,14 @@ pub(super) fn retries_rejections(headers: &HeaderMap) -> bool {
 }
 
 /// Wraps the gRPC routes of a member that has no state yet.
-pub fn reject_retrying_clients(routes: Router) -> Router {
-    routes.layer(from_fn(|request: Request, next: Next| async {
+pub fn reject_retrying_clients(routes: Router, request_timeout: Duration) -> Router {
+    routes.layer(from_fn(move |request: Request, next: Next| async move {
         let service = request.uri().path().split('/').nth(1).unwrap_or_default();
         match REJECTED_SERVICES.contains(&service) && retries_rejections(request.headers()) {
-            true => Status::from(ApiError::NotServing).into_http(),
+            true => {
+                tokio::time::sleep(request_timeout / CLIENTV3_ATTEMPTS).await;
+                Status::from(ApiError::NotServing).into_http()
+            }
             false => next.run(request).await,
         }
     }))
@@ -74,13 +77,21 @@ impl CallClass {
         }
     }
 
+    fn is_watch(self) -> bool {
+        self.is_stream && !self.is_keep_alive
+    }
+
     fn is_rejected_by(self, outage: Outage) -> bool {
         match outage.cause {
             _ if !self.is_affected => false,
             // Other clients get etcd's error for corrupt data.
             OutageCause::Corrupt => self.is_retried,
             // The leader renews leases, so a renewal needs only a connection to it.
-            OutageCause::DiskFull | OutageCause::Stalled | OutageCause::Behind if self.is_keep_alive => false,
+            OutageCause::DiskFull | OutageCause::Stalled | OutageCause::Starved | OutageCause::Behind if self.is_keep_alive => {
+                false
+            }
+            // Every member may have lost its peers, and this client would not resume its watch.
+            OutageCause::PeersLost if self.is_watch() && !self.is_retried && !outage.is_peer_serving => false,
             _ => !self.is_serializable && (self.is_retried || outage.stage == OutageStage::Prolonged),
         }
     }
@@ -126,7 +137,7 @@ impl ApiContext {
             return false;
         }
         let cause = if node.has_leader() { OutageCause::Behind } else { OutageCause::PeersLost };
-        let starting = Outage { cause, stage: OutageStage::Suspected };
+        let starting = Outage { cause, stage: OutageStage::Suspected, is_peer_serving: false };
         let outage =
             if self.context.led.load(Ordering::Relaxed) { node.outage() } else { (!node.hides_outages()).then_some(starting) };
         outage.is_some_and(|outage| class.is_rejected_by(outage))
@@ -152,5 +163,38 @@ impl ApiContext {
                 Err(ApiError::NotServing)
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tower::ServiceExt;
+
+    fn retrying() -> HeaderMap {
+        HeaderMap::from_iter([(http::HeaderName::from_static(quorate_proto::FAILOVER_HEADER), http::HeaderValue::from_static("1"))])
+    }
+
+    #[test]
+    fn lost_peers_end_a_watch_only_if_it_resumes_or_another_member_serves() {
+        let rejects = |method, headers: HeaderMap, is_peer_serving| {
+            let outage = Outage { cause: OutageCause::PeersLost, stage: OutageStage::Prolonged, is_peer_serving };
+            CallClass::of(method, &headers, false).is_rejected_by(outage)
+        };
+        assert!(!rejects(Method::Watch, HeaderMap::new(), false));
+        assert!(rejects(Method::Watch, HeaderMap::new(), true));
+        assert!(rejects(Method::Watch, retrying(), false));
+        assert!(rejects(Method::LeaseKeepAlive, HeaderMap::new(), false));
+    }
+
+    #[tokio::test]
+    async fn member_without_state_delays_each_rejection() {
+        let routes = reject_retrying_clients(Router::new().fallback(async || ""), Duration::from_secs(7));
+        let mut request = Request::post("/etcdserverpb.KV/Put").body(axum::body::Body::empty()).unwrap();
+        *request.headers_mut() = retrying();
+        let began = Instant::now();
+        let status = Status::from_header_map(routes.oneshot(request).await.unwrap().headers()).unwrap();
+        assert_eq!(status.message(), quorate_proto::NOT_SERVING_MESSAGE);
+        assert!(began.elapsed() >= Duration::from_millis(70));
     }
 }

@@ -159,7 +159,11 @@ impl Answers {
     pub fn refusing(config: &Config, reason: &'static str, site: Option<&StatusSources>) -> Self {
         let grpc = gateway::waiting_calls(reason);
         Self {
-            grpc: if config.reject_when_unavailable { crate::api::reject_retrying_clients(grpc) } else { grpc },
+            grpc: if config.reject_when_unavailable {
+                crate::api::reject_retrying_clients(grpc, config.request_timeout())
+            } else {
+                grpc
+            },
             http: gateway::waiting_routes(reason, site),
             metrics: site.map_or_else(|| gateway::waiting_routes(reason, None), gateway::metrics_routes),
         }

@@ -10,7 +10,9 @@ use crate::ops::Response;
 use crate::simulation::{MS, SECOND, Simulation};
 use crate::{Settings, Time};
 use quorate::env::mutation::Mutation;
+use quorate::node::OutageCause;
 use quorate::node::sim::SteppedNode;
+use quorate_proto::entry::{Command, Range, command::Op};
 use quorate_proto::state::{Member, MemberChange, MemberChangeKind};
 
 const STEP: Time = 50 * MS;
@@ -18,6 +20,10 @@ const STEP: Time = 50 * MS;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Fault {
     LeaderKilled,
+    /// The followers must hold their calls for the election.
+    LeaderFrozen,
+    /// The leader is killed, and a sync of some voters takes longer than the election timeout.
+    ElectionOnSlowDisks,
     /// A firewall refuses all connections of the running leader.
     LeaderFirewalled,
     /// The leader receives messages, but its own are lost.
@@ -33,6 +39,10 @@ pub enum Fault {
     LeaderWithoutAppendsWithPauses,
     /// The leader reaches only a minority with its entries.
     ZoneWithoutAppends,
+    /// The leader and a minority lose all other members, and must send their clients away.
+    ZoneCutOff,
+    /// All followers pause repeatedly at the same time, which no other leader would change.
+    FollowersStarved,
     LeaderSlowDisk,
     /// The links of the leader pause repeatedly, as TCP does after packet loss.
     LeaderLossy,
@@ -48,6 +58,8 @@ pub enum Fault {
     /// All disks are slow, and one write of the leader takes as long as several syncs.
     AllDisksSlow,
     NoLinkCarriesAppends,
+    /// No link carries large entries, and one is proposed. Small writes must resume.
+    NoLinkCarriesLargeEntries,
 }
 
 impl Fault {
@@ -59,7 +71,7 @@ impl Fault {
             Mutation::ResentAfterSnapshot => Self::FollowerNeedsSnapshot,
             Mutation::VoteWhileLeaderConfirmed => Self::LeaderFirewalled,
             Mutation::BlockedLeaderStays => Self::LeaderWithoutAppends,
-            Mutation::ResignWithoutBackoff => Self::NoLinkCarriesAppends,
+            Mutation::ProbesIgnored => Self::NoLinkCarriesAppends,
             Mutation::ResignedZoneCampaigns => Self::ZoneWithoutAppends,
             Mutation::LossyLeaderStays | Mutation::FailedTransferKeepsLeader => Self::LeaderLossy,
             Mutation::LostProposalsIgnored => Self::IdleLeaderWithoutAppends,
@@ -69,8 +81,10 @@ impl Fault {
             Mutation::PauseEndsBlockage => Self::LeaderWithoutAppendsWithPauses,
             Mutation::SilentQuorumKeepsLeader => Self::LeaderCannotReceive,
             Mutation::ResignWithoutSuccessor | Mutation::TransferToStoppedVoter => Self::LeaderWithoutSuccessor,
-            Mutation::StallTimeoutNotDoubled => Self::AllDisksSlow,
+            Mutation::SlowVotersElect => Self::AllDisksSlow,
             Mutation::SlowLeaderStays => Self::LeaderSlowDisk,
+            Mutation::SlowVotesTimeOut => Self::ElectionOnSlowDisks,
+            Mutation::StrandedPeersServe => Self::LeaderFrozen,
             Mutation::StuckMemberServes => Self::FollowerWithoutAppends,
             _ => return None,
         })
@@ -81,7 +95,7 @@ impl Fault {
 pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
     let mut sim = Simulation::new(Settings { seconds: 0, ..settings });
     let size = settings.members;
-    if fault == Fault::IdleLeaderWithoutAppends {
+    if matches!(fault, Fault::IdleLeaderWithoutAppends | Fault::ElectionOnSlowDisks) {
         // A hash check is an entry, so the leader would not be idle.
         sim.members.iter_mut().for_each(|member| member.hash_check_interval = None);
     }
@@ -93,12 +107,12 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
         Fault::FollowerWithoutAppends => (vec![follower], 0..=0),
         Fault::FollowerNeedsSnapshot => (vec![follower], 1..=1),
         Fault::ZoneWithoutAppends => (vec![leader, follower], 1..=1),
-        Fault::LeaderWithoutSuccessor => ((0..size).collect(), 0..=0),
+        Fault::ZoneCutOff => ([leader, follower][..size / 2].to_vec(), 1..=1),
+        Fault::LeaderWithoutSuccessor | Fault::NoLinkCarriesAppends => ((0..size).collect(), 0..=0),
         Fault::TransferLost => (vec![], 1..=1),
+        Fault::ElectionOnSlowDisks => ((0..size).collect(), 1..=1),
         Fault::Transfers => (vec![], 1..=10),
-        Fault::Reconnections | Fault::AllDisksSlow | Fault::FollowerRemoved => (vec![], 0..=0),
-        // Each member resigns after 2, 4, 8, 16 and 32 s.
-        Fault::NoLinkCarriesAppends => ((0..size).collect(), 0..=4 * size + 1),
+        Fault::Reconnections | Fault::AllDisksSlow | Fault::FollowersStarved | Fault::FollowerRemoved => (vec![], 0..=0),
         _ => (vec![leader], 1..=2),
     };
     let removed = (fault == Fault::FollowerRemoved).then_some(follower);
@@ -123,10 +137,13 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
             sim.violation("the old leader accepts clients, although it cannot send".to_string());
         }
         if fault == Fault::LeaderCannotReceive
-            && step >= 36
+            && step >= 30
             && node(&sim, leader).is_some_and(|node| node.handle().status().is_leader)
         {
-            sim.violation("the leader has not resigned after 1.5 s without messages".to_string());
+            sim.violation("the leader has not resigned after 1.2 s without messages".to_string());
+        }
+        if fault == Fault::LeaderFrozen && (0..size).any(|at| at != leader && has_lost_peers(&sim, at)) {
+            sim.violation("a follower sends its clients to the frozen leader".to_string());
         }
         if fault == Fault::LeaderWithoutSuccessor && step >= 35 {
             check_transfer_candidates(&mut sim, leader);
@@ -136,13 +153,17 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
         sim.violation("the follower was not removed".to_string());
     }
     for at in (0..size).filter(|at| removed != Some(*at)) {
-        let is_cut_off = matches!(fault, Fault::LeaderWithoutAppends | Fault::FollowerWithoutAppends);
+        let is_cut_off = matches!(fault, Fault::LeaderWithoutAppends | Fault::FollowerWithoutAppends | Fault::ZoneCutOff);
         let is_confirmed = node(&sim, at).and_then(|node| node.handle().outage()).is_some_and(|outage| outage.is_confirmed());
         if if victims.contains(&at) { is_cut_off && !is_confirmed } else { is_confirmed } {
             sim.violation(format!("member {at} is wrong about its outage (confirmed: {is_confirmed})"));
         }
     }
-    sim.run_until(sim.now + if fault == Fault::NoLinkCarriesAppends { 100 * SECOND } else { 5 * SECOND });
+    let is_long = matches!(fault, Fault::NoLinkCarriesAppends | Fault::ElectionOnSlowDisks);
+    sim.run_until(sim.now + if is_long { 45 * SECOND } else { 5 * SECOND });
+    if fault == Fault::ElectionOnSlowDisks && !has_committed_all(&sim) {
+        sim.violation("no new leader has committed its entries".to_string());
+    }
     let failed = healthy_writes.iter().filter(|operation| !matches!(sim.operations[**operation].told, Response::Answer(_))).count();
     let changes = sim.leaders.len() - elections;
     if failed > 0 || !leader_changes.contains(&changes) {
@@ -156,11 +177,29 @@ fn node(sim: &Simulation, at: usize) -> Option<&SteppedNode> {
     sim.members[at].running.as_ref().map(|running| &running.node)
 }
 
+fn has_committed_all(sim: &Simulation) -> bool {
+    let status = sim.leader().and_then(|at| node(sim, at)).map(|node| node.handle().status());
+    status.is_some_and(|status| status.is_leader && status.raft_index == status.last_index)
+}
+
+fn has_lost_peers(sim: &Simulation, at: usize) -> bool {
+    node(sim, at).and_then(|node| node.handle().outage()).is_some_and(|outage| outage.cause == OutageCause::PeersLost)
+}
+
 fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower: usize) {
     let size = sim.members.len();
     let pause = if step % 30 >= 27 { 750 * MS } else { 0 };
     match (fault, step) {
         (Fault::LeaderKilled, 5) => sim.kill(leader, false),
+        (Fault::LeaderFrozen, 5) => sim.pause(leader, 60 * SECOND),
+        (Fault::ElectionOnSlowDisks, 5) => {
+            // At least one voter of each quorum is slow.
+            let sync = sim.chance.between(2 * SECOND, 5 * SECOND);
+            for offset in 1..=sim.chance.between(size as u64 / 2, size as u64 - 1) as usize {
+                sim.members[(leader + offset) % size].sync_time = Some((sync, sync));
+            }
+            sim.kill(leader, false);
+        }
         (Fault::LeaderFirewalled, 5) => {
             sim.net.refuses_when_cut = true;
             sim.set_inbound_cut(leader, true);
@@ -169,7 +208,7 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
         (Fault::LeaderWithoutAppends | Fault::IdleLeaderWithoutAppends | Fault::LeaderWithoutSuccessor, 5) => {
             sim.net.without_appends.push(vec![leader]);
         }
-        (Fault::LeaderWithoutSuccessor, 30) => (1..=(size - 1) / 2).for_each(|offset| sim.kill((leader + offset) % size, false)),
+        (Fault::LeaderWithoutSuccessor, 18) => (1..=(size - 1) / 2).for_each(|offset| sim.kill((leader + offset) % size, false)),
         (Fault::LeaderWithoutSuccessor, 60) => sim.net.heal(),
         (Fault::LeaderCannotReceive, 5) => (0..size).for_each(|from| sim.net.set_slow(from, leader, 60 * SECOND)),
         (Fault::LeaderWithoutAppendsWithPauses, 5..) => {
@@ -183,8 +222,24 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
         }
         (Fault::TransferLost, 9) => sim.net.drops_transfers = false,
         (Fault::ZoneWithoutAppends, 5) => sim.net.without_appends.push([leader, follower][..size / 2].to_vec()),
+        (Fault::ZoneCutOff, 5) => {
+            let zone = &[leader, follower][..size / 2];
+            for (inside, outside) in zone.iter().flat_map(|at| (0..size).filter(|at| !zone.contains(at)).map(|other| (*at, other)))
+            {
+                sim.net.set_slow(inside, outside, 60 * SECOND);
+                sim.net.set_slow(outside, inside, 60 * SECOND);
+            }
+        }
+        (Fault::FollowersStarved, ..120) if step % 20 == 5 => {
+            (0..size).filter(|at| *at != leader).for_each(|at| sim.pause(at, 600 * MS))
+        }
         (Fault::FollowerWithoutAppends, 5) => sim.net.without_appends.push(vec![follower]),
         (Fault::NoLinkCarriesAppends, 5) => sim.net.without_appends.extend((0..size).map(|at| vec![at])),
+        (Fault::NoLinkCarriesLargeEntries, 5) => {
+            sim.net.max_entry_bytes = 8000;
+            let range = Range { key: vec![b'k'; 9000].into(), ..Range::default() };
+            sim.inside(leader, sim.members[leader].life, |node| drop(node.propose(Command { op: Some(Op::Range(range)) })));
+        }
         (Fault::LeaderSlowDisk, 5) => sim.members[leader].slow_disk = 600,
         (Fault::LeaderLossy, 5) => sim.net.drops_transfers = sim.chance.chance(50),
         (Fault::LeaderLossy, _) => (0..size).for_each(|to| sim.net.set_slow(leader, to, pause)),
@@ -226,6 +281,9 @@ fn check_transfer_candidates(sim: &mut Simulation, leader: usize) {
 /// Also starts a ReadIndex round on each leader, as lease renewals do.
 fn check_lease_service(sim: &mut Simulation) {
     for at in 0..sim.members.len() {
+        if sim.members[at].paused_until.is_some() {
+            continue;
+        }
         let mut serves_leases = false;
         sim.inside(at, sim.members[at].life, |node| {
             serves_leases = matches!(node.handle().try_renew(&[]), Ok(Some(_)));

@@ -228,7 +228,7 @@ impl Simulation {
         if quorate::env::mutation::is(quorate::env::mutation::Mutation::ReusedMemberId) && self.chance.chance(50) {
             let members = self.settings.members;
             if at < members {
-                self.members[at].lose_disk(at, members);
+                self.members[at].bootstrap(at, members, 0);
                 self.ledger.forget(self.members[at].id);
             }
         }

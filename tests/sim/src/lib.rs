@@ -30,6 +30,7 @@ pub mod net;
 pub mod operator;
 pub mod ops;
 pub mod paged_reads;
+pub mod paired;
 pub mod raft_invariants;
 pub mod retries;
 pub mod rng;

@@ -28,6 +28,9 @@ struct Arguments {
     /// Runs only this fault under steady writes, on at least three members.
     #[arg(long, conflicts_with_all = ["twice", "require_all_paths"])]
     fault: Option<sim::failover::Fault>,
+    /// Runs up to three faults with Quorate's failover and with plain Raft, and compares the requests that succeed.
+    #[arg(long, conflicts_with_all = ["fault", "members", "twice", "require_all_paths", "mutation"])]
+    paired: bool,
     /// Prints what happens.
     #[arg(long)]
     trace: bool,
@@ -156,12 +159,39 @@ impl Totals {
     }
 }
 
+/// Runs the seeds with and without the leadership policy.
+fn compare(arguments: &Arguments) -> ExitCode {
+    let seeds = Mutex::new(arguments.seeds.clone());
+    let run_seeds = || {
+        let run_seed = |seed| {
+            let comparison = sim::paired::run(seed, arguments.trace);
+            for violation in &comparison.violations {
+                println!("seed {seed} failed: {violation}\n  replay: make sim SEEDS={seed} ARGS=\"--paired --trace\"");
+            }
+            comparison
+        };
+        std::iter::from_fn(|| seeds.lock().expect("no holder panics").next()).map(run_seed).collect::<Vec<_>>()
+    };
+    let all: Vec<_> = std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..arguments.threads.max(1)).map(|_| scope.spawn(run_seeds)).collect();
+        threads.into_iter().flat_map(|thread| thread.join().expect("the simulator does not panic")).collect()
+    });
+    let (with_policy, plain) = all.iter().fold((0, 0), |sums, seed| (sums.0 + seed.with_policy, sums.1 + seed.plain));
+    println!("{with_policy} requests succeeded with the policy, and {plain} with plain Raft");
+    let failed = all.iter().filter(|seed| !seed.violations.is_empty()).count();
+    println!("{} passed, {failed} failed", all.len() - failed);
+    ExitCode::from(u8::from(failed > 0))
+}
+
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     // A panic inside a member is told with its seed.
     std::panic::set_hook(Box::new(|_| {}));
     if let Some(name) = &arguments.mutation {
         return plant(&arguments, name);
+    }
+    if arguments.paired {
+        return compare(&arguments);
     }
     let began = Instant::now();
     let (bad, t) = run_all(&arguments, false);

@@ -178,9 +178,12 @@ pub struct Member {
     pub slow_disk: u64,
     /// Overrides the duration of the next WAL sync.
     pub next_sync: Option<Time>,
+    /// Overrides the shortest and the longest duration of each WAL sync.
+    pub sync_time: Option<(Time, Time)>,
     pub leader_priority: i32,
     pub hash_check_interval: Option<Duration>,
     pub election_timeout: Time,
+    pub has_pre_vote: bool,
     /// A bit that was flipped and must be flipped back before the member can start.
     pub flipped: Option<(std::path::PathBuf, u64, u8)>,
     /// A row that was damaged: its key, and its value since.
@@ -224,8 +227,15 @@ pub fn url_of(at: usize) -> String {
     format!("http://m{at}:2380")
 }
 
-fn founding(at: usize, members: usize) -> BootstrapPlan {
-    let row = |i| MemberRow { id: id_of(i), name: name_of(i), peer_urls: vec![url_of(i)], ..Default::default() };
+/// The last `learners` of the `members` are learners.
+fn founding(at: usize, members: usize, learners: usize) -> BootstrapPlan {
+    let row = |i| MemberRow {
+        id: id_of(i),
+        name: name_of(i),
+        peer_urls: vec![url_of(i)],
+        learner: i + learners >= members,
+        ..Default::default()
+    };
     BootstrapPlan {
         cluster_id: CLUSTER,
         member_id: id_of(at),
@@ -240,7 +250,7 @@ impl Member {
     /// A founding member with its disk made and nothing running.
     pub fn new(at: usize, members: usize, seed: u64) -> Self {
         let mut member = Self::empty(url_of(at), seed);
-        member.join(&founding(at, members));
+        member.join(&founding(at, members, 0));
         member
     }
 
@@ -267,9 +277,11 @@ impl Member {
             deferred: Vec::new(),
             slow_disk: 1,
             next_sync: None,
+            sync_time: None,
             hash_check_interval: settings().check_history,
             leader_priority: 0,
             election_timeout: ELECTION,
+            has_pre_vote: true,
             flipped: None,
             damaged: None,
             digest_flipped: false,
@@ -285,10 +297,10 @@ impl Member {
         self.stage = Stage::Member;
     }
 
-    /// Gives the member an empty disk under its old id, as a careless operator would.
-    pub fn lose_disk(&mut self, at: usize, members: usize) {
+    /// Replaces the disk with that of a new cluster, whose last `learners` members are learners. The member keeps its ID.
+    pub fn bootstrap(&mut self, at: usize, members: usize, learners: usize) {
         self.disk = MemDisk::new(self.seed ^ 0xff);
-        self.disk.found(&settings(), &founding(at, members)).expect("an empty disk in memory takes a member");
+        self.disk.found(&settings(), &founding(at, members, learners)).expect("an empty disk in memory takes a member");
     }
 
     /// Moves the member's clock to the world's time.
@@ -320,6 +332,7 @@ impl Member {
                 lease_checkpoints,
                 thresholds,
                 election: Duration::from_micros(self.election_timeout),
+                pre_vote: self.has_pre_vote,
                 check_history: self.hash_check_interval,
                 ..settings()
             },

@@ -85,6 +85,8 @@ pub struct Net {
     pub drops_transfers: bool,
     /// Groups of members whose append channels to the other members carry nothing, as with a wrong MTU.
     pub without_appends: Vec<Vec<usize>>,
+    /// All links lose each batch of messages that has a larger entry.
+    pub max_entry_bytes: usize,
     /// The member that announces no batch IDs, as an older release does.
     pub older_member: Option<usize>,
     /// A transfer of a snapshot is under way.
@@ -116,6 +118,7 @@ impl Net {
             refuses_when_cut: false,
             drops_transfers: false,
             without_appends: Vec::new(),
+            max_entry_bytes: usize::MAX,
             older_member: None,
             sending: vec![false; pairs],
             reported: vec![0; pairs],

@@ -160,6 +160,7 @@ impl Simulation {
         let own = self.members[at].id;
         let voters = [self.voters_of(at), self.members[at].voters.clone()];
         if first {
+            self.note(&format!("member {at} leads in term {}", status.term));
             let granted = self.ledger.votes.get(&(status.term, own));
             let votes = |id: MemberId| id == own || granted.is_some_and(|g| g.contains(&id));
             if !voters.iter().any(|v| has_quorum(v, votes)) {

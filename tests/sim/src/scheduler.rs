@@ -146,7 +146,11 @@ impl Simulation {
             Part::Watch => running.hub.drive(),
             Part::Log => {
                 let wait = match logged {
-                    LogStep::Written => self.members[at].next_sync.take().unwrap_or_else(|| self.chance.between(100, 1500) * slow),
+                    LogStep::Written => match (self.members[at].next_sync.take(), self.members[at].sync_time) {
+                        (Some(duration), _) => duration,
+                        (None, Some((shortest, longest))) => self.chance.between(shortest, longest),
+                        (None, None) => self.chance.between(100, 1500) * slow,
+                    },
                     LogStep::Full => 200 * MS,
                     LogStep::Done => {
                         running.busy[Part::Log as usize] = false;
@@ -237,6 +241,16 @@ impl Simulation {
                 Part::Watch => self.chance.between(20, 500),
             };
             self.after(delay, Event::Step { at, life, part });
+        }
+    }
+
+    /// Freezes a member's process for `duration`, unless it is stopped or frozen already.
+    pub fn pause(&mut self, at: usize, duration: Time) {
+        let member = &mut self.members[at];
+        if member.running.is_some() && member.paused_until.is_none() {
+            member.paused_until = Some(self.now + duration);
+            let life = member.life;
+            self.after(duration, Event::Resume { at, life });
         }
     }
 

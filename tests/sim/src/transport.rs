@@ -124,7 +124,9 @@ impl Simulation {
     /// Hands a batch to its receiver, as the reader of a stream does: nothing of an older stream passes.
     pub fn deliver(&mut self, from: usize, to: usize, kind: Kind, boot: u64, generation: u64, messages: Vec<Message>) {
         // The late messages of a broken connection are too large as well.
-        if kind == Kind::Append && self.net.drops_appends(from, to) {
+        let mut entries = messages.iter().flat_map(|message| &message.entries);
+        let is_too_large = entries.any(|entry| entry.data.len() + entry.context.len() > self.net.max_entry_bytes);
+        if is_too_large || (kind == Kind::Append && self.net.drops_appends(from, to)) {
             return;
         }
         if self.members[to].running.is_none() {

@@ -69,9 +69,9 @@ impl RaftDriver {
         self.raw.raft.lead_transferee.is_some()
     }
 
-    /// The oldest group that the log has not made durable.
-    pub fn owed(&self) -> Option<PendingSync> {
-        self.writing.front().map(|(number, index)| PendingSync { number: *number, index: *index })
+    /// Returns true until this member's term and vote are on disk.
+    pub fn is_vote_unsynced(&self) -> bool {
+        self.sworn.0 > self.durable
     }
 
     /// How far the other voters' logs are known to be durable; nothing when this member does not lead.
@@ -79,15 +79,6 @@ impl RaftDriver {
         let own = self.raw.raft.id;
         let others = self.conf_state().voters.into_iter().filter(|id| *id != own);
         others.filter_map(|id| Some((id, self.progress(id)?.0))).collect()
-    }
-
-    /// The other voters that have all that is committed, those that have most first. To one that lacks more, leadership passes only when it
-    /// has caught up, and no proposal is taken meanwhile.
-    pub fn heirs(&self) -> Vec<u64> {
-        let mut voters = self.voters();
-        voters.retain(|(_, matched)| *matched >= self.committed());
-        voters.sort_by_key(|(_, matched)| Reverse(*matched));
-        voters.into_iter().map(|(id, _)| id).collect()
     }
 
     /// Whether something is to happen as soon as the log has written what it was given. A follower's answers leave without the loop,
@@ -99,7 +90,7 @@ impl RaftDriver {
             StateRole::Leader => self.lacks_own_disk_alone(),
             StateRole::Candidate | StateRole::PreCandidate => true,
         };
-        self.held.is_some() || counts || self.committed() > self.given || self.taking_up.is_some() || self.sworn.0 > self.durable
+        self.held.is_some() || counts || self.committed() > self.given || self.taking_up.is_some() || self.is_vote_unsynced()
     }
 
     /// True when the others that have something uncommitted on disk would be a quorum with this member.

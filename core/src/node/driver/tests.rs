@@ -36,9 +36,8 @@ fn from_two(kind: MessageType, driver: &RaftDriver) -> Message {
     message
 }
 
-/// Leadership goes to the voter that has most, and to none that would have to catch up first.
 #[test]
-fn heirs_have_all_that_is_committed() {
+fn leader_reports_the_match_index_of_each_other_voter() {
     let mut driver = leader_of(ConfState { voters: vec![1, 2, 3, 4, 5], learners: vec![6], ..Default::default() });
     for n in 0..9u8 {
         assert!(driver.propose(Bytes::from(vec![n])));
@@ -51,7 +50,9 @@ fn heirs_have_all_that_is_committed() {
         driver.step(has);
     }
     settle(&mut driver);
-    assert_eq!((driver.committed(), driver.heirs()), (last - 1, vec![4, 3]));
+    let mut voters = driver.voters();
+    voters.sort_unstable();
+    assert_eq!((driver.committed(), voters), (last - 1, vec![(2, last - 9), (3, last - 1), (4, last), (5, last - 2)]));
 }
 
 /// A read request without the entry that holds its context is dropped; raft would take it for granted and end the process.
@@ -198,7 +199,7 @@ fn heartbeats_are_answered_without_waiting_for_entries() {
     append.set_entries(vec![Entry { index: 2, term: 2, data: Bytes::from_static(b"a"), ..Default::default() }]);
     driver.step(append);
     assert_eq!(driver.ready().log.len(), 1, "the disk is at work");
-    assert_eq!(driver.owed().map(|o| o.index), Some(2));
+    assert_eq!((driver.writing(), driver.last().0), (1, 2));
     driver.step(message(MessageType::MsgHeartbeat));
     let next = driver.ready();
     assert_eq!((answers(&next.send), next.log.len()), (1, 0));

@@ -97,9 +97,11 @@ impl NodeHandle {
         let is_confirmed = self.surely_leads();
         let (now, is_held, had_stale_records) = (inner.time.now(), clock.is_held(inner.time.wall()), clock.has_stale_records());
         let renew = |&id: &LeaseId| {
-            let is_renewed = clock.renew(id, now, is_held);
             // The table decides whether a lease exists, because apply updates the clock afterwards.
-            match inner.shared.lease(id) {
+            let lease = inner.shared.lease(id);
+            lease.inspect(|lease| clock.inherit_now(lease, now));
+            let is_renewed = clock.renew(id, now, is_held);
+            match lease {
                 None if is_ahead(unapplied.grant_index(id)) => Renewal::Pending,
                 None => Renewal::Gone,
                 Some(_) if !is_renewed || clock.has_record(id) || is_ahead(unapplied.revocation_index(id)) => Renewal::Pending,
@@ -125,7 +127,7 @@ impl NodeHandle {
             return Err(ProposeError::NotLeader);
         }
         let Some(lease) = self.0.shared.lease(id) else { return Ok(None) };
-        let remaining = clock.remaining(id, self.0.time.now()).unwrap_or(lease.ttl);
+        let remaining = clock.remaining(&lease, self.0.time.now());
         Ok(Some(LeaderLeaseState { granted: lease.ttl, remaining }))
     }
 }

@@ -1,11 +1,12 @@
-//! Collects the symptoms for [`OutageDetector`], publishes its result, and exchanges [`Report`]s.
+//! Collects the symptoms for [`OutageDetector`], publishes its result, and exchanges [`Report`]s and [`Notice`]s.
 
 use super::RaftLoop;
 use crate::env::mutation::{self, Mutation};
 use crate::node::drain::Drain;
 use crate::node::handle::RequestLimits;
 use crate::node::outage::{Outage, OutageDetector, Symptoms};
-use crate::node::peer_reports::{PeerReports, Report, carries_report};
+use crate::node::peer_notices::{Notice, PeerNotices, probe};
+use crate::node::peer_reports::{PeerReports, Report, carries_report, voter_bit};
 use crate::types::MemberId;
 use raft::eraftpb::Message;
 use std::sync::atomic::Ordering;
@@ -17,11 +18,15 @@ pub(super) struct Health {
     /// The sum of all ticks. Unlike the member's clock, it does not advance while the process is paused.
     pub now: Duration,
     pub peers: PeerReports,
+    pub notices: PeerNotices,
     pub outage: Option<Outage>,
     detector: OutageDetector,
     own: Report,
-    /// When this member last led, or had a connection for proposals to its leader.
-    connected_at: Duration,
+    /// For how long this member has had no working connection to a leader.
+    stranded_for: Duration,
+    starved_until: Duration,
+    /// Until then, the other voters are known to lack a quorum without this member. They may regain one unnoticed.
+    needed_until: Duration,
     partial_reads: u64,
     /// This member lost its quorum as the leader, and has no evidence that its messages arrive again.
     is_cut_off: bool,
@@ -35,10 +40,13 @@ impl Health {
             timeout,
             now: Duration::ZERO,
             peers: PeerReports::default(),
+            notices: PeerNotices::default(),
             outage: None,
             detector: OutageDetector::new(timeout, limits.timeout),
             own: Report::default(),
-            connected_at: Duration::ZERO,
+            stranded_for: Duration::ZERO,
+            starved_until: Duration::ZERO,
+            needed_until: Duration::ZERO,
             partial_reads: 0,
             is_cut_off: false,
             drain: Drain::default(),
@@ -49,12 +57,22 @@ impl Health {
     pub fn report_of(&self, id: MemberId) -> Report {
         self.peers.get(id, self.timeout / 2)
     }
+
+    /// Returns true for one election timeout after the Raft loop woke late.
+    pub fn is_starved(&self) -> bool {
+        self.now < self.starved_until
+    }
+
+    /// Returns the outage and its duration, if the last tick observed its cause.
+    pub fn observed_outage(&self) -> Option<(Outage, Duration)> {
+        self.outage.zip(self.detector.duration_at(self.now))
+    }
 }
 
 impl RaftLoop {
     pub(super) fn attach_reports(&self, messages: &mut [Message]) {
         for message in messages.iter_mut().filter(|message| carries_report(message)) {
-            let is_recipient_silent = self.health.peers.is_silent(message.to, self.health.timeout / 2);
+            let is_recipient_silent = self.health.peers.is_silent(message.to, self.health.timeout / 4);
             let report = Report {
                 applied: self.inner.shared.applied_index(),
                 is_recipient_silent,
@@ -70,29 +88,49 @@ impl RaftLoop {
     pub(super) fn check_health(&mut self) {
         self.health.now += self.tick;
         self.health.peers.tick(self.tick, self.health.timeout * 2);
-        let link = self.peers.link(self.driver.leader());
-        if self.driver.is_leader() || link.session.is_some() {
-            self.health.connected_at = self.health.now;
-        }
+        let (health, leader, conf) = (&mut self.health, self.driver.leader(), self.driver.conf_state());
+        health.notices.tick(self.tick, health.timeout, &conf.voters);
+        let link = self.peers.link(leader);
+        let has_contact = link.session.is_some()
+            && !health.peers.is_silent(leader, health.timeout / 4)
+            && !health.report_of(leader).is_recipient_silent;
+        health.stranded_for = if self.driver.is_leader() || has_contact { Duration::ZERO } else { health.stranded_for + self.tick };
         self.health.is_cut_off = self.is_cut_off();
+        let is_leader_serving =
+            if self.driver.is_leader() { !self.health.is_cut_off } else { has_contact && self.health.report_of(leader).is_healthy };
+        if is_leader_serving {
+            let is_needed = !self.driver.is_quorum(|id| id != self.inner.member_id && !self.has_gone(id));
+            self.health.needed_until = if is_needed { self.health.now + self.health.timeout * 2 } else { Duration::ZERO };
+        }
         if !self.driver.is_leader() || (self.changes.is_empty() && !self.driver.is_changing()) {
             self.health.drain.clear();
         }
         let is_receiving = std::mem::replace(&mut self.health.partial_reads, link.partial_reads) != link.partial_reads;
         let (applied, has_corrupt_block) = (self.inner.shared.applied_index(), self.inner.store.has_corrupt_block());
         let reports = || self.health.peers.recent(self.health.timeout / 2);
-        let has_healthy_voter = || reports().any(|(id, report)| report.is_healthy && self.inner.shared.voters().contains(&id));
+        let is_peer_serving = reports().any(|(id, report)| report.is_healthy && self.inner.shared.voters().contains(&id));
         let symptoms = Symptoms {
             applied,
             peer_applied: reports().map(|(_, report)| report.applied).max().unwrap_or(0),
             has_backlog: self.driver.writing() > 0 || self.driver.committed() > applied,
             is_disk_full: self.inner.waits_for_space(),
-            is_corrupt: self.inner.is_fenced() || (has_corrupt_block && has_healthy_voter() && self.can_others_serve()),
+            is_corrupt: self.inner.is_fenced() || (has_corrupt_block && is_peer_serving && self.can_others_serve()),
             is_leaving: self.health.report_of(self.driver.leader()).is_recipient_leaving,
-            is_isolated: (self.health.is_cut_off || self.has_lost_peers()) && self.can_others_serve(),
+            is_starved: self.health.is_starved(),
+            is_peer_serving,
+            is_isolated: (self.health.is_cut_off || self.has_lost_peers())
+                && self.health.now >= self.health.needed_until
+                && self.can_others_serve(),
         };
         let outage = self.health.detector.tick(self.health.now, symptoms);
+        let (own_id, notices) = (self.inner.member_id, &self.health.notices);
+        let (is_probing, limit) = (self.has_leader_outage(), self.health.timeout / 2);
+        let needs_probe = is_probing && !mutation::is(Mutation::ProbesIgnored);
+        let is_connected = |id| notices.get(id, limit).is_some() && (!needs_probe || notices.has_probe(id, limit));
+        let connected = conf.voters.iter().filter(|id| **id == own_id || is_connected(**id));
         self.health.own = Report {
+            has_steady_peers: self.driver.is_quorum(|id| id == own_id || notices.is_steady(id)),
+            connected_voters: connected.fold(0, |bits, id| bits | voter_bit(*id, &conf.voters)),
             is_healthy: outage.is_none() && !symptoms.is_disk_full && !has_corrupt_block && !self.health.is_cut_off,
             is_idle: !is_receiving && self.driver.writing() == 0 && !self.driver.is_behind(),
             has_corrupt_block,
@@ -102,8 +140,36 @@ impl RaftLoop {
         if outage != self.health.outage {
             self.publish_outage(outage);
         }
-        if let Some(outage) = outage.filter(|_| self.driver.is_leader() && self.health.detector.has_cause_at(self.health.now)) {
-            self.transfer_if_unhealthy(outage);
+        // A message from a resigned leader would delay the campaigns of older releases.
+        if self.driver.is_voter() && !self.driver.is_leader() && !self.has_resigned() {
+            let notice = Notice { is_stranded: !self.health.stranded_for.is_zero(), is_syncing_vote: self.is_syncing_vote() };
+            let is_other = |id: &&MemberId| **id != own_id && **id != leader;
+            let notices = conf.voters.iter().chain(&conf.learners).filter(is_other).map(|to| notice.into_message(own_id, *to));
+            let probes = conf.voters.iter().filter(|id| is_probing && is_other(id)).map(|to| probe(own_id, *to));
+            self.peers.send(notices.chain(probes).collect());
+        }
+    }
+
+    /// Returns true if this member's leader reports that it cannot serve.
+    fn has_leader_outage(&self) -> bool {
+        let report = self.health.report_of(self.driver.leader());
+        !report.is_healthy && !report.is_from_older_release()
+    }
+
+    /// Returns true if voter `id` has been silent for an election timeout. A follower knows that only of a voter that has sent it notices.
+    fn has_gone(&self, id: MemberId) -> bool {
+        let health = &self.health;
+        health.peers.is_silent(id, health.timeout) && (self.driver.is_leader() || health.notices.has_ceased(id, health.timeout))
+    }
+
+    /// Records that the idle loop woke `delay` after its timer. A single member may share its thread with clients.
+    pub(in crate::node) fn record_wake_delay(&mut self, delay: Duration) {
+        if delay > self.health.timeout / 10 && !self.driver.alone() {
+            if !self.health.is_starved() {
+                tracing::warn!(?delay, "the Raft loop woke late; this member is short of CPU time, or was paused");
+            }
+            self.health.starved_until = self.health.now + self.health.timeout;
+            self.health.notices.record_own_pause(self.health.timeout);
         }
     }
 
@@ -123,31 +189,28 @@ impl RaftLoop {
         }
     }
 
+    /// Returns true if a leader has lost its quorum, or a follower its leader. A follower waits for the others' notices first.
     fn has_lost_peers(&self) -> bool {
-        let (health, leader, limit) = (&self.health, self.driver.leader(), self.health.timeout / 2);
-        if self.driver.is_leader() {
-            return self.failover.blocked_for >= limit;
+        match self.driver.is_leader() {
+            true => !self.failover.evidence.can_commit_within(self.health.timeout / 2),
+            false => self.health.stranded_for > self.health.timeout / 3,
         }
-        // A leader transfer leaves a member briefly without a leader, which must not start an outage.
-        let is_leader_silent = if leader == 0 { health.outage.is_some() } else { health.peers.is_silent(leader, limit) };
-        is_leader_silent || health.report_of(leader).is_recipient_silent || health.now - health.connected_at > limit
     }
 
     /// Returns false if the other voters are known to lack a quorum or a leader, so that clients may as well wait here.
     fn can_others_serve(&self) -> bool {
-        let leader = self.health.report_of(self.driver.leader());
-        if leader.is_healthy && leader.is_recipient_silent {
-            return true;
-        }
+        let (health, leader) = (&self.health, self.health.report_of(self.driver.leader()));
+        // Connections that a firewall refuses say nothing about the peers of a leader that serves without this member.
+        let is_running = |id| !self.peers.link(id).is_refused || (leader.is_healthy && leader.is_recipient_silent);
         // The voters that replace a resigned or cut-off leader will serve without it.
-        let may_have_leader = self.health.is_cut_off
-            || self.failover.is_abstaining(self.health.now)
-            || !self.health.peers.is_silent(self.driver.leader(), self.health.timeout / 2);
-        let is_leaderless = |id| !may_have_leader && self.health.peers.is_electing(id);
-        self.driver.is_quorum(|id| id != self.inner.member_id && !self.peers.link(id).is_refused && !is_leaderless(id))
+        let is_being_replaced = self.driver.is_leader() || health.is_cut_off || !self.elections.abstention.is_zero();
+        let has_lost_leader = |id| health.notices.get(id, health.timeout / 2).is_some_and(|notice| notice.is_stranded);
+        let is_stranded = |id| !is_being_replaced && has_lost_leader(id) && !mutation::is(Mutation::StrandedPeersServe);
+        let has_outage = |id| id == self.driver.leader() && self.has_leader_outage();
+        self.driver.is_quorum(|id| id != self.inner.member_id && is_running(id) && !is_stranded(id) && !has_outage(id))
     }
 
-    pub(super) fn is_quorum_silent(&self, limit: Duration) -> bool {
+    fn is_quorum_silent(&self, limit: Duration) -> bool {
         !self.driver.is_quorum(|id| id == self.inner.member_id || !self.health.peers.is_silent(id, limit))
     }
 

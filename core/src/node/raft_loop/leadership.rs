@@ -11,30 +11,9 @@ impl RaftLoop {
         if !self.driver.conf_state().voters.contains(&to) {
             return refuse(ProposeError::BadTransferee);
         }
-        self.integrity.placement.step_down(self.inner.time.now());
+        self.failover.history.step_down();
         self.driver.transfer(to);
         self.transfer = Some((to, sequence));
-    }
-
-    fn can_lead(&self, id: MemberId) -> bool {
-        let is_stopped = self.peers.link(id).is_refused && !mutation::is(Mutation::TransferToStoppedVoter);
-        !is_stopped && self.inner.shared.fenced_at(id).is_none()
-    }
-
-    /// Returns the targets of a transfer that can wait for a removal to end, with their match indexes.
-    pub(super) fn eligible_leaders(&self) -> Vec<(MemberId, u64)> {
-        let mut voters = self.driver.voters();
-        voters.retain(|(id, _)| self.can_lead(*id) && !self.health.drain.is_leaving(*id));
-        voters
-    }
-
-    /// Returns the voters that could take over at once, by priority and then by match index. A leaving voter is last.
-    pub(in crate::node) fn transfer_candidates(&self) -> Vec<MemberId> {
-        let mut candidates = self.driver.heirs();
-        candidates.retain(|id| self.can_lead(*id));
-        candidates
-            .sort_by_key(|id| (self.health.drain.is_leaving(*id), std::cmp::Reverse(self.integrity.placement.priority_of(*id))));
-        candidates
     }
 
     /// Makes the newest state visible to the other threads.
@@ -72,12 +51,11 @@ impl RaftLoop {
             self.keeps_time = keeps_time;
             let mut clock = self.inner.clock.lock();
             if keeps_time {
-                let grace = self.inner.limits.election;
-                let shared = &self.inner.shared;
-                clock.lead(shared.leases().into_iter(), shared.term_before(), self.inner.time.now(), grace);
-                clock.set_hold(shared.lease_hold_ms());
+                clock.lead(self.inner.shared.term_before(), self.inner.time.now(), self.inner.limits.election);
+                clock.set_hold(self.inner.shared.lease_hold_ms());
+                self.apply.send(ApplyTask::InheritLeases);
             } else {
-                clock.follow();
+                self.apply.send(ApplyTask::DropDeadlines(Box::new(clock.follow())));
             }
         }
         let before = g.leader.swap(leader, Ordering::AcqRel);

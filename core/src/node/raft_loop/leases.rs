@@ -10,6 +10,8 @@ use std::time::Duration;
 const MAX_EXPIRED: usize = 256;
 /// Leases in one `LeaseCheckpoint` command.
 const MAX_RECORDS: usize = 1024;
+/// Records cleared at once.
+const MAX_CLEARED: usize = 16 * MAX_RECORDS;
 
 impl RaftLoop {
     /// Records the lease commands among the `proposals` of the entry that was just appended.
@@ -43,10 +45,10 @@ impl RaftLoop {
         self.propose_lease_records(&records);
     }
 
-    /// Proposes to clear the records of all leases that were renewed since they were recorded.
+    /// Proposes to clear the records of leases that were renewed since they were recorded. The next tick continues.
     pub(super) fn clear_lease_records(&mut self) {
         if self.driver.is_leader() && !self.inner.is_fenced() {
-            let ids = self.inner.clock.lock().take_stale_records();
+            let ids = self.inner.clock.lock().take_stale_records(MAX_CLEARED);
             self.propose_lease_records(&ids.into_iter().map(|id| (id, 0)).collect::<Vec<_>>());
         }
     }

@@ -104,8 +104,7 @@ impl RaftLoop {
         self.look_at_applied();
         // What follows a view that is being sent is kept, or its receiver would need the next snapshot at once.
         let viewed = self.inner.view.lock().as_ref().map_or(u64::MAX, |v| v.applied.index);
-        // A snapshot is compressed, like the files.
-        let store_bytes = self.inner.store.quota_usage().min(self.inner.store.sizes().on_disk);
+        let store_bytes = self.store_bytes;
         let bytes = bytes_for_followers(self.driver.alone(), store_bytes, self.catch_up_entries);
         let useful = self.driver.store().first_within(bytes);
         let kept = self.durable.saturating_sub(self.catch_up_entries).max(useful.saturating_sub(1).min(self.durable));
