@@ -7,7 +7,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=bench/lib.sh
 . bench/lib.sh
-[ $# -gt 0 ] || set -- kill-leader 'disk-stall-*' disk-full-follower 'peers-cut-*' port-in-leader loss-leader pause-leader blackhole-follower
+[ $# -gt 0 ] || set -- kill-leader 'disk-stall-*' disk-full-follower 'peers-cut-*' port-in-leader loss-leader pause-leader blackhole-follower \
+  slow-leader-one-down all-very-slow
 tests/kubernetes/availability.sh -server "$bin/quorate" -etcd "$etcd/etcd" -logs "$data/availability" -settle 3s "$@" | tee "$data/trials.md"
 awk -F ' *[|] *' '
   function pair(column) { return " | " etcd[column] " / " $column }

@@ -5,6 +5,7 @@ package main
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"strings"
 	"time"
@@ -31,6 +32,7 @@ func (m *member) restoreFreeSpace() {
 type diskDelay struct {
 	onlyWALSyncs bool
 	perCall      time.Duration
+	jitter       time.Duration // a random part of it is added to perCall
 	ended        chan struct{}
 }
 
@@ -90,7 +92,7 @@ func (m *member) delayAndResume(listener uintptr, call diskCall) {
 		isWALSync := strings.Contains(path, "/wal") && (call.number == unix.SYS_FSYNC || call.number == unix.SYS_FDATASYNC)
 		if strings.HasPrefix(path, m.dir+"/") && (isWALSync || !d.onlyWALSyncs) {
 			select {
-			case <-time.After(d.perCall):
+			case <-time.After(d.perCall + rand.N(d.jitter+1)):
 			case <-d.ended:
 			}
 		}

@@ -66,6 +66,8 @@ var scenarios = slices.Concat(
 		{name: "quorum-lost", target: neverWorse, inject: loseQuorum},
 
 		{name: "all-lossy", target: unbounded, inject: onNetwork(losePacketsOnAllLinks)},
+		{name: "slow-leader-one-down", target: unbounded, inject: slowLeaderWithoutSpare, delaysDisk: true},
+		{name: "all-very-slow", target: unbounded, inject: slowSharedStorage, delaysDisk: true},
 
 		{name: "retry", target: protocol, inject: checkRejectedWritesAreRetried, victim: follower, delaysDisk: true},
 		{name: "burst", target: protocol, inject: checkBurstIsForwarded, victim: follower},
@@ -241,6 +243,17 @@ func stallBriefly(t *trial) {
 
 func slowAllDisks(t *trial) {
 	defer slowWAL.apply(t.members...)()
+	time.Sleep(t.Fault)
+}
+
+// slowLeaderWithoutSpare leaves no quorum that could commit or elect without the leader's slow disk.
+func slowLeaderWithoutSpare(t *trial) {
+	defer diskDelay{onlyWALSyncs: true, perCall: 2200 * time.Millisecond}.apply(t.victim)()
+	restart(syscall.SIGKILL, t.Fault, t.members[t.Members/2+1:]...)
+}
+
+func slowSharedStorage(t *trial) {
+	defer diskDelay{onlyWALSyncs: true, perCall: 800 * time.Millisecond, jitter: time.Second}.apply(t.members...)()
 	time.Sleep(t.Fault)
 }
 
