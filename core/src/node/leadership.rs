@@ -151,13 +151,11 @@ fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History
     let is_backing_off = history.now - history.attempted_at < backoff;
     let has_failed =
         is_backing_off && history.transfer_term == Some(history.term.0) && !mutation::is(Mutation::FailedTransferKeepsLeader);
+    // Nothing is wrong with an outranked leader, so its successor must outlast the back-off that the transfer would start.
+    let settle_time = timeout * 4u32.pow(MAX_BACKOFF_STEPS.min(history.attempts + 1)).max(SETTLE_TIMEOUTS);
     match target {
         _ if reason == Reason::Outranked => target
-            .filter(|voter| {
-                voter.preference.priority > leader.priority
-                    && voter.settled >= backoff.max(timeout * SETTLE_TIMEOUTS)
-                    && !is_backing_off
-            })
+            .filter(|voter| voter.preference.priority > leader.priority && voter.settled >= settle_time && !is_backing_off)
             .map(|voter| Decision::Transfer(voter.id, reason)),
         None if can_commit => None,
         _ if has_failed => Some(Decision::Resign(reason)),

@@ -35,7 +35,11 @@ impl Failover {
 impl RaftLoop {
     pub(super) fn tick_leadership(&mut self) {
         self.failover.history.tick(self.health.now, self.driver.term(), self.health.timeout);
-        let Some((_, persisted)) = self.driver.progress(self.inner.member_id) else { return self.failover.evidence.clear() };
+        let Some((_, persisted)) = self.driver.progress(self.inner.member_id) else {
+            // An election delays proposals too, so they are no evidence at the start of a term.
+            self.failover.next_probe = self.health.now + self.health.timeout;
+            return self.failover.evidence.clear();
+        };
         let samples = self.sample_followers();
         self.failover.evidence.tick_leader(persisted, self.health.is_starved());
         self.failover.evidence.tick_followers(&samples, self.driver.last().0, self.driver.committed());
