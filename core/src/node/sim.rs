@@ -232,7 +232,8 @@ impl SteppedNode {
             time: time.clone(),
             folders: disk.folders.clone(),
             first_sequence: u64::from(life.number) << 32,
-            life: life.number,
+            // A real member draws this. Raft drops a read request whose context equals that of another member's.
+            life: life.number ^ (identity.member as u32) << 16,
             hasher: HashWorker::Here,
         };
         // The loop holds the applier, so the applier must not hold the loop, or neither would ever go.
