@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// A voter with a higher priority must keep up with the log for at least this many election timeouts.
 const SETTLE_TIMEOUTS: u32 = 10;
-/// For this many election timeouts, a step-down suspends priorities. A term of this length resets the back-off.
+/// For this many election timeouts, a step-down suspends priorities. A term of twice this length resets the back-off.
 const MEMORY_TIMEOUTS: u32 = 300;
 /// Two votes and the first commit, each of which may wait for an earlier sync.
 const SYNCS_PER_ELECTION: u32 = 5;
@@ -72,7 +72,7 @@ impl History {
         if term != self.term.0 {
             self.term = (term, now);
         }
-        if now - self.term.1.max(self.attempted_at) >= timeout * MEMORY_TIMEOUTS {
+        if now - self.term.1.max(self.attempted_at) >= timeout * MEMORY_TIMEOUTS * 2 {
             self.attempts = 0;
         }
     }

@@ -153,17 +153,17 @@ fn failed_transfer_ends_in_a_resignation_only_after_a_fault() {
     let kinds = |decisions: Vec<(u32, Decision)>| decisions.into_iter().map(|(_, decision)| decision).collect::<Vec<_>>();
     assert_eq!(kinds(cluster.run(20, |_| [Syncing, Well, Well])), [Transfer(1, Reason::SlowDisk), Resign(Reason::SlowDisk)]);
     cluster.preferences[2].priority = 1;
-    assert_eq!(kinds(cluster.run(700, |_| [Well; 3])), [Transfer(2, Reason::Outranked); 2]);
+    assert_eq!(kinds(cluster.run(200, |_| [Well; 3])), [Transfer(2, Reason::Outranked); 2]);
 }
 
 #[test]
 fn attempts_back_off_until_a_term_lasts() {
     let seconds =
-        |states: fn(u32) -> [State; 3]| Cluster::new().run(7000, states).iter().map(|(tick, _)| tick / 10).collect::<Vec<_>>();
+        |states: fn(u32) -> [State; 3]| Cluster::new().run(8000, states).iter().map(|(tick, _)| tick / 10).collect::<Vec<_>>();
     assert_eq!(seconds(|_| [Well, WithoutEntries, WithoutEntries]), [1, 5, 21, 85, 341, 597]);
     let interrupted =
-        |tick| if (900..4000).contains(&tick) || tick > 4100 { [Well; 3] } else { [Well, WithoutEntries, WithoutEntries] };
-    assert_eq!(seconds(interrupted), [1, 5, 21, 85, 400, 404]);
+        |tick| if (900..7000).contains(&tick) || tick > 7100 { [Well; 3] } else { [Well, WithoutEntries, WithoutEntries] };
+    assert_eq!(seconds(interrupted), [1, 5, 21, 85, 700, 704]);
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn priority_needs_a_settled_voter_but_no_spare_one() {
     assert_eq!(cluster.run(300, |_| [Well; 3]), []);
     cluster.preferences[1].priority = 1;
     assert_eq!(cluster.run(150, |_| [Well, Well, Stopped]), [(100, Transfer(1, Reason::Outranked))]);
-    assert_eq!(cluster.run(200, |_| [Well, Well]), [(160, Transfer(1, Reason::Outranked))]);
+    assert_eq!(cluster.run(150, |_| [Well, Well]), [(100, Transfer(1, Reason::Outranked))]);
     assert_eq!(cluster.run(900, |tick| [Well, if tick % 100 < 20 { Silent } else { Well }, Well]), []);
     assert_eq!(cluster.run(900, |tick| [Well, disk(tick, 20), Well]), []);
 }
