@@ -136,7 +136,9 @@ fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History
         // Nothing is known of a disk until it has stored an entry of this leader.
         let is_measured = voter.matched > 0 || !can_commit;
         let is_fast = (is_measured && voter.disk.longest() * SYNCS_PER_ELECTION <= harm) || mutation::is(Mutation::SlowVotersElect);
-        let has_better_links = voter.is_cut_off(timeout) && (voter.report.has_steady_peers || !can_commit);
+        // A sudden loss of the quorum needs no report on the followers' own links. Recurring pauses do.
+        let is_sudden = !can_commit && voter.link.total <= voter.link.current;
+        let has_better_links = voter.is_cut_off(timeout) && (voter.report.has_steady_peers || is_sudden);
         is_present && is_fast && (reason != Reason::Links || has_better_links)
     };
     let can_win = |candidate: &&Voter| {

@@ -445,6 +445,7 @@ impl RaftLoop {
     }
 
     fn persisted(&mut self, number: u64) {
+        self.elections.unsynced_for = Duration::ZERO;
         self.driver.persisted(number);
         self.install(number);
     }

@@ -94,9 +94,10 @@ async fn by_default_a_new_leader_grants_the_full_ttl() {
 async fn renewals_continue_while_the_leader_cannot_apply() {
     const TTL: i64 = 4;
     let (live, revoked, granted, unknown) = (1, 2, 3, 4);
-    // With three members, the blocked leader would transfer leadership.
-    let cluster = Cluster::start(2, Tuning::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    // The blocked leader would transfer leadership to another voter.
+    let mut cluster = Cluster::start(1, Tuning::default());
+    let (leader, follower) = (cluster.leader(), cluster.add(0, true, None).await);
+    cluster.agree();
     let propose = |op| must(cluster.handle(follower), Command { op: Some(op) });
     propose(Op::LeaseGrant(entry::LeaseGrant { id: revoked, ttl: 600 })).await;
     propose(Op::LeaseGrant(entry::LeaseGrant { id: live, ttl: TTL })).await;

@@ -23,7 +23,7 @@ const REQUESTS: usize = (DURATION / STEP / 2) as usize;
 /// A difference of more than 10% of the requests is clear.
 const TOLERANCE: usize = REQUESTS / 10;
 /// Chance decides who wins an election, so a clear difference must hold on average over this many timings.
-const TIMINGS: u64 = 8;
+const TIMINGS: u64 = 32;
 
 /// The mean numbers of successful requests of one seed.
 #[derive(Debug)]

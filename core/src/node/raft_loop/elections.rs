@@ -6,7 +6,7 @@ use crate::types::MemberId;
 use raft::eraftpb::{Message, MessageType};
 use std::time::Duration;
 
-/// The other members wait for a vote for at most this many election timeouts, because its disk may have stalled.
+/// The other members stop waiting for a vote after this many election timeouts without a sync, because its disk may have stalled.
 const MAX_VOTE_SYNC_TIMEOUTS: u32 = 8;
 
 #[derive(Default)]
@@ -17,8 +17,8 @@ pub(super) struct Elections {
     pub resigned_term: Option<u64>,
     /// The election timer stands still for this long.
     pub abstention: Duration,
-    /// For how long this member's term or vote has waited for its disk.
-    unsynced_for: Duration,
+    /// For how long this member's term or vote has waited without any sync of its disk.
+    pub unsynced_for: Duration,
 }
 
 impl RaftLoop {
