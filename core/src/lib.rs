@@ -5,6 +5,7 @@
 
 pub mod auth;
 pub mod bolt;
+pub mod data_dir;
 pub mod engine;
 pub mod env;
 pub mod lease;

@@ -2,7 +2,7 @@
 //!
 //! The modules; a test holds their dependencies against a table.
 
-pub use quorate_core::{auth, bolt, engine, env, lease, mvcc, node, queue, snapshot, state, types, wal, watch};
+pub use quorate_core::{auth, bolt, data_dir, engine, env, lease, mvcc, node, queue, snapshot, state, types, wal, watch};
 
 pub mod api;
 pub mod config;

@@ -157,7 +157,7 @@ async fn run(config: &Config) -> Result<(), ExitError> {
     use tokio::signal::unix::{SignalKind, signal};
     let listen = |kind| signal(kind).map_err(|e| ExitError { text: format!("cannot install signal handlers: {e}"), code: 1 });
     let mut hangup = listen(SignalKind::hangup())?;
-    quorate::tools::convert_etcd_data(config).and_then(|()| quorate::tools::take_up(config))?;
+    quorate::tools::convert_etcd_data(config)?;
     scheduling::run_promptly();
     let (mut term, mut int) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
     let server = tokio::select! {

@@ -26,7 +26,7 @@ mod traces;
 
 pub(crate) use announce::notify_ready;
 pub use check::check;
-pub(crate) use memory_budget::{client_account, node_settings};
+pub(crate) use memory_budget::{client_account, disk_settings};
 
 use self::member::Member;
 use self::services::Services;
@@ -36,7 +36,8 @@ use crate::env::files::{Files, RealFiles};
 use crate::env::memory;
 use crate::membership::{self, removal, version_monitor};
 use crate::net::{ListenerSet, NetThreads};
-use crate::node::{Node, REPLACEMENT_ADVICE, StartError};
+use crate::data_dir::{REPLACEMENT_ADVICE, StartError};
+use crate::node::{Node};
 use crate::peer::Transport;
 use crate::telemetry::Metrics;
 use crate::telemetry::audit_log::AuditLog;

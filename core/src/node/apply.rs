@@ -7,7 +7,7 @@ use super::checkpointer::give_up;
 use super::handle::{Inner, Reply};
 use super::hasher::HashWorker;
 use super::inbox::{ApplyTask, CheckpointTask, LoopEvent};
-use super::log_store::configuration;
+use crate::data_dir::raft_types::configuration;
 use crate::engine::EngineError;
 use crate::env::paths::{self, Path};
 use crate::mvcc::{EventSink, Store};

@@ -425,7 +425,7 @@ impl Checkpointer {
 pub(super) fn give_up(e: &EngineError) -> ! {
     match e {
         EngineError::Corrupt(_) => {
-            tracing::error!("its data is damaged: {}", super::REPLACEMENT_ADVICE);
+            tracing::error!("its data is damaged: {}", crate::data_dir::REPLACEMENT_ADVICE);
             abort::damaged()
         }
         _ => abort::process(),

@@ -17,7 +17,8 @@ mod tests;
 
 use super::backlog::Backlog;
 use super::commit_broadcast::CommitBroadcast;
-use super::log_store::{LogStore, to_log, weight};
+use super::log_store::{LogStore, weight};
+use crate::data_dir::raft_types::to_log;
 use super::read_index::{self, ReadIndexQueue, last_heartbeats};
 use crate::env::mutation::{self, Mutation};
 use crate::wal::{Group, HardState as LogHardState, SnapshotMark};

@@ -1,10 +1,10 @@
 //! Raft's view of the log: recent entries in memory, older ones on disk.
 
+use crate::data_dir::raft_types::from_log;
 use crate::env::mutation::{self, Mutation};
-use crate::wal::{LogEntry, ReadError, WalReader};
+use crate::wal::{ReadError, WalReader};
 #[cfg(test)]
 use bytes::Bytes;
-use quorate_proto::state::Configuration;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 use std::cell::{Cell, RefCell};
@@ -39,38 +39,9 @@ pub(super) struct SnapshotState {
     pub ready: Option<Snapshot>,
 }
 
-/// Raft's configuration as the rows keep it.
-pub(super) fn conf_state(c: Configuration) -> ConfState {
-    ConfState {
-        voters: c.voters,
-        learners: c.learners,
-        voters_outgoing: c.voters_outgoing,
-        learners_next: c.learners_next,
-        auto_leave: c.auto_leave,
-    }
-}
-
-pub(super) fn configuration(cs: &ConfState) -> Configuration {
-    Configuration {
-        voters: cs.voters.clone(),
-        learners: cs.learners.clone(),
-        voters_outgoing: cs.voters_outgoing.clone(),
-        learners_next: cs.learners_next.clone(),
-        auto_leave: cs.auto_leave,
-    }
-}
-
 /// Bytes that an entry takes in memory.
 pub(super) fn weight(e: &Entry) -> usize {
     e.data.len() + e.context.len() + 64
-}
-
-pub(super) fn to_log(e: &Entry) -> LogEntry {
-    LogEntry { index: e.index, term: e.term, kind: e.entry_type as u8, context: e.context.clone(), data: e.data.clone() }
-}
-
-pub(super) fn from_log(e: LogEntry) -> Entry {
-    Entry { entry_type: i32::from(e.kind), term: e.term, index: e.index, data: e.data, context: e.context, ..Default::default() }
 }
 
 impl LogStore {

@@ -26,7 +26,7 @@ use super::driver::{DriverEffects, RaftDriver};
 use super::forwarding::{AcceptedBatches, InFlight};
 use super::handle::{Inner, ProposeError, Reply};
 use super::inbox::{ApplyTask, CheckedChange, LoopEvent, PERSISTED, PROPOSAL, READ, READ_REQUEST, SnapshotConsumer};
-use super::log_store::conf_state;
+use crate::data_dir::raft_types::conf_state;
 use crate::env::abort;
 use crate::env::failpoint::{self, Failpoint};
 use crate::env::mutation::{self, Mutation};

@@ -6,7 +6,6 @@
 //! [`crate::env::end`].
 
 use super::apply::Applier;
-use super::bootstrap::{BootstrapPlan, found_in_place};
 use super::checkpointer::{Checkpointer, CompactionThrottle};
 use super::corruption::CorruptionSettings;
 use super::handle::{NodeHandle, ProposeError, Reply};
@@ -16,8 +15,8 @@ use super::proposal_claim::WithdrawClaim;
 use super::raft_loop::{Log, PeerSink, RaftLoop};
 use super::settings::NodeSettings;
 use super::start::{NodeBuilder, NodeEnv, NodeParts};
-use super::start_error::StartError;
 use super::wait::PendingResponse;
+use crate::data_dir::{BootstrapPlan, DiskSettings, StartError, found_in_place};
 use crate::engine::RocksOptions;
 use crate::env::abort;
 use crate::env::clock::Clock;
@@ -83,8 +82,7 @@ const LOG_DIR: &str = "wal";
 impl SteppedSettings {
     fn node(&self) -> NodeSettings {
         NodeSettings {
-            data_dir: Path::new("").to_path_buf(),
-            wal_dir: None,
+            disk: DiskSettings { data_dir: Path::new("").to_path_buf(), wal_dir: None, rocks: RocksOptions::default(), delta: self.delta() },
             heartbeat: self.heartbeat,
             election: self.election,
             pre_vote: self.pre_vote,
@@ -92,8 +90,6 @@ impl SteppedSettings {
             lease_checkpoints: self.lease_checkpoints,
             catch_up_entries: self.catch_up_entries,
             no_sync: false,
-            rocks: RocksOptions::default(),
-            delta: self.delta(),
             entry_cache: self.entry_cache,
             sweep: CompactionThrottle { rows: self.sweep_rows, pause: Duration::ZERO },
             meter: Arc::new(()),

@@ -1,41 +1,35 @@
-//! Opening a member: its folder, its log, its rows, and the threads that keep them.
-//!
-//! A folder is made whole or not at all: a new member's files are written under `member.new`, which takes its real name last.
-//! `member/identity` says whose data this is; `member/wal` is the log, `member/db` the durable rows.
+//! Assembles an opened member's Raft loop, applier and checkpointer, and starts their threads.
 
 use super::apply::{self, Applier, ApplyTasks, Reconfigure, ask_loop};
-use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, found};
 use super::checkpointer::Checkpointer;
 use super::corruption::CorruptionMonitor;
 use super::digest_report::LocalDigests;
 use super::driver::{DriverSettings, RaftDriver};
 use super::handle::{Gauges, Inner, NodeHandle, RequestLimits};
 use super::hasher::HashWorker;
-use super::identity::read_identity;
 use super::inbox::{ApplyTask, LoopEvent, PERSISTED};
-use super::log_store::{LogStore, conf_state, from_log};
-use super::neighbours::refuse_foreign;
-use super::open::{open_log, open_state, refuse_half_recovered, refuse_lost};
+use super::log_store::LogStore;
 use super::raft_loop::{Log, PeerSink, RaftLoop};
-use super::settings::{NodeSettings, Paths};
-use super::start_error::{StartError, io, no_log};
+use super::settings::NodeSettings;
 use super::timeline::Timeline;
 use super::wait::WaitTable;
+use crate::data_dir::open::{OpenMember, open_member, refuse_lost};
+use crate::data_dir::raft_types::{conf_state, from_log};
+use crate::data_dir::{BootstrapPlan, Paths, StartError, io};
 use crate::env::abort;
 use crate::env::clock::Clock;
 use crate::env::failpoint::{self, Failpoint};
-use crate::env::files::{Files, close_to_others};
+use crate::env::files::Files;
 use crate::lease::LeaseClock;
 use crate::mvcc::{EventSink, Store};
 use crate::queue::{self, Sender, WakeClass};
 use crate::snapshot::Receiver;
 use crate::snapshot::data_dirs::{DataDirs, RocksDataDirs};
 use crate::state::StateMachine;
-use crate::wal::{Durable, Hooks, Identity, OnDiskFull, Replay, Wal, WalError, WalWriter, take_lock};
+use crate::wal::{Durable, Hooks, Identity, OnDiskFull, Replay, Wal, WalError, WalWriter};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use raft::eraftpb::{HardState, Message};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -76,30 +70,6 @@ impl slog::Drain for LogDrain {
     }
 }
 
-/// Closes what an older build, or whoever prepared the volume, left open to other users.
-fn keep_private(data_dir: &Path, paths: &Paths) {
-    for dir in [&paths.dir, &paths.wal] {
-        match close_to_others(dir) {
-            Ok(false) => {}
-            Ok(true) => {
-                tracing::warn!(dir = %dir.display(), "changed the permissions of the data directory to 0700: other users could read it")
-            }
-            Err(e) => {
-                tracing::warn!(dir = %dir.display(), error = %e, "other users can read the data directory, and its permissions cannot be changed")
-            }
-        }
-    }
-    let mode = std::fs::metadata(data_dir).map_or(0, |m| m.permissions().mode() & 0o777);
-    if mode & 0o077 != 0 {
-        tracing::warn!(
-            dir = %data_dir.display(),
-            permission = format!("{mode:o}"),
-            recommended = "700",
-            "check file permission: the data directory is open to other users"
-        );
-    }
-}
-
 /// A member whose files are open and whose threads do not run yet.
 pub struct NodeBuilder {
     settings: NodeSettings,
@@ -114,26 +84,7 @@ pub struct NodeBuilder {
 impl NodeBuilder {
     /// Opens the member in the data folder, or founds it there.
     pub fn open(settings: NodeSettings, founding: Option<&BootstrapPlan>, files: Arc<dyn Files>) -> Result<Self, StartError> {
-        if read_identity(&settings.data_dir)?.is_none() {
-            let Some(founding) = founding else {
-                return Err(StartError::Raft("the data directory is empty, and no cluster to form or join was named".into()));
-            };
-            refuse_foreign(&settings)?;
-            found(&settings, founding, EMPTY_INDEX, &files, |_| Ok(()))?;
-        }
-        let identity = read_identity(&settings.data_dir)?.expect("found or made above");
-        let paths = Paths::of(&settings, "member");
-        // Whatever is damaged is found before anything is changed, the log's torn tail included. The log takes its lock for good below;
-        // here it only tells a folder in use from a damaged one.
-        drop(take_lock(&paths.wal, files.as_ref()).map_err(|e| no_log(e, &paths.wal))?);
-        let (wal, replay) = open_log(&paths, &settings, identity, &files)?;
-        keep_private(&settings.data_dir, &paths);
-        if let Some(torn) = &replay.torn {
-            tracing::warn!(file = %torn.file.display(), offset = torn.offset, reason = %torn.reason, "truncated an incomplete write at the end of the log");
-        }
-        failpoint::visit(Failpoint::OpenedLog);
-        let (store, machine) = open_state(&paths, &settings, &replay)?;
-        refuse_half_recovered(&machine, identity, &settings)?;
+        let OpenMember { identity, wal, replay, store, machine } = open_member(&settings.disk, founding, &files)?;
         let opened = Self::assemble(settings, identity, (wal, replay), store, machine, None)?;
         failpoint::visit(Failpoint::Opened);
         Ok(opened)
@@ -199,7 +150,7 @@ impl NodeBuilder {
 
     /// Starts the threads.
     pub fn run(self, peers: Arc<dyn PeerSink>, sink: Box<dyn EventSink>) -> Result<Node, StartError> {
-        let folders = Arc::new(RocksDataDirs { member: Paths::of(&self.settings, "member").dir, rocks: self.settings.rocks });
+        let folders = Arc::new(RocksDataDirs { member: Paths::of(&self.settings.disk, "member").dir, rocks: self.settings.disk.rocks });
         let time = Clock::system();
         let hasher = HashWorker::Threads(Arc::default());
         let home = peers.home();

@@ -7,7 +7,7 @@
 
 use crate::config::{self, Bootstrap, BootstrapSource, Config, InitialCluster};
 use crate::membership::bootstrap_config::BootstrapConfig;
-use crate::node::{BootstrapPlan, VolumeOwner};
+use crate::data_dir::{BootstrapPlan, VolumeOwner};
 use crate::peer::etcd::{MIXED_CLUSTER, is_etcd};
 use crate::peer::{Dial, ask_members};
 use quorate_proto::state::Member;

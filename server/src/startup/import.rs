@@ -6,7 +6,8 @@
 use crate::api::{ImportError, ImportFolder, StateImport};
 use crate::membership::version_monitor;
 use crate::mvcc::ReadError;
-use crate::node::{self, NodeHandle, NodeSettings, ProposeError};
+use crate::data_dir::{self, DiskSettings};
+use crate::node::{NodeHandle, ProposeError};
 use crate::peer::{Dial, MemberVersion};
 use crate::snapshot::RestoreOptions;
 use bytes::Bytes;
@@ -31,14 +32,14 @@ struct Inner {
     node: NodeHandle,
     dial: Arc<dyn Dial>,
     version: MemberVersion,
-    settings: Arc<NodeSettings>,
+    settings: Arc<DiskSettings>,
     /// Holds a folder for each import under way.
     scratch: PathBuf,
 }
 
 impl Importer {
     /// Clears away what an earlier life left.
-    pub fn new(node: NodeHandle, dial: Arc<dyn Dial>, version: MemberVersion, settings: NodeSettings) -> Self {
+    pub fn new(node: NodeHandle, dial: Arc<dyn Dial>, version: MemberVersion, settings: DiskSettings) -> Self {
         let scratch = settings.data_dir.join("import");
         if let Err(error) = std::fs::remove_dir_all(&scratch)
             && error.kind() != std::io::ErrorKind::NotFound
@@ -134,12 +135,12 @@ impl Inner {
 fn read(
     file: &Path,
     folder: &Path,
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     portions: &mpsc::Sender<ImportRows>,
 ) -> Result<(i64, i64), ImportError> {
     let mut options = RestoreOptions::default();
-    node::verify_snapshot(file, &mut options).map_err(failed)?;
-    let store = node::open_snapshot(file, folder, settings, &options).map_err(failed)?;
+    data_dir::verify_snapshot(file, &mut options).map_err(failed)?;
+    let store = data_dir::open_snapshot(file, folder, settings, &options).map_err(failed)?;
     let send = |rows: ImportRows| portions.blocking_send(rows).map_err(|_| ReadError::Io("the import ended early".into()));
     let (mut next, mut bytes) = (ImportRows::default(), 0);
     store

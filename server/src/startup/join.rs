@@ -10,7 +10,7 @@ use crate::gateway::{self, StatusSources, Versions};
 use crate::membership::bootstrap::{self, BootstrapMembers};
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::net::{Listener, ListenerConfig, ListenerSet, NetThreads, ServerTls};
-use crate::node::{BootstrapPlan, NodeSettings, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign, survey};
+use crate::data_dir::{BootstrapPlan, DiskSettings, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign, survey};
 use crate::peer::{Dial, vacant};
 use axum::Router;
 use std::path::Path;
@@ -56,7 +56,7 @@ const WRONG_DATA: i32 = 4;
 /// The founding for an empty data directory, once it is clear; `None` when a member lives there, which must then be the one meant.
 pub(super) async fn founding(
     config: &Config,
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     dial: Arc<dyn Dial>,
     peers: (&[Listener], Option<Arc<ServerTls>>),
     clients: &ClientListeners<'_>,
@@ -69,7 +69,7 @@ pub(super) async fn founding(
         take_recovery(config, settings, &stamp)?;
         return Ok(None);
     }
-    crate::node::check_wal_location(settings)?;
+    crate::data_dir::check_wal_location(settings)?;
     let neighbours = refuse_foreign(settings)?;
     if !neighbours.is_empty() {
         let dir = config.data_dir.display();
@@ -223,7 +223,7 @@ pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), Ex
 
 /// What the ticket says of a recovery, for a member with data: the one it names goes on alone, once; another one with data from before
 /// is left behind.
-fn take_recovery(config: &Config, settings: &NodeSettings, stamp: &VolumeOwner) -> Result<(), ExitError> {
+fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner) -> Result<(), ExitError> {
     let ticket = config.bootstrap_config.as_deref().and_then(|path| BootstrapConfig::read(path).ok());
     let Some(asked) = ticket.and_then(|t| t.recover) else { return Ok(()) };
     if stamp.recovered.contains(&asked.id) {

@@ -7,7 +7,8 @@ use crate::config::{self, Config};
 use crate::env::files::RealFiles;
 use crate::membership::{MembershipService, MembershipSettings, removal};
 use crate::net::NetThreads;
-use crate::node::{Node, NodeBuilder, PeerSink, stand_alone};
+use crate::data_dir::{stand_alone};
+use crate::node::{Node, NodeBuilder, PeerSink};
 use crate::peer::{Dial, MemberVersion, PeerSettings, Transport};
 use crate::telemetry::Metrics;
 use crate::watch::{HubOptions, WatchHub};
@@ -35,9 +36,9 @@ pub(super) async fn open(
 ) -> Result<(NodeBuilder, Option<JoinResult>), ExitError> {
     let settings = memory_budget::node_settings(config, metrics);
     let peers = (sockets.peer.as_slice(), sockets.peer_tls.clone());
-    let joined = join::founding(config, &settings, sockets.dial.clone(), peers, clients).await?;
+    let joined = join::founding(config, &settings.disk, sockets.dial.clone(), peers, clients).await?;
     if config.force_new_cluster && joined.is_none() {
-        let position = stand_alone(&settings, &RealFiles::shared())?;
+        let position = stand_alone(&settings.disk, &RealFiles::shared())?;
         tracing::warn!(
             index = position.index,
             term = position.term,

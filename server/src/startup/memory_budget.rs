@@ -2,6 +2,7 @@
 
 use super::metrics_observer::MetricsObserver;
 use crate::config::Config;
+use crate::data_dir::DiskSettings;
 use crate::engine::RocksOptions;
 use crate::env::{failpoint, memory::is_nearly_full};
 use crate::mvcc::FlushPolicy;
@@ -86,14 +87,10 @@ fn account(bytes: u64, process_limit: u64) -> Arc<MemoryAccount> {
     MemoryAccount::new(usize::try_from(bytes).unwrap_or(usize::MAX), move || is_nearly_full(process_limit))
 }
 
-pub(crate) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSettings {
+pub(super) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSettings {
     let memory = memory_limit(config);
-    let share = |part: u64, least: u64, most: u64| (memory / part).clamp(least * MIB, most * MIB) as usize;
-    // Three are in memory at most. Smaller ones mean more checkpoints, so only limits below 128 MiB get less than 4 MiB.
-    let delta = failpoint::delta_bytes().map_or_else(|| share(64, 2, 32).max(share(32, 2, 4)), |bytes| bytes as usize);
     NodeSettings {
-        data_dir: config.data_dir.clone(),
-        wal_dir: config.wal_dir.clone(),
+        disk: disk_settings(config),
         heartbeat: config.heartbeat_interval,
         election: config.election_timeout,
         pre_vote: config.pre_vote,
@@ -101,13 +98,7 @@ pub(crate) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSett
         lease_checkpoints: config.features.lease_checkpoint,
         catch_up_entries: config.snapshot_catchup_entries,
         no_sync: config.unsafe_no_fsync,
-        rocks: RocksOptions {
-            block_cache: share(32, 8, 64),
-            write_buffer: (2 * delta).max(MIB as usize),
-            ..RocksOptions::default()
-        },
-        delta: FlushPolicy { freeze_bytes: delta, has_keeper: true },
-        entry_cache: failpoint::entry_bytes().map_or_else(|| share(256, 2, 8), |bytes| bytes as usize),
+        entry_cache: failpoint::entry_bytes().map_or_else(|| share(memory, 256, 2, 8), |bytes| bytes as usize),
         sweep: CompactionThrottle { rows: config.compaction_batch_limit, pause: config.compaction_sleep_interval },
         meter: MetricsObserver::new(metrics.clone(), config.warning_apply_duration),
         checks: CorruptionSettings {
@@ -115,6 +106,27 @@ pub(crate) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSett
             compactions: Some(config.compact_hash_check_interval).filter(|_| config.features.compact_hash_check),
         },
     }
+}
+
+pub(crate) fn disk_settings(config: &Config) -> DiskSettings {
+    let memory = memory_limit(config);
+    // Three are in memory at most. Smaller ones mean more checkpoints, so only limits below 128 MiB get less than 4 MiB.
+    let delta = failpoint::delta_bytes().map_or_else(|| share(memory, 64, 2, 32).max(share(memory, 32, 2, 4)), |bytes| bytes as usize);
+    DiskSettings {
+        data_dir: config.data_dir.clone(),
+        wal_dir: config.wal_dir.clone(),
+        rocks: RocksOptions {
+            block_cache: share(memory, 32, 8, 64),
+            write_buffer: (2 * delta).max(MIB as usize),
+            ..RocksOptions::default()
+        },
+        delta: FlushPolicy { freeze_bytes: delta, has_keeper: true },
+    }
+}
+
+/// Returns one `part` of `memory` in bytes, within limits in MiB.
+fn share(memory: u64, part: u64, least: u64, most: u64) -> usize {
+    (memory / part).clamp(least * MIB, most * MIB) as usize
 }
 
 #[cfg(test)]

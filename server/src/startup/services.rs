@@ -75,7 +75,7 @@ impl Services {
                 node.clone(),
                 member.dial.clone(),
                 member.version.clone(),
-                memory_budget::node_settings(config, metrics),
+                memory_budget::disk_settings(config),
             )),
             serving: is_serving,
             counters: counters.clone(),

@@ -5,7 +5,7 @@
 //! that is cut off from this machine is not seen.
 
 use crate::config::Url;
-use crate::node::MemberDiskState;
+use crate::data_dir::MemberDiskState;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 

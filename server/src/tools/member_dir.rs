@@ -1,6 +1,6 @@
 //! The data directory of a member that does not run, as a recovery looks at it.
 
-use crate::node::{MemberDiskState, NodeSettings};
+use crate::data_dir::{MemberDiskState, DiskSettings};
 use crate::telemetry::log;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 /// One directory, read.
 pub(super) struct MemberDir {
     pub dir: PathBuf,
-    pub settings: NodeSettings,
+    pub settings: DiskSettings,
     pub survey: MemberDiskState,
 }
 

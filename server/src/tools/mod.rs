@@ -7,10 +7,8 @@ mod convert;
 pub mod etcdutl;
 mod export;
 mod input;
-mod layout;
 mod liveness;
 mod member_dir;
-mod member_exchange;
 mod output;
 mod progress;
 mod recover;
@@ -19,11 +17,9 @@ mod restore;
 mod salvage;
 mod source;
 mod status;
-mod take_up;
 
 pub use commands::run;
 pub use convert::{check_etcd_data, convert_etcd_data};
-pub use take_up::take_up;
 
 #[cfg(test)]
 mod tests {

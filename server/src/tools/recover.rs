@@ -12,9 +12,8 @@ use crate::config::{self, Config, Url};
 use crate::env::files::RealFiles;
 use crate::membership::bootstrap_config::MAX_RECOVERY_ID;
 use crate::membership::removal;
-use crate::node::{NodeSettings, RecoveryOptions, holds_etcd_data, recover, recovered_cluster, survey};
+use crate::data_dir::{DiskSettings, RecoveryOptions, holds_etcd_data, recover, recovered_cluster, survey};
 use crate::startup::{self, ExitError};
-use crate::telemetry::Metrics;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -92,13 +91,13 @@ fn peer_urls(text: &str) -> Result<Vec<String>, ExitError> {
     Ok(urls)
 }
 
-pub(super) fn settings_of((dir, wal): &(PathBuf, Option<PathBuf>)) -> Result<NodeSettings, ExitError> {
+pub(super) fn settings_of((dir, wal): &(PathBuf, Option<PathBuf>)) -> Result<DiskSettings, ExitError> {
     let mut args: Vec<OsString> = vec!["--data-dir".into(), dir.into()];
     if let Some(wal) = wal {
         args.extend(["--wal-dir".into(), wal.into()]);
     }
     match Config::from_env_and_args(args.into_iter(), std::iter::empty(), |path| std::fs::read(path), || None) {
-        Ok(config::Parsed::Run(config, _)) => Ok(startup::node_settings(&config, &Metrics::new(false))),
+        Ok(config::Parsed::Run(config, _)) => Ok(startup::disk_settings(&config)),
         Ok(_) => Err(usage("recover")),
         Err(e) => Err(ExitError { text: e.to_string(), code: i32::from(e.exit_code()) }),
     }

@@ -10,9 +10,8 @@ use super::{progress, source};
 use crate::config::{self, Config};
 use crate::env::files::RealFiles;
 use crate::membership::bootstrap;
-use crate::node;
+use crate::data_dir;
 use crate::startup::{self, ExitError};
-use crate::telemetry::Metrics;
 
 pub(super) const FLAGS: &[Flag] = &[
     flag("data-dir", Kind::Text, "data directory to create (default: NAME.etcd)"),
@@ -48,24 +47,24 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
     let (dir, json) = (config.data_dir.display(), parsed.text("write-out") == "json");
     let plan = bootstrap::plan_of_flags(&config).map_err(|e| ExitError { text: e.to_string(), code: 1 })?;
     let founding = plan.form.ok_or_else(|| usage("a restored member forms a new cluster: use --initial-cluster-state=new"))?;
-    if node::holds_etcd_data(&config.data_dir) {
+    if data_dir::holds_etcd_data(&config.data_dir) {
         return Err(ExitError { text: format!("{dir} holds etcd's data; restore into another directory"), code: 4 });
     }
-    if node::read_identity(&config.data_dir)?.is_some() {
+    if data_dir::read_identity(&config.data_dir)?.is_some() {
         return Err(ExitError { text: format!("{dir} already holds a member; restore into another directory"), code: 5 });
     }
-    let settings = startup::node_settings(&config, &Metrics::new(false));
-    let neighbours = node::refuse_foreign(&settings)?;
+    let settings = startup::disk_settings(&config);
+    let neighbours = data_dir::refuse_foreign(&settings)?;
     if !neighbours.is_empty() {
         let files = neighbours.join(", ");
         return Err(ExitError { text: format!("the data directory {dir} holds {files}; restore into another directory"), code: 4 });
     }
     let input = Input::open_stream(&name)?;
     let file = input.path();
-    progress::reading("checking", &input, json, || node::verify_snapshot(file, &mut options)).map_err(|e| input.error(e))?;
+    progress::reading("checking", &input, json, || data_dir::verify_snapshot(file, &mut options)).map_err(|e| input.error(e))?;
     let is_new = !config.data_dir.exists();
     startup::make_data_dir(&config.data_dir)?;
-    let make = || node::restore(file, &settings, &founding, &options, &RealFiles::shared());
+    let make = || data_dir::restore(file, &settings, &founding, &options, &RealFiles::shared());
     let reached = progress::reading("restoring", &input, json, make).map_err(|e| input.error(e)).inspect_err(|_| {
         if is_new {
             let _ = std::fs::remove_dir(&config.data_dir);

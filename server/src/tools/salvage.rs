@@ -2,7 +2,7 @@
 
 use super::arguments::{only_path, usage};
 use super::{progress, recover};
-use crate::node::{SalvagedMember, StartError, salvage_member};
+use crate::data_dir::{SalvagedMember, StartError, salvage_member};
 use crate::snapshot::save_for_etcd;
 use crate::startup::ExitError;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};

@@ -3,7 +3,8 @@
 use crate::harness::{CLUSTER, Cluster, Tuning, must, put, value};
 use crate::restored::assert_added_member_agrees;
 use quorate::env::files::RealFiles;
-use quorate::node::{BootstrapPlan, NodeBuilder, restore};
+use quorate::data_dir::{BootstrapPlan, restore};
+use quorate::node::{NodeBuilder};
 use quorate::snapshot::{RestoreOptions, export, status};
 use quorate_proto::state::Member;
 use sha2::{Digest, Sha256};
@@ -44,9 +45,9 @@ async fn saved_and_restored() {
     let member = Member { id: 900, peer_urls: vec!["http://127.0.0.1:1".into()], ..Default::default() };
     let founding = BootstrapPlan { cluster_id: 901, member_id: 900, members: vec![member], ..Default::default() };
     let mut settings = cluster.settings(0);
-    settings.data_dir = dir.path().join("plain");
-    restore(&file, &settings, &founding, &RestoreOptions::default(), &RealFiles::shared()).expect("it restores");
-    assert!(restore(&file, &settings, &founding, &RestoreOptions::default(), &RealFiles::shared()).is_err(), "never over a member");
+    settings.disk.data_dir = dir.path().join("plain");
+    restore(&file, &settings.disk, &founding, &RestoreOptions::default(), &RealFiles::shared()).expect("it restores");
+    assert!(restore(&file, &settings.disk, &founding, &RestoreOptions::default(), &RealFiles::shared()).is_err(), "never over a member");
     let opened = NodeBuilder::open(settings, None, RealFiles::shared()).expect("it opens");
     assert_eq!((opened.identity().cluster, opened.identity().member), (901, 900));
     assert_eq!(opened.store().revision(), revision);
@@ -59,9 +60,9 @@ async fn saved_and_restored() {
     tokio::task::spawn_blocking(move || node.stop()).await.expect("it stops");
 
     let mut settings = cluster.settings(0);
-    settings.data_dir = dir.path().join("bumped");
+    settings.disk.data_dir = dir.path().join("bumped");
     let options = RestoreOptions { bump_revision: 1000, mark_compacted: true, ..RestoreOptions::default() };
-    restore(&file, &settings, &founding, &options, &RealFiles::shared()).expect("it restores");
+    restore(&file, &settings.disk, &founding, &options, &RealFiles::shared()).expect("it restores");
     let opened = NodeBuilder::open(settings, None, RealFiles::shared()).expect("it opens");
     assert_eq!((opened.store().revision(), opened.store().compact_revision()), (revision + 1000, revision + 1000));
     drop(opened);
@@ -72,8 +73,8 @@ async fn saved_and_restored() {
     bytes[middle] ^= 1;
     std::fs::write(&file, bytes).expect("the file");
     let mut settings = cluster.settings(0);
-    settings.data_dir = dir.path().join("damaged");
-    assert!(restore(&file, &settings, &founding, &RestoreOptions::default(), &RealFiles::shared()).is_err());
-    assert!(!settings.data_dir.join("member").exists());
+    settings.disk.data_dir = dir.path().join("damaged");
+    assert!(restore(&file, &settings.disk, &founding, &RestoreOptions::default(), &RealFiles::shared()).is_err());
+    assert!(!settings.disk.data_dir.join("member").exists());
     assert!(status(&file).is_err());
 }

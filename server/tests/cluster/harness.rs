@@ -6,9 +6,8 @@ use quorate::engine::RocksOptions;
 use quorate::env::files::RealFiles;
 use quorate::membership::{MembershipService, MembershipSettings};
 use quorate::mvcc::{FlushPolicy, RevisionEvents};
-use quorate::node::{
-    BootstrapPlan, CompactionThrottle, CorruptionSettings, EventSink, Node, NodeBuilder, NodeHandle, NodeSettings,
-};
+use quorate::data_dir::{BootstrapPlan};
+use quorate::node::{CompactionThrottle, CorruptionSettings, EventSink, Node, NodeBuilder, NodeHandle, NodeSettings};
 use quorate::peer::{PeerSettings, PlainDial, Transport};
 use quorate::state::ApplyError;
 use quorate_proto::entry::{self, Command, command::Op};
@@ -181,8 +180,12 @@ impl Cluster {
 
     pub fn settings(&self, at: usize) -> NodeSettings {
         NodeSettings {
+            disk: quorate::data_dir::DiskSettings {
             data_dir: self.slots[at].dir.path().to_path_buf(),
             wal_dir: None,
+            rocks: RocksOptions { block_cache: 8 << 20, write_buffer: 8 << 20, background_jobs: 1 },
+            delta: FlushPolicy { freeze_bytes: self.tuning.freeze_bytes, has_keeper: true },
+            },
             heartbeat: Duration::from_millis(50),
             election: Duration::from_millis(500),
             pre_vote: true,
@@ -190,8 +193,6 @@ impl Cluster {
             lease_checkpoints: self.tuning.lease_checkpoints,
             catch_up_entries: self.tuning.catch_up_entries,
             no_sync: false,
-            rocks: RocksOptions { block_cache: 8 << 20, write_buffer: 8 << 20, background_jobs: 1 },
-            delta: FlushPolicy { freeze_bytes: self.tuning.freeze_bytes, has_keeper: true },
             entry_cache: 1 << 20,
             sweep: CompactionThrottle { rows: 1000, pause: Duration::from_millis(1) },
             meter: Arc::new(()),

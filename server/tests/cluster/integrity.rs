@@ -33,7 +33,7 @@ fn damage_a_follower(cluster: &mut Cluster, key: &str) -> usize {
 fn damage(cluster: &Cluster, at: usize, key: &str) {
     let member = cluster.slots[at].dir.path().join("member");
     let name = std::fs::read_to_string(member.join("CURRENT")).map_or("db".into(), |name| name.trim_end().to_string());
-    let base = RocksEngine::open(&member.join(name), cluster.settings(at).rocks).expect("the rows open");
+    let base = RocksEngine::open(&member.join(name), cluster.settings(at).disk.rocks).expect("the rows open");
     let mut newest = None;
     let mut cursor = base.cursor(ColumnFamilyId::Log, &[], None).expect("a cursor");
     while let Some((row, bytes)) = cursor.row() {

@@ -4,7 +4,8 @@ use crate::harness::{Cluster, Running, Tuning, eventually, must, put, value};
 use quorate::api::{MemberError, Membership};
 use quorate::env::files::RealFiles;
 use quorate::membership::{MembershipService, MembershipSettings};
-use quorate::node::{NodeHandle, stand_alone};
+use quorate::data_dir::{stand_alone};
+use quorate::node::{NodeHandle};
 use quorate::state::ApplyError;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -280,8 +281,8 @@ async fn one_member_goes_on_alone() {
     for at in cluster.up() {
         cluster.stop(at);
     }
-    let before = stand_alone(&cluster.settings(0), &RealFiles::shared()).expect("it is rewritten");
-    assert_eq!(stand_alone(&cluster.settings(0), &RealFiles::shared()).expect("it is alone already").index, before.index);
+    let before = stand_alone(&cluster.settings(0).disk, &RealFiles::shared()).expect("it is rewritten");
+    assert_eq!(stand_alone(&cluster.settings(0).disk, &RealFiles::shared()).expect("it is alone already").index, before.index);
     cluster.run(0);
     eventually("it leads", || cluster.handle(0).status().is_leader);
     must(cluster.handle(0), put("after", b"1")).await;

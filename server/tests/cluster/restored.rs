@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate::env::files::RealFiles;
-use quorate::node::{BootstrapPlan, restore};
+use quorate::data_dir::{BootstrapPlan, restore};
 use quorate::snapshot::RestoreOptions;
 
 use crate::harness::{CLUSTER, Cluster, Tuning, must, put};
@@ -15,7 +15,7 @@ pub async fn assert_added_member_agrees(source: &Path, options: &RestoreOptions)
     let plan = BootstrapPlan { cluster_id: CLUSTER, member_id: members[0].id, members, ..Default::default() };
     cluster.stop(0);
     let _unused_dir = std::mem::replace(&mut cluster.slots[0].dir, tempfile::tempdir().unwrap());
-    restore(source, &cluster.settings(0), &plan, options, &RealFiles::shared()).unwrap();
+    restore(source, &cluster.settings(0).disk, &plan, options, &RealFiles::shared()).unwrap();
     cluster.run(0);
     must(cluster.handle(0), put("restored", b"yes")).await;
     cluster.add(0, true, None).await;

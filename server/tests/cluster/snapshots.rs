@@ -3,7 +3,8 @@
 use crate::harness::{Cluster, Tuning, eventually, must, put, value};
 use crate::restored::assert_added_member_agrees;
 use quorate::env::files::RealFiles;
-use quorate::node::{BootstrapPlan, NodeHandle, open_still, restore, survey};
+use quorate::data_dir::{BootstrapPlan, open_still, restore, survey};
+use quorate::node::{NodeHandle};
 use quorate::snapshot::RestoreOptions;
 use quorate_proto::entry::{self, Command, command::Op};
 
@@ -130,7 +131,7 @@ async fn a_copied_data_directory_is_restored() {
     let before = files();
 
     let dir = tempfile::TempDir::new().expect("a folder");
-    let settings = || quorate::node::NodeSettings { data_dir: dir.path().to_path_buf(), ..cluster.settings(at) };
+    let settings = || quorate::data_dir::DiskSettings { data_dir: dir.path().to_path_buf(), ..cluster.settings(at).disk };
     let member = quorate_proto::state::Member { id: 9, peer_urls: vec!["http://127.0.0.1:1".into()], ..Default::default() };
     let founding = BootstrapPlan { cluster_id: 0xc9, member_id: 9, members: vec![member], ..Default::default() };
     let options = RestoreOptions { bump_revision: 1000, mark_compacted: true, ..Default::default() };

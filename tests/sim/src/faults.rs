@@ -3,7 +3,7 @@
 use crate::member::Stage;
 use crate::simulation::{Event, MS, SECOND, Simulation};
 use quorate::env::files_sim::Fault;
-use quorate::node::StartError;
+use quorate::data_dir::StartError;
 use std::path::{Path, PathBuf};
 
 /// Time before the end in which nothing breaks any more.

@@ -1,9 +1,8 @@
-use super::super::log_store::configuration;
-use super::super::open::open_rows;
 use super::*;
-use crate::engine::RocksOptions;
+use crate::data_dir::DiskSettings;
+use crate::data_dir::open::open_rows;
+use crate::data_dir::raft_types::configuration;
 use crate::env::files::RealFiles;
-use crate::mvcc::FlushPolicy;
 use crate::node::{CompactionThrottle, CorruptionSettings};
 use crate::snapshot::data_dirs;
 use crate::wal::{Group, HardState as LogHardState, SnapshotMark};
@@ -14,8 +13,7 @@ use raft::eraftpb::ConfState;
 /// Small and quick.
 pub(crate) fn settings(dir: &Path) -> NodeSettings {
     NodeSettings {
-        data_dir: dir.to_path_buf(),
-        wal_dir: None,
+        disk: DiskSettings::small(dir),
         heartbeat: Duration::from_millis(100),
         election: Duration::from_secs(1),
         pre_vote: true,
@@ -23,8 +21,6 @@ pub(crate) fn settings(dir: &Path) -> NodeSettings {
         lease_checkpoints: false,
         catch_up_entries: 100,
         no_sync: false,
-        rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1 },
-        delta: FlushPolicy { freeze_bytes: 1 << 20, has_keeper: true },
         entry_cache: 1 << 20,
         sweep: CompactionThrottle { rows: 100, pause: Duration::ZERO },
         meter: Arc::new(()),
@@ -39,7 +35,7 @@ fn founding() -> BootstrapPlan {
 /// A complete folder with the rows of a snapshot at entry 50.
 fn stage(member: &Path, settings: &NodeSettings) {
     let name = data_dirs::fresh(50);
-    let store = open_rows(&member.join(&name), settings).unwrap();
+    let store = open_rows(&member.join(&name), &settings.disk).unwrap();
     let mut machine = StateMachine::open(store.clone()).unwrap();
     machine.put_configuration(&configuration(&ConfState { voters: vec![7], ..Default::default() }));
     machine.found(founding().members, 50, 3);

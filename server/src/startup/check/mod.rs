@@ -4,12 +4,12 @@ mod connections;
 mod paths;
 mod summary;
 
-use super::{ExitError, join, leader_priority, node_settings, observers, sign_in, traces};
+use super::{ExitError, disk_settings, join, leader_priority, observers, sign_in, traces};
 use crate::config::{ClusterState, Config, Url};
 use crate::env::files::RealFiles;
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::membership::{bootstrap, removal};
-use crate::node::{self, StartError};
+use crate::data_dir::{self, StartError};
 use crate::telemetry::Metrics;
 
 /// Reports a finding that does not keep the server from working.
@@ -58,7 +58,7 @@ pub async fn check(
 /// Returns the contents of the data directory and the other members' peer URLs. Replaces `own_urls`
 /// with the stored ones, because an existing member ignores its flag.
 fn check_member(config: &Config, own_urls: &mut Vec<Url>) -> Result<(Contents, Vec<String>), ExitError> {
-    let (settings, files) = (node_settings(config, &Metrics::new(false)), RealFiles::shared());
+    let (settings, files) = (disk_settings(config), RealFiles::shared());
     let listed = config.bootstrap_config.as_deref().map(BootstrapConfig::read).transpose().map_err(failed)?;
     let members = match (&listed, &config.discovery) {
         (_, Some(discovery)) => crate::discovery::check(config, discovery).map(|()| None).map_err(failed),
@@ -72,9 +72,9 @@ fn check_member(config: &Config, own_urls: &mut Vec<Url>) -> Result<(Contents, V
     if removal::is_marked(&config.data_dir) {
         return Err(removed());
     }
-    let Some((identity, stamp)) = node::read_stamped(&config.data_dir)? else {
-        node::refuse_foreign(&settings)?;
-        node::check_new_wal(&settings, plan.as_ref(), false, &files)?;
+    let Some((identity, stamp)) = data_dir::read_stamped(&config.data_dir)? else {
+        data_dir::refuse_foreign(&settings)?;
+        data_dir::check_new_wal(&settings, plan.as_ref(), false, &files)?;
         let urls: Vec<String> = listed_urls?;
         if urls.is_empty()
             && listed.is_none()
@@ -87,7 +87,7 @@ fn check_member(config: &Config, own_urls: &mut Vec<Url>) -> Result<(Contents, V
     };
     join::check_stamp(config, &stamp)?;
     paths::check_member_files(config)?;
-    match node::check_member(&settings, identity, &files) {
+    match data_dir::check_member(&settings, identity, &files) {
         Err(error) if error.is_in_use() => Ok((Contents::RunningMember, listed_urls.unwrap_or_default())),
         Err(StartError::HalfRecovered { .. }) if listed.is_some_and(|listed| listed.recover.is_some()) => {
             Ok((Contents::StoppedMember, Vec::new()))

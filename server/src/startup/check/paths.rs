@@ -7,7 +7,7 @@ use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 use super::failed;
 use crate::config::{Config, LogOutput};
-use crate::node::StartError;
+use crate::data_dir::StartError;
 use crate::snapshot::data_dirs;
 use crate::startup::ExitError;
 

@@ -17,7 +17,7 @@ mod usage;
 use super::{progress, recover};
 use crate::config::ETCD_VERSION;
 use crate::env::files::RealFiles;
-use crate::node;
+use crate::data_dir;
 use crate::startup::ExitError;
 use place::DataPlace;
 use quorate_cli::command::{Command, Match, find, without_help};
@@ -194,7 +194,7 @@ fn defrag(parsed: &Parsed) -> Result<String, ExitError> {
         DataPlace::File => return Err(refused("it is a file: give the data directory of a member".into())),
     }
     let settings = recover::settings_of(&(dir.clone(), None))?;
-    let work = || place::once_free(parsed, || node::defragment(&settings, &RealFiles::shared()));
+    let work = || place::once_free(parsed, || data_dir::defragment(&settings, &RealFiles::shared()));
     let done = progress::waiting(format!("defragmenting {shown}"), parsed.text("write-out") == "json", work);
     let done = done.map_err(|e| refused(e.to_string()))?;
     let size = go_format::size;

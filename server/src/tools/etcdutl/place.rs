@@ -1,6 +1,6 @@
 //! Places: what a path leads to, and waiting for a data directory that is in use.
 
-use crate::node::StartError;
+use crate::data_dir::StartError;
 use quorate_cli::flags::Parsed;
 use quorate_cli::go_format::system_text;
 use std::path::Path;

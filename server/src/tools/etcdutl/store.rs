@@ -8,7 +8,7 @@ use super::{ExitError, FAILED, failed};
 use crate::api::etcd_log;
 use crate::env::files::RealFiles;
 use crate::mvcc::Store;
-use crate::node::{self, StartError};
+use crate::data_dir::{self, StartError};
 use crate::snapshot::{RestoreOptions, SnapshotError};
 use crate::tools::{input::Input, progress, recover};
 use quorate_cli::flags::Parsed;
@@ -61,7 +61,7 @@ fn look_into<T>(
     let settings = recover::settings_of(&(path.to_path_buf(), None))?;
     let refused = |e: StartError| failed(FAILED, input.renamed(&about(path, &e.to_string())));
     if found == DataPlace::Member {
-        let member = place::once_free(parsed, || node::open_still(&settings, &RealFiles::shared())).map_err(refused)?;
+        let member = place::once_free(parsed, || data_dir::open_still(&settings, &RealFiles::shared())).map_err(refused)?;
         return Ok(read(&member.store, &[]));
     }
     let scratch = Scratch::make().map_err(|why| failed(FAILED, why))?;
@@ -71,12 +71,12 @@ fn look_into<T>(
         RestoreOptions { skip_hash: !whole, without_auth: true, read_request: Some(etcd_log::proposal), ..Default::default() };
     let rows = scratch.0.join("rows");
     let json = parsed.text("write-out") == "json";
-    let opened = progress::reading("reading", &input, json, || node::open_snapshot(path, &rows, &settings, &options));
+    let opened = progress::reading("reading", &input, json, || data_dir::open_snapshot(path, &rows, &settings, &options));
     match opened {
         Err(StartError::Snapshot(SnapshotError::Damaged(why))) if also_damaged => {
             // Where it is no snapshot at all, the first word on that is the better one.
             let damaged = || refused(SnapshotError::Damaged(why.clone()).into());
-            let (store, mut lost) = node::open_damaged_snapshot(path, &rows, &settings).map_err(|_| damaged())?;
+            let (store, mut lost) = data_dir::open_damaged_snapshot(path, &rows, &settings).map_err(|_| damaged())?;
             lost.insert(0, input.renamed(&why));
             Ok(read(&store, &lost))
         }

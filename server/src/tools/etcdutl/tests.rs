@@ -61,7 +61,7 @@ async fn one_hash() {
     assert_eq!(future.1, "mvcc: required revision is a future revision");
 
     let settings = recover::settings_of(&(data.clone().into(), None)).unwrap();
-    let _member = node::open_still(&settings, &RealFiles::shared()).unwrap();
+    let _member = data_dir::open_still(&settings, &RealFiles::shared()).unwrap();
     for line in [&["defrag", "--data-dir", &data][..], &["hashkv", &data]] {
         let refused = utl(&[line, &["--timeout", "1ms"]].concat()).unwrap_err();
         assert_eq!(refused.0, FAILED, "{refused:?}");

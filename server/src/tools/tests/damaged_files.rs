@@ -158,7 +158,7 @@ async fn what_is_left() {
             let mut bytes = whole.clone();
             bytes[at] ^= 4;
             std::fs::write(&file, bytes).unwrap();
-            let Ok((store, lost)) = crate::node::open_damaged_snapshot(&file, &rows, &settings) else {
+            let Ok((store, lost)) = crate::data_dir::open_damaged_snapshot(&file, &rows, &settings) else {
                 unreadable += 1;
                 continue;
             };

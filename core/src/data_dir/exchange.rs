@@ -9,11 +9,10 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
-use quorate_cli::go_format::size;
 use rustix::fs::{Access, AtFlags, CWD, RenameFlags, accessat, renameat_with};
 
 use crate::env::failpoint::{self, Failpoint};
-use crate::startup::ExitError;
+use super::start_error::StartError;
 
 /// Space for the write-ahead log and for the first writes.
 const SPARE_BYTES: u64 = 128 << 20;
@@ -47,7 +46,7 @@ impl Exchange {
     }
 
     /// Fails if this user may not clean up after an interrupted conversion.
-    pub fn check_access(dir: &Path) -> Result<(), ExitError> {
+    pub fn check_access(dir: &Path) -> Result<(), StartError> {
         [TO_QUORATE, TO_ETCD].map(|direction| dir.join(direction.staging)).iter().try_for_each(|staging| {
             let is_empty = staging.read_dir().is_ok_and(|mut entries| entries.next().is_none());
             match accessat(CWD, staging, Access::WRITE_OK, AtFlags::EACCESS) {
@@ -58,9 +57,9 @@ impl Exchange {
     }
 
     /// Locks `dir` and cleans up after an interrupted conversion.
-    pub fn begin(dir: &Path) -> Result<Self, ExitError> {
+    pub fn begin(dir: &Path) -> Result<Self, StartError> {
         let lock = File::open(dir).map_err(|e| disk_error(dir, &e))?;
-        lock.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", dir.display()), code: 3 })?;
+        lock.try_lock().map_err(|_| StartError::Conversion { text: format!("{}: another process is converting it", dir.display()), code: 3 })?;
         for path in rehearsals(dir) {
             if let Err(error) = fs::remove_dir_all(&path) {
                 tracing::warn!(path = %path.display(), %error, "cannot remove the files of an interrupted check");
@@ -78,8 +77,8 @@ impl Exchange {
     pub fn replace<T>(
         &self,
         direction: Direction,
-        build: impl FnOnce(&Path) -> Result<T, ExitError>,
-    ) -> Result<(T, PathBuf), ExitError> {
+        build: impl FnOnce(&Path) -> Result<T, StartError>,
+    ) -> Result<(T, PathBuf), StartError> {
         let (staging, member) = (self.dir.join(direction.staging), self.dir.join("member"));
         let fail = |e: io::Error| disk_error(&self.dir, &e);
         let convert = || {
@@ -97,13 +96,13 @@ impl Exchange {
             failpoint::visit(Failpoint::ConvertAfterExchange);
             Ok(built)
         };
-        let built: Result<T, ExitError> = convert();
+        let built: Result<T, StartError> = convert();
         let kept = self.clean_up(direction);
         Ok((built?, kept.map_err(fail)?.unwrap_or_default()))
     }
 
     /// Works like [`Self::replace`], but discards the converted member.
-    pub fn rehearse(&self, build: impl FnOnce(&Path) -> Result<(), ExitError>) -> Result<(), ExitError> {
+    pub fn rehearse(&self, build: impl FnOnce(&Path) -> Result<(), StartError>) -> Result<(), StartError> {
         // The files of another user's check may remain.
         let staging = self.dir.join(format!("{REHEARSAL}-{}", rustix::process::geteuid().as_raw()));
         fs::create_dir(&staging).map_err(|e| disk_error(&staging, &e))?;
@@ -142,22 +141,22 @@ impl Exchange {
 }
 
 /// Fails unless the file system of `dir` has room for a converted store of `bytes`.
-pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), ExitError> {
+pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), StartError> {
     let stats = rustix::fs::statvfs(dir).map_err(|e| disk_error(dir, &e.into()))?;
     let (free, needed) = (stats.f_bavail.saturating_mul(stats.f_frsize), bytes + bytes / 2 + SPARE_BYTES);
     if free >= needed {
         return Ok(());
     }
-    let text = format!("{} has {} free, and the conversion needs {}; nothing was changed", dir.display(), size(free), size(needed));
-    Err(ExitError { text, code: 5 })
+    let text = format!("{} has {} MiB free, and the conversion needs {} MiB; nothing was changed", dir.display(), free >> 20, needed.div_ceil(1 << 20));
+    Err(StartError::Conversion { text, code: 5 })
 }
 
 /// Fails if the file system cannot exchange two directories.
-pub(super) fn check_exchange(staging: &Path) -> Result<(), ExitError> {
+pub(super) fn check_exchange(staging: &Path) -> Result<(), StartError> {
     let (one, other) = (staging.join(".one"), staging.join(".other"));
     fs::create_dir(&one).and_then(|()| fs::create_dir(&other)).and_then(|()| exchange(&one, &other)).map_err(|e| {
         let advice = "nothing was changed. Use `quorate snapshot export` and restore into another directory";
-        ExitError { text: format!("{}: cannot exchange directories here ({e}); {advice}", staging.display()), code: 5 }
+        StartError::Conversion { text: format!("{}: cannot exchange directories here ({e}); {advice}", staging.display()), code: 5 }
     })
 }
 
@@ -180,15 +179,14 @@ fn rehearsals(dir: &Path) -> impl Iterator<Item = PathBuf> {
     entries.filter(move |entry| entry.file_name().to_str().is_some_and(is_rehearsal)).map(|entry| entry.path())
 }
 
-fn cleanup_error(staging: &Path, error: &io::Error) -> ExitError {
-    ExitError {
-        text: format!("cannot clean up {} after an interrupted conversion: {error}; check its owner", staging.display()),
+fn cleanup_error(staging: &Path, error: &io::Error) -> StartError {
+    StartError::Conversion { text: format!("cannot clean up {} after an interrupted conversion: {error}; check its owner", staging.display()),
         code: 5,
     }
 }
 
-fn disk_error(dir: &Path, error: &io::Error) -> ExitError {
-    ExitError { text: format!("cannot convert {}: {error}", dir.display()), code: 5 }
+fn disk_error(dir: &Path, error: &io::Error) -> StartError {
+    StartError::Conversion { text: format!("cannot convert {}: {error}", dir.display()), code: 5 }
 }
 
 #[cfg(test)]
@@ -198,7 +196,7 @@ mod tests {
     #[test]
     fn store_larger_than_the_free_space_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(check_space(dir.path(), 1 << 60).unwrap_err().text.contains("nothing was changed"));
+        assert!(check_space(dir.path(), 1 << 60).unwrap_err().to_string().contains("nothing was changed"));
     }
 
     #[test]
@@ -206,12 +204,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("member/snap/db")).unwrap();
         let exchange = Exchange::begin(dir.path()).unwrap();
-        assert_eq!(Exchange::begin(dir.path()).err().map(|error| error.code), Some(3));
+        assert_eq!(Exchange::begin(dir.path()).err().map(|error| error.exit_code()), Some(3));
         let build = |staging: &Path| {
             fs::create_dir(staging.join("member")).unwrap();
-            Err::<(), _>(ExitError { text: "full".into(), code: 5 })
+            Err::<(), _>(StartError::Conversion { text: "full".into(), code: 5 })
         };
-        assert_eq!(exchange.replace(TO_QUORATE, build).unwrap_err().text, "full");
+        assert_eq!(exchange.replace(TO_QUORATE, build).unwrap_err().to_string(), "full");
         assert!(dir.path().join("member/snap/db").exists() && fs::read_dir(dir.path()).unwrap().count() == 1);
     }
 }

@@ -9,9 +9,9 @@
 
 use super::force_new_cluster::{apply, apply_log};
 use super::identity::{VolumeOwner, read_stamped, write_identity};
-use super::log_store::{conf_state, configuration};
+use super::raft_types::{conf_state, configuration};
 use super::open::{open_log, open_read_only, open_state, settle};
-use super::settings::{NodeSettings, Paths};
+use super::settings::{DiskSettings, Paths};
 use super::start_error::StartError;
 use crate::env::failpoint::{self, Failpoint};
 use crate::env::files::{FileLock, Files};
@@ -67,7 +67,7 @@ pub(super) fn no_member() -> StartError {
 ///
 /// # Errors
 /// As a start on the folder: in use, damaged, foreign, or no member at all.
-pub fn survey(settings: &NodeSettings, files: &Arc<dyn Files>) -> Result<MemberDiskState, StartError> {
+pub fn survey(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<MemberDiskState, StartError> {
     let (identity, stamp) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
     let paths = Paths::of(settings, "member");
     let (replay, lock) = replace::inspect(&paths.wal, identity, files)?;
@@ -86,7 +86,7 @@ pub struct OfflineMember {
 ///
 /// # Errors
 /// As [`survey`], and when the cluster found the member's data to differ from the others'.
-pub fn open_still(settings: &NodeSettings, files: &Arc<dyn Files>) -> Result<OfflineMember, StartError> {
+pub fn open_still(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<OfflineMember, StartError> {
     let (identity, _) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
     let paths = Paths::of(settings, "member");
     let (replay, lock) = replace::inspect(&paths.wal, identity, files)?;
@@ -218,7 +218,7 @@ pub fn recovered_cluster(former: u64, id: &str) -> u64 {
 /// # Errors
 /// As a start on the folder would have, and when the member is not on its own list or has none of its cluster's data.
 pub fn recover(
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     asked: &RecoveryOptions,
     files: &Arc<dyn Files>,
 ) -> Result<(Option<AppliedPosition>, Identity), StartError> {

@@ -5,7 +5,7 @@
 use super::force_new_cluster::apply;
 use super::identity::read_identity;
 use super::recover::{no_member, refuse_fenced};
-use super::settings::{NodeSettings, Paths};
+use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io};
 use crate::engine::{Engine, EngineError, RocksEngine};
 use crate::env::files::{Files, RealFiles};
@@ -35,7 +35,7 @@ pub struct SalvagedMember {
 ///
 /// # Errors
 /// Fails if the member is running, its database is unreadable, or a newer release wrote its files.
-pub fn salvage_member(settings: &NodeSettings, scratch: &Path) -> Result<SalvagedMember, StartError> {
+pub fn salvage_member(settings: &DiskSettings, scratch: &Path) -> Result<SalvagedMember, StartError> {
     let (paths, mut problems) = (Paths::of(settings, "member"), Vec::new());
     let lock = wal::salvage::lock(&paths.wal)?;
     let identity = match read_identity(&settings.data_dir) {

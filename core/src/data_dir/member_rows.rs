@@ -8,7 +8,7 @@ use super::force_new_cluster::apply_log;
 use super::identity::read_stamped;
 use super::open::find_rows;
 use super::recover::{no_member, refuse_fenced};
-use super::settings::{NodeSettings, Paths};
+use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io};
 use crate::engine::RocksEngine;
 use crate::env::files::Files;
@@ -29,7 +29,7 @@ pub fn is_member(path: &Path) -> bool {
 pub(super) fn take_over(
     source: &Path,
     folder: &Path,
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     files: &Arc<dyn Files>,
 ) -> Result<Restoring, StartError> {
     let (identity, _) = read_stamped(source)?.ok_or_else(no_member)?;

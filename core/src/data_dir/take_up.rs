@@ -3,14 +3,16 @@
 //!
 //! Invariant: until the member is whole, what etcdutl wrote lies in [`ASIDE`]; a start that was cut short goes on from there.
 
+use super::bootstrap::BootstrapPlan;
+use super::exchange::Exchange;
+use super::identity::{holds_etcd_data, read_identity};
 use super::layout;
-use super::member_exchange::Exchange;
-use crate::config::Config;
+use super::restore::restore;
+use super::settings::DiskSettings;
+use super::start_check::check_new_wal;
 use crate::env::files::RealFiles;
-use crate::node::{self, BootstrapPlan};
 use crate::snapshot::{Founding, RestoreOptions, founding, read_etcd_cluster};
-use crate::startup::{self, ExitError};
-use crate::telemetry::Metrics;
+use super::start_error::StartError;
 use quorate_proto::state::Member;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use std::fs::File;
@@ -23,20 +25,20 @@ const ASIDE: &str = "restored-by-etcdutl";
 ///
 /// # Errors
 /// When what is there is damaged, or the disk fails.
-pub fn take_up(config: &Config) -> Result<(), ExitError> {
-    let (dir, aside) = (&config.data_dir, config.data_dir.join(ASIDE));
-    let fail = |path: &Path, e: std::io::Error| ExitError { text: format!("{}: {e}", path.display()), code: 5 };
-    if inspect(config)?.is_none() && !aside.exists() {
+pub fn take_up(settings: &DiskSettings) -> Result<(), StartError> {
+    let (dir, aside) = (&settings.data_dir, settings.data_dir.join(ASIDE));
+    let fail = |path: &Path, e: std::io::Error| StartError::Conversion { text: format!("{}: {e}", path.display()), code: 5 };
+    if inspect(settings)?.is_none() && !aside.exists() {
         return Ok(());
     }
     std::fs::create_dir_all(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
-    alone.try_lock().map_err(|_| ExitError { text: format!("{}: another process is converting it", aside.display()), code: 3 })?;
+    alone.try_lock().map_err(|_| StartError::Conversion { text: format!("{}: another process is converting it", aside.display()), code: 3 })?;
     if founding(dir).is_some() {
         std::fs::rename(dir.join("member"), aside.join("member")).map_err(|e| fail(dir, e))?;
     }
-    if node::read_identity(dir)?.is_none() {
-        if let Err(error) = founding(&aside).ok_or_else(|| damaged(&aside)).and_then(|found| make_member(config, &aside, found)) {
+    if read_identity(dir)?.is_none() {
+        if let Err(error) = founding(&aside).ok_or_else(|| damaged(&aside)).and_then(|found| make_member(settings, &aside, found)) {
             // Without `member`, etcd would start an empty cluster here. If this fails, the next start continues.
             let _ = std::fs::rename(aside.join("member"), dir.join("member")).and_then(|()| std::fs::remove_dir(&aside));
             return Err(error);
@@ -46,17 +48,17 @@ pub fn take_up(config: &Config) -> Result<(), ExitError> {
 }
 
 /// Works like [`take_up`], but discards the member. Returns the other members' peer URLs.
-pub(super) fn rehearse(config: &Config) -> Result<Option<Vec<String>>, ExitError> {
-    let Some((from, found)) = inspect(config)? else { return Ok(None) };
+pub(super) fn rehearse(settings: &DiskSettings) -> Result<Option<Vec<String>>, StartError> {
+    let Some((from, found)) = inspect(settings)? else { return Ok(None) };
     let peer_urls = found.members.iter().filter(|(id, _)| *id != found.member).flat_map(|(_, urls)| urls.clone()).collect();
-    let build = |staging: &Path| make_member(&Config { data_dir: staging.into(), wal_dir: None, ..config.clone() }, &from, found);
-    Exchange::begin(&config.data_dir)?.rehearse(build)?;
+    let build = |staging: &Path| make_member(&DiskSettings { data_dir: staging.into(), wal_dir: None, ..settings.clone() }, &from, found);
+    Exchange::begin(&settings.data_dir)?.rehearse(build)?;
     Ok(Some(peer_urls))
 }
 
 /// Returns the restored member and the directory that holds it, if a start would convert one.
-fn inspect(config: &Config) -> Result<Option<(PathBuf, Founding)>, ExitError> {
-    let (dir, aside) = (&config.data_dir, config.data_dir.join(ASIDE));
+fn inspect(settings: &DiskSettings) -> Result<Option<(PathBuf, Founding)>, StartError> {
+    let (dir, aside) = (&settings.data_dir, settings.data_dir.join(ASIDE));
     check_interrupted(dir)?;
     check_removable(&aside)?;
     let is_aside = aside.exists() && !dir.join("member").exists();
@@ -66,14 +68,14 @@ fn inspect(config: &Config) -> Result<Option<(PathBuf, Founding)>, ExitError> {
     layout::check_movable(&from)?;
     [from.join("member"), dir.join("member.new")].iter().try_for_each(|path| check_removable(path))?;
     let plan = BootstrapPlan { cluster_id: found.cluster, member_id: found.member, ..Default::default() };
-    node::check_new_wal(&startup::node_settings(config, &Metrics::new(false)), Some(&plan), true, &RealFiles::shared())?;
+    check_new_wal(settings, Some(&plan), true, &RealFiles::shared())?;
     Ok(Some((from, found)))
 }
 
 /// Fails if etcd has created a member in `dir` while an interrupted start had moved the restored one aside.
-pub(super) fn check_interrupted(dir: &Path) -> Result<(), ExitError> {
+pub(super) fn check_interrupted(dir: &Path) -> Result<(), StartError> {
     let restored = dir.join(ASIDE).join("member");
-    if !restored.exists() || !node::holds_etcd_data(dir) {
+    if !restored.exists() || !holds_etcd_data(dir) {
         return Ok(());
     }
     let text = format!(
@@ -82,16 +84,16 @@ pub(super) fn check_interrupted(dir: &Path) -> Result<(), ExitError> {
         restored.display(),
         dir.join("member").display()
     );
-    Err(ExitError { text, code: 4 })
+    Err(StartError::Conversion { text, code: 4 })
 }
 
 /// Fails if `path` is a directory whose contents this user may not delete.
-fn check_removable(path: &Path) -> Result<(), ExitError> {
+fn check_removable(path: &Path) -> Result<(), StartError> {
     if path.is_symlink() || !path.is_dir() {
         return Ok(());
     }
     let fail =
-        |error: std::io::Error| ExitError { text: format!("cannot write {}: {error}; check its owner", path.display()), code: 5 };
+        |error: std::io::Error| StartError::Conversion { text: format!("cannot write {}: {error}; check its owner", path.display()), code: 5 };
     let mut entries = path.read_dir().map_err(fail)?.flatten().peekable();
     if entries.peek().is_some() {
         accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS).map_err(|error| fail(error.into()))?;
@@ -99,19 +101,18 @@ fn check_removable(path: &Path) -> Result<(), ExitError> {
     entries.try_for_each(|entry| check_removable(&entry.path()))
 }
 
-fn damaged(aside: &Path) -> ExitError {
-    ExitError { text: format!("{}: it is damaged; restore the snapshot again", aside.display()), code: 4 }
+fn damaged(aside: &Path) -> StartError {
+    StartError::Conversion { text: format!("{}: it is damaged; restore the snapshot again", aside.display()), code: 4 }
 }
 
-fn make_member(config: &Config, from: &Path, founding: Founding) -> Result<(), ExitError> {
+fn make_member(settings: &DiskSettings, from: &Path, founding: Founding) -> Result<(), StartError> {
     let Founding { cluster: cluster_id, member: member_id, members } = founding;
     let members = members.into_iter().map(|(id, peer_urls)| Member { id, peer_urls, ..Default::default() }).collect();
     let term = read_etcd_cluster(from).map_or(0, |cluster| cluster.term);
     let plan = BootstrapPlan { cluster_id, member_id, members, term, ..Default::default() };
-    let settings = startup::node_settings(config, &Metrics::new(false));
     // A database at its place has no sha256.
     let options = RestoreOptions { skip_hash: true, ..Default::default() };
-    let reached = node::restore(from, &settings, &plan, &options, &RealFiles::shared())?;
+    let reached = restore(from, settings, &plan, &options, &RealFiles::shared())?;
     tracing::info!(revision = reached.revision, "converted a data directory made by etcdutl snapshot restore");
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! File systems, charts and people leave files beside a member's folder; it touches none of them. Only among the data of another store
 //! no member is made: the directory was named by mistake.
 
-use super::settings::NodeSettings;
+use super::settings::DiskSettings;
 use super::start_error::{StartError, io};
 
 /// What lies there before the first start and is nothing to speak of: files of file systems and volumes, certificates that we made
@@ -32,7 +32,7 @@ static STORES: [(&[&str], &str); 12] = [
 ///
 /// # Errors
 /// When the data folder is another store's, or cannot be read.
-pub fn refuse_foreign(settings: &NodeSettings) -> Result<Vec<String>, StartError> {
+pub fn refuse_foreign(settings: &DiskSettings) -> Result<Vec<String>, StartError> {
     let dir = &settings.data_dir;
     let entries = match std::fs::read_dir(dir) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -57,7 +57,6 @@ pub fn refuse_foreign(settings: &NodeSettings) -> Result<Vec<String>, StartError
 
 #[cfg(test)]
 mod tests {
-    use super::super::start::tests::settings;
     use super::*;
 
     /// Only another store's data keep a member out; what else lies there is named, but for what lies everywhere.
@@ -68,7 +67,7 @@ mod tests {
             for name in names {
                 std::fs::write(dir.path().join(name), "").expect("a file");
             }
-            let settings = NodeSettings { wal_dir: wal.map(|wal| dir.path().join(wal)), ..settings(dir.path()) };
+            let settings = DiskSettings { wal_dir: wal.map(|wal| dir.path().join(wal)), ..DiskSettings::small(dir.path()) };
             refuse_foreign(&settings).map_err(|e| (e.exit_code(), e.wants_rebuild(), e.to_string()))
         };
         assert_eq!(look(&["lost+found", ".snapshot", "a.log", "wal"], Some("wal/here")), Ok(vec![]));

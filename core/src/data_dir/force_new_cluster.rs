@@ -6,9 +6,9 @@
 //! Invariant: the rows are durable before the log is told; a crash in between leaves a member that starts, alone or as before.
 
 use super::identity::read_identity;
-use super::log_store::{configuration, from_log};
+use super::raft_types::{configuration, from_log};
 use super::open::{open_log, open_state, refuse_half_recovered};
-use super::settings::{NodeSettings, Paths};
+use super::settings::{DiskSettings, Paths};
 use super::start_error::StartError;
 use crate::engine::EngineError;
 use crate::env::files::Files;
@@ -23,7 +23,7 @@ use std::sync::Arc;
 ///
 /// # Errors
 /// As a start on the folder would have, and when the member is not on its own list.
-pub fn stand_alone(settings: &NodeSettings, files: &Arc<dyn Files>) -> Result<AppliedPosition, StartError> {
+pub fn stand_alone(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<AppliedPosition, StartError> {
     let identity = read_identity(&settings.data_dir)?
         .ok_or_else(|| StartError::Raft("the data directory holds no member: nothing to make a new cluster from".into()))?;
     let paths = Paths::of(settings, "member");
@@ -90,8 +90,8 @@ pub(super) fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<Vec<C
 mod tests {
     use super::*;
     use crate::env::files::RealFiles;
-    use crate::node::start::tests::settings;
-    use crate::node::{BootstrapPlan, NodeBuilder};
+    use crate::data_dir::BootstrapPlan;
+    use crate::data_dir::open::open_member;
     use quorate_proto::state::Member;
 
     /// A list of files that is damaged where it was relied on is refused and stays as it is: somebody may still mend it.
@@ -104,14 +104,14 @@ mod tests {
             members: vec![Member { id: 7, ..Default::default() }],
             ..Default::default()
         };
-        drop(NodeBuilder::open(settings(dir.path()), Some(&founding), RealFiles::shared()).unwrap());
+        drop(open_member(&DiskSettings::small(dir.path()), Some(&founding), &RealFiles::shared()).unwrap());
         let rows = dir.path().join("member/db");
         let list = rows.join(std::fs::read_to_string(rows.join("CURRENT")).unwrap().trim_end());
         let mut bytes = std::fs::read(&list).unwrap();
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
         std::fs::write(&list, &bytes).unwrap();
-        assert!(stand_alone(&settings(dir.path()), &RealFiles::shared()).is_err());
+        assert!(stand_alone(&DiskSettings::small(dir.path()), &RealFiles::shared()).is_err());
         assert_eq!(std::fs::read(&list).unwrap(), bytes);
     }
 }

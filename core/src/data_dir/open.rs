@@ -1,19 +1,82 @@
 //! Open: a member's log and rows, which are both found sound before anything of them changes, and must fit each other.
 
-use super::settings::{NodeSettings, Paths};
+use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, found};
+use super::identity::read_identity;
+use super::neighbours::refuse_foreign;
+use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io, no_log};
 use crate::engine::{Engine, RocksEngine};
-use crate::env::files::Files;
+use crate::env::failpoint::{self, Failpoint};
+use crate::env::files::{Files, close_to_others};
 use crate::mvcc::Store;
 use crate::snapshot::data_dirs;
 use crate::state::StateMachine;
-use crate::wal::{self, Identity, Replay, VerifiedLog, Wal, replace};
+use crate::wal::{self, Identity, Replay, VerifiedLog, Wal, replace, take_lock};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// A member whose WAL and database are open for writing.
+pub(crate) struct OpenMember {
+    pub identity: Identity,
+    pub wal: Wal,
+    pub replay: Replay,
+    pub store: Arc<Store>,
+    pub machine: StateMachine,
+}
+
+/// Opens the member in the data directory. If there is none, `founding` creates it.
+pub(crate) fn open_member(settings: &DiskSettings, founding: Option<&BootstrapPlan>, files: &Arc<dyn Files>) -> Result<OpenMember, StartError> {
+        if read_identity(&settings.data_dir)?.is_none() {
+            let Some(founding) = founding else {
+                return Err(StartError::Raft("the data directory is empty, and no cluster to form or join was named".into()));
+            };
+            refuse_foreign(settings)?;
+            found(settings, founding, EMPTY_INDEX, files, |_| Ok(()))?;
+        }
+        let identity = read_identity(&settings.data_dir)?.expect("found or made above");
+        let paths = Paths::of(settings, "member");
+        // Whatever is damaged is found before anything is changed, the log's torn tail included. The log takes its lock for good below;
+        // here it only tells a folder in use from a damaged one.
+        drop(take_lock(&paths.wal, files.as_ref()).map_err(|e| no_log(e, &paths.wal))?);
+        let (wal, replay) = open_log(&paths, settings, identity, files)?;
+        keep_private(&settings.data_dir, &paths);
+        if let Some(torn) = &replay.torn {
+            tracing::warn!(file = %torn.file.display(), offset = torn.offset, reason = %torn.reason, "truncated an incomplete write at the end of the log");
+        }
+        failpoint::visit(Failpoint::OpenedLog);
+        let (store, machine) = open_state(&paths, settings, &replay)?;
+        refuse_half_recovered(&machine, identity, settings)?;
+    Ok(OpenMember { identity, wal, replay, store, machine })
+}
+
+/// Closes what an older build, or whoever prepared the volume, left open to other users.
+fn keep_private(data_dir: &Path, paths: &Paths) {
+    for dir in [&paths.dir, &paths.wal] {
+        match close_to_others(dir) {
+            Ok(false) => {}
+            Ok(true) => {
+                tracing::warn!(dir = %dir.display(), "changed the permissions of the data directory to 0700: other users could read it")
+            }
+            Err(e) => {
+                tracing::warn!(dir = %dir.display(), error = %e, "other users can read the data directory, and its permissions cannot be changed")
+            }
+        }
+    }
+    let mode = std::fs::metadata(data_dir).map_or(0, |m| m.permissions().mode() & 0o777);
+    if mode & 0o077 != 0 {
+        tracing::warn!(
+            dir = %data_dir.display(),
+            permission = format!("{mode:o}"),
+            recommended = "700",
+            "check file permission: the data directory is open to other users"
+        );
+    }
+}
+
 /// Finishes what a process that died may have left half done. Names that it gave and had not synced are made durable before anything
 /// is built on them; a recovery's log is put in its place.
-pub(super) fn settle(paths: &Paths, settings: &NodeSettings, identity: Identity, files: &Arc<dyn Files>) -> Result<(), StartError> {
+pub(super) fn settle(paths: &Paths, settings: &DiskSettings, identity: Identity, files: &Arc<dyn Files>) -> Result<(), StartError> {
     for dir in [&settings.data_dir, &paths.dir] {
         files.sync_dir(dir).map_err(io(dir))?;
     }
@@ -25,7 +88,7 @@ pub(super) fn settle(paths: &Paths, settings: &NodeSettings, identity: Identity,
 /// them goes back to before that end, and what was cut off must not have been relied on.
 pub(super) fn open_log(
     paths: &Paths,
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     identity: Identity,
     files: &Arc<dyn Files>,
 ) -> Result<(Wal, Replay), StartError> {
@@ -44,12 +107,12 @@ pub(super) fn open_log(
     Ok(log.open(wal::Options::default())?)
 }
 
-pub(super) fn open_read_only(paths: &Paths, settings: &NodeSettings, replay: &Replay) -> Result<StateMachine, StartError> {
+pub(super) fn open_read_only(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<StateMachine, StartError> {
     find_rows(paths, settings, replay).map(|(_, machine)| machine)
 }
 
 /// The folder of the rows that go with a log, and the machine over them, which changes nothing there.
-pub(super) fn find_rows(paths: &Paths, settings: &NodeSettings, replay: &Replay) -> Result<(PathBuf, StateMachine), StartError> {
+pub(super) fn find_rows(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<(PathBuf, StateMachine), StartError> {
     let open = |rows: &std::path::Path| -> Result<StateMachine, StartError> {
         RocksEngine::verify(rows, settings.rocks)?;
         let base: Arc<dyn Engine> = Arc::new(RocksEngine::open_read_only(rows, settings.rocks)?);
@@ -68,7 +131,7 @@ pub(super) fn find_rows(paths: &Paths, settings: &NodeSettings, replay: &Replay)
     Ok((rows, machine))
 }
 
-pub(super) fn open_rows(path: &Path, settings: &NodeSettings) -> Result<Arc<Store>, StartError> {
+pub(crate) fn open_rows(path: &Path, settings: &DiskSettings) -> Result<Arc<Store>, StartError> {
     let base: Arc<dyn Engine> = Arc::new(RocksEngine::open(path, settings.rocks)?);
     Ok(Arc::new(Store::open(base, settings.delta)?))
 }
@@ -76,7 +139,7 @@ pub(super) fn open_rows(path: &Path, settings: &NodeSettings) -> Result<Arc<Stor
 /// Opens the rows that go with a log, and the machine over them; refuses rows and a log that together have lost something.
 pub(super) fn open_state(
     paths: &Paths,
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     replay: &Replay,
 ) -> Result<(Arc<Store>, StateMachine), StartError> {
     match open_and_clean(paths, settings, replay) {
@@ -95,7 +158,7 @@ pub(super) fn open_state(
     }
 }
 
-fn open_and_clean(paths: &Paths, settings: &NodeSettings, replay: &Replay) -> Result<(Arc<Store>, StateMachine), StartError> {
+fn open_and_clean(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<(Arc<Store>, StateMachine), StartError> {
     let mark = replay.snapshot.as_ref().map_or(0, |s| s.index);
     let mut store = open_rows(&data_dirs::current(&paths.dir)?, settings)?;
     let mut machine = StateMachine::open(store.clone())?;
@@ -114,7 +177,7 @@ fn open_and_clean(paths: &Paths, settings: &NodeSettings, replay: &Replay) -> Re
 }
 
 /// Refuses rows and a log that together have lost something.
-pub(super) fn refuse_lost(machine: &StateMachine, replay: &Replay) -> Result<(), StartError> {
+pub(crate) fn refuse_lost(machine: &StateMachine, replay: &Replay) -> Result<(), StartError> {
     let mark = replay.snapshot.as_ref().map_or(0, |s| s.index);
     let applied = machine.position().index;
     let last = replay.last.map_or(mark, |(_, index)| index);
@@ -129,7 +192,7 @@ pub(super) fn refuse_lost(machine: &StateMachine, replay: &Replay) -> Result<(),
 }
 
 /// Rows that name a recovery of the cluster which the identity still speaks for must not serve it.
-pub(super) fn refuse_half_recovered(machine: &StateMachine, identity: Identity, settings: &NodeSettings) -> Result<(), StartError> {
+pub(super) fn refuse_half_recovered(machine: &StateMachine, identity: Identity, settings: &DiskSettings) -> Result<(), StartError> {
     match machine.shared().recoveries().iter().find(|r| r.former == identity.cluster) {
         Some(cut) => Err(StartError::HalfRecovered { id: cut.id.clone(), path: settings.data_dir.clone() }),
         None => Ok(()),

@@ -3,9 +3,9 @@
 //! In: who founds the cluster, the settings. Out: a folder with identity, log and rows, made whole or not at all.
 
 use super::identity::{VolumeOwner, write_identity};
-use super::log_store::configuration;
+use super::raft_types::configuration;
 use super::open::open_rows;
-use super::settings::{NodeSettings, Paths};
+use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io};
 use crate::env::failpoint::{self, Failpoint};
 use crate::env::files::Files;
@@ -73,7 +73,7 @@ pub(super) fn found_rows(store: &Arc<Store>, founding: &BootstrapPlan, conf: &Co
 }
 
 /// Makes a new member's log and rows where there are none, without a folder round them: for a simulation.
-pub(super) fn found_in_place(
+pub(crate) fn found_in_place(
     founding: &BootstrapPlan,
     dir: &Path,
     files: Arc<dyn Files>,
@@ -101,7 +101,7 @@ pub(super) fn check_leftover_wal(dir: &Path, replay: &Replay, index: u64) -> Res
 /// Writes a founding member's files and gives the folder its name. `rows` may put rows into the folder it is told first.
 /// The log starts after a snapshot at `index`.
 pub(super) fn found(
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     founding: &BootstrapPlan,
     index: u64,
     files: &Arc<dyn Files>,

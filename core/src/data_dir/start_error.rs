@@ -63,6 +63,9 @@ pub enum StartError {
     Snapshot(#[from] SnapshotError),
     #[error("{0}")]
     Raft(String),
+    /// A conversion from or to etcd's format failed. `code` is the exit code.
+    #[error("{text}")]
+    Conversion { text: String, code: i32 },
 }
 
 impl StartError {
@@ -70,6 +73,7 @@ impl StartError {
     pub fn exit_code(&self) -> i32 {
         match self {
             _ if self.is_in_use() => 3,
+            StartError::Conversion { code, .. } => *code,
             StartError::Wal(WalError::Corrupt { .. } | WalError::Foreign { .. } | WalError::Version { .. }) => 4,
             StartError::Base(EngineError::Corrupt(_) | EngineError::Newer(_))
             | StartError::BadIdentity { .. }
@@ -115,6 +119,7 @@ impl StartError {
                 | StartError::OrphanedWal { .. }
                 | StartError::EmptyMember { .. }
                 | StartError::Snapshot(_)
+                | StartError::Conversion { .. }
                 | StartError::Base(EngineError::Newer(_))
                 | StartError::Wal(WalError::Version { .. })
         );
@@ -122,7 +127,7 @@ impl StartError {
     }
 }
 
-pub(super) fn io(path: &Path) -> impl FnOnce(std::io::Error) -> StartError {
+pub(crate) fn io(path: &Path) -> impl FnOnce(std::io::Error) -> StartError {
     let path = path.to_path_buf();
     move |error| StartError::Io { path, error }
 }

@@ -7,7 +7,7 @@ use quorate_proto::state::Member;
 
 use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, RESTORED_INDEX, check_leftover_wal};
 use super::open::{open_read_only, refuse_half_recovered};
-use super::settings::{NodeSettings, Paths};
+use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io, no_log};
 use crate::env::files::Files;
 use crate::env::real_path::real_path;
@@ -19,7 +19,7 @@ use crate::wal::{Identity, Wal, WalError, replace};
 /// # Errors
 /// Fails if the member is running, or would not start.
 pub fn check_member(
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     identity: Identity,
     files: &Arc<dyn Files>,
 ) -> Result<Option<Vec<Member>>, StartError> {
@@ -35,7 +35,7 @@ pub fn check_member(
 /// # Errors
 /// Fails if the directory is misplaced, or holds another member's WAL.
 pub fn check_new_wal(
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     plan: Option<&BootstrapPlan>,
     is_restored: bool,
     files: &Arc<dyn Files>,
@@ -57,7 +57,7 @@ pub fn check_new_wal(
 ///
 /// # Errors
 /// Fails if the WAL directory is inside `member` or its staging directory.
-pub fn check_wal_location(settings: &NodeSettings) -> Result<(), StartError> {
+pub fn check_wal_location(settings: &DiskSettings) -> Result<(), StartError> {
     let data_dir = real_path(&settings.data_dir);
     let is_inside = |wal: &PathBuf| ["member", "member.new"].iter().any(|name| real_path(wal).starts_with(data_dir.join(name)));
     if settings.wal_dir.as_ref().is_some_and(is_inside) {

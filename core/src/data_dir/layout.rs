@@ -7,15 +7,15 @@ use std::path::Path;
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
-use crate::startup::ExitError;
+use super::start_error::StartError;
 
 /// Fails if `member` is on another mount than `dir`, or if it contains a mount or a symbolic link.
-pub(super) fn check(dir: &Path) -> Result<(), ExitError> {
+pub(super) fn check(dir: &Path) -> Result<(), StartError> {
     find(&dir.join("member"), mount_of(dir), 0).map_or(Ok(()), |found| Err(rejection(dir, &found)))
 }
 
 /// Fails if `member` is a relative symbolic link, which would not resolve from another directory.
-pub(super) fn check_movable(dir: &Path) -> Result<(), ExitError> {
+pub(super) fn check_movable(dir: &Path) -> Result<(), StartError> {
     let member = dir.join("member");
     match member.read_link() {
         Ok(target) if target.is_relative() => Err(rejection(dir, &format!("{} is a relative symbolic link", member.display()))),
@@ -23,13 +23,13 @@ pub(super) fn check_movable(dir: &Path) -> Result<(), ExitError> {
     }
 }
 
-fn rejection(dir: &Path, found: &str) -> ExitError {
+fn rejection(dir: &Path, found: &str) -> StartError {
     let text = format!(
         "cannot convert {} in place: {found}; nothing was changed. Copy the directory with `cp -aL` to a new one on the disk that \
          should hold the data, and convert the copy",
         dir.display()
     );
-    ExitError { text, code: 4 }
+    StartError::Conversion { text, code: 4 }
 }
 
 /// Returns the mount ID. Linux before 5.8 has none, so a directory's device stands for it there.

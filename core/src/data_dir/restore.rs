@@ -3,7 +3,7 @@
 
 use super::bootstrap::{BootstrapPlan, RESTORED_INDEX, found};
 use super::member_rows::{is_member, take_over};
-use super::settings::{NodeSettings, Paths};
+use super::settings::{DiskSettings, Paths};
 use super::start_error::StartError;
 use crate::engine::schema::sys;
 use crate::engine::{self, ColumnFamilyId, RocksEngine};
@@ -40,7 +40,7 @@ pub fn verify_snapshot(file: &Path, options: &mut RestoreOptions) -> Result<(), 
 /// When a member lives in the data folder already, what is restored is damaged or in use, or the disk fails; no member is made then.
 pub fn restore(
     file: &Path,
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     founding: &BootstrapPlan,
     options: &RestoreOptions,
     files: &Arc<dyn Files>,
@@ -65,7 +65,7 @@ pub fn restore(
     made.map(|()| reached)
 }
 
-fn read_rows(file: &Path, folder: &Path, settings: &NodeSettings, options: &RestoreOptions) -> Result<Restoring, SnapshotError> {
+fn read_rows(file: &Path, folder: &Path, settings: &DiskSettings, options: &RestoreOptions) -> Result<Restoring, SnapshotError> {
     let mut rows = Restoring::begin(file, folder, settings.rocks, options)?;
     let requests = std::mem::take(&mut rows.requests);
     if !requests.is_empty() {
@@ -81,7 +81,7 @@ fn read_rows(file: &Path, folder: &Path, settings: &NodeSettings, options: &Rest
 pub fn open_snapshot(
     file: &Path,
     folder: &Path,
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     options: &RestoreOptions,
 ) -> Result<Arc<Store>, StartError> {
     read_rows(file, folder, settings, options)?.end(options)?;
@@ -92,7 +92,7 @@ pub fn open_snapshot(
 ///
 /// # Errors
 /// When nothing of the file can be read, or the folder cannot be written.
-pub fn open_damaged_snapshot(file: &Path, folder: &Path, settings: &NodeSettings) -> Result<(Arc<Store>, Vec<String>), StartError> {
+pub fn open_damaged_snapshot(file: &Path, folder: &Path, settings: &DiskSettings) -> Result<(Arc<Store>, Vec<String>), StartError> {
     // What an attempt to read it as a whole one has left.
     let _ = std::fs::remove_dir_all(folder);
     let base = Arc::new(RocksEngine::open(folder, settings.rocks)?);
@@ -104,7 +104,7 @@ pub fn open_damaged_snapshot(file: &Path, folder: &Path, settings: &NodeSettings
 fn take_up(
     rows: &Restoring,
     requests: Vec<Bytes>,
-    settings: &NodeSettings,
+    settings: &DiskSettings,
     options: &RestoreOptions,
 ) -> Result<Applied, SnapshotError> {
     let refused = |why: String| {

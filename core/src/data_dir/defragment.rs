@@ -6,7 +6,7 @@
 use super::identity::read_stamped;
 use super::open::open_read_only;
 use super::recover::no_member;
-use super::settings::{NodeSettings, Paths};
+use super::settings::{DiskSettings, Paths};
 use super::start_error::StartError;
 use crate::engine::{Engine, RocksEngine};
 use crate::env::files::Files;
@@ -25,7 +25,7 @@ pub struct Defragmented {
 ///
 /// # Errors
 /// As a start on the folder: in use, damaged, foreign, or no member at all. Also if a file cannot be rewritten.
-pub fn defragment(settings: &NodeSettings, files: &Arc<dyn Files>) -> Result<Defragmented, StartError> {
+pub fn defragment(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<Defragmented, StartError> {
     let (identity, _) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
     let paths = Paths::of(settings, "member");
     let (replay, _lock) = replace::inspect(&paths.wal, identity, files)?;
