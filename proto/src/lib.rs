@@ -21,6 +21,9 @@ pub const SNAPSHOT_DOES_NOT_FIT: &str = "SnapshotDoesNotFit";
 /// Starts the entry in `StatusResponse.errors` of a member that cannot write because its disk is full.
 pub const DISK_FULL: &str = "DiskFull";
 
+/// Starts the entry in `StatusResponse.errors` that names a peer with a different history.
+pub const HISTORY_CONFLICT: &str = "HistoryConflict";
+
 /// Starts the entry in `StatusResponse.errors` of a member that sends its clients to other members.
 pub const NOT_SERVING: &str = "NotServing";
 

@@ -3,8 +3,9 @@
 //! In: who founds the cluster, the settings. Out: a folder with identity, log and rows, made whole or not at all.
 
 use super::identity::{VolumeOwner, write_identity};
-use super::raft_types::configuration;
 use super::open::open_rows;
+use super::origin::hash_content;
+use super::raft_types::configuration;
 use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io};
 use crate::env::failpoint::{self, Failpoint};
@@ -19,7 +20,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The index of the Raft snapshot with which an empty cluster starts.
-pub(super) const EMPTY_INDEX: u64 = 1;
+pub(crate) const EMPTY_INDEX: u64 = 1;
 /// The index with which a restored cluster starts. Raft assumes equal state at equal positions, so
 /// a listed member that starts empty must be behind the restored ones in order to get their data.
 pub(super) const RESTORED_INDEX: u64 = 2;
@@ -36,9 +37,16 @@ pub struct BootstrapPlan {
     pub stamp: VolumeOwner,
     /// The lowest Raft term of a new cluster. Clients may take a lower term under a known cluster ID for a stale member.
     pub term: u64,
+    /// The lowest Raft index of a restored cluster. etcd's tokens contain an index, and its clients may remember one.
+    pub index: u64,
 }
 
 impl BootstrapPlan {
+    /// Returns the index at which the log of a restored member starts.
+    pub(super) fn restored_index(&self) -> u64 {
+        self.index.max(RESTORED_INDEX)
+    }
+
     /// Who joins has no vote and no say before the cluster's own log tells it the configuration.
     pub(super) fn conf_state(&self) -> ConfState {
         let counts = |learner: bool| {
@@ -63,10 +71,11 @@ pub(super) fn first_group(conf: &ConfState, term: u64, index: u64) -> Group {
 /// Writes the rows that a founding member begins with, durably.
 pub(super) fn found_rows(store: &Arc<Store>, founding: &BootstrapPlan, conf: &ConfState, index: u64) -> Result<(), StartError> {
     let mut machine = StateMachine::open(store.clone())?;
+    let origin = if index > EMPTY_INDEX { hash_content(&machine, founding.cluster_id)? } else { 0 };
     machine.put_configuration(&configuration(conf));
     // The members of a cluster that is joined are written down as well: this one must be able to answer them before it has their rows.
     let (index, term) = if founding.joins { (0, 0) } else { (index, 1) };
-    machine.found(founding.members.clone(), index, term);
+    machine.found(founding.members.clone(), index, term, origin);
     machine.settle(true);
     store.checkpoint(true)?;
     Ok(())
@@ -75,19 +84,21 @@ pub(super) fn found_rows(store: &Arc<Store>, founding: &BootstrapPlan, conf: &Co
 /// Makes a new member's log and rows where there are none, without a folder round them: for a simulation.
 pub(crate) fn found_in_place(
     founding: &BootstrapPlan,
+    is_restored: bool,
     dir: &Path,
     files: Arc<dyn Files>,
     options: crate::wal::Options,
     store: &Arc<Store>,
 ) -> Result<(), StartError> {
     let conf = founding.conf_state();
+    let index = if is_restored { founding.restored_index() } else { EMPTY_INDEX };
     let identity = Identity { cluster: founding.cluster_id, member: founding.member_id };
     let mut wal = Wal::create_with(dir, identity, files, options)?;
     if !founding.joins {
-        wal.append(&[first_group(&conf, founding.term, EMPTY_INDEX)])?;
+        wal.append(&[first_group(&conf, founding.term, index)])?;
     }
     wal.close()?;
-    found_rows(store, founding, &conf, EMPTY_INDEX)
+    found_rows(store, founding, &conf, index)
 }
 
 /// Fails if the WAL in `dir` holds more than an interrupted [`found`] at `index` leaves.

@@ -121,11 +121,22 @@ pub fn convert_from_etcd<P>(
 }
 
 /// Creates the converted member in `staging`.
-fn build(settings: &DiskSettings, cluster: EtcdCluster, read_request: Option<ReadRequest>, staging: &Path) -> Result<ReplayResult, StartError> {
-    let (dir, EtcdCluster { cluster_id, member_id, term, members }) = (&settings.data_dir, cluster);
+fn build(
+    settings: &DiskSettings,
+    cluster: EtcdCluster,
+    read_request: Option<ReadRequest>,
+    staging: &Path,
+) -> Result<ReplayResult, StartError> {
+    let (dir, EtcdCluster { cluster_id, member_id, term, index, members }) = (&settings.data_dir, cluster);
     let member = |EtcdMember { id, peer_urls, name }| Member { id, peer_urls, name, ..Member::default() };
-    let plan =
-        BootstrapPlan { cluster_id, member_id, term, members: members.into_iter().map(member).collect(), ..Default::default() };
+    let plan = BootstrapPlan {
+        cluster_id,
+        member_id,
+        term,
+        index,
+        members: members.into_iter().map(member).collect(),
+        ..Default::default()
+    };
     let options = RestoreOptions { skip_hash: true, rejects_corrupt_alarm: true, read_request, ..RestoreOptions::default() };
     let staged = DiskSettings { data_dir: staging.to_path_buf(), wal_dir: None, ..settings.clone() };
     let reached = restore(dir, &staged, &plan, &options, &RealFiles::shared())?;
@@ -151,21 +162,21 @@ pub fn convert_to_etcd(
     }
     layout::check(dir)?;
     let fail = |e: StartError| refused(dir, &e.to_string(), e.exit_code());
-    let (cluster_id, term, member) = {
+    let (cluster_id, last, member) = {
         let survey = survey(settings, &files).map_err(fail)?;
         let Some(Member { id, peer_urls, name, .. }) = survey.own().filter(|_| survey.members.len() == 1).cloned() else {
             let why =
                 "its cluster does not consist of this member alone. Use `quorate snapshot export` and `etcdutl snapshot restore`";
             return Err(refused(dir, why, 4));
         };
-        (survey.identity.cluster, survey.last.0, EtcdMember { id, peer_urls, name })
+        (survey.identity.cluster, survey.last, EtcdMember { id, peer_urls, name })
     };
     // Holds the member's lock until the exchange is complete.
     let opened = open_still(settings, &files).map_err(fail)?;
     let store = &opened.store;
     check_space(dir, store.quota_usage())?;
     let (revision, kept) = exchange.replace(TO_ETCD, |staging| {
-        let write = || Ok(snapshot::write_etcd_member(&staging.join("member"), store, cluster_id, term, &member)?);
+        let write = || Ok(snapshot::write_etcd_member(&staging.join("member"), store, cluster_id, last, &member)?);
         watch(&database(staging), &write).map_err(fail)
     })?;
     Ok(Some(Converted { revision, has_nospace_alarm: false, kept }))

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, AtFlags, CWD, RenameFlags, accessat, renameat_with};
 
-use crate::env::failpoint::{self, Failpoint};
 use super::start_error::StartError;
+use crate::env::failpoint::{self, Failpoint};
 
 /// Space for the write-ahead log and for the first writes.
 const SPARE_BYTES: u64 = 128 << 20;
@@ -59,7 +59,10 @@ impl Exchange {
     /// Locks `dir` and cleans up after an interrupted conversion.
     pub fn begin(dir: &Path) -> Result<Self, StartError> {
         let lock = File::open(dir).map_err(|e| disk_error(dir, &e))?;
-        lock.try_lock().map_err(|_| StartError::Conversion { text: format!("{}: another process is converting it", dir.display()), code: 3 })?;
+        lock.try_lock().map_err(|_| StartError::Conversion {
+            text: format!("{}: another process is converting it", dir.display()),
+            code: 3,
+        })?;
         for path in rehearsals(dir) {
             if let Err(error) = fs::remove_dir_all(&path) {
                 tracing::warn!(path = %path.display(), %error, "cannot remove the files of an interrupted check");
@@ -147,7 +150,12 @@ pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), StartError> {
     if free >= needed {
         return Ok(());
     }
-    let text = format!("{} has {} MiB free, and the conversion needs {} MiB; nothing was changed", dir.display(), free >> 20, needed.div_ceil(1 << 20));
+    let text = format!(
+        "{} has {} MiB free, and the conversion needs {} MiB; nothing was changed",
+        dir.display(),
+        free >> 20,
+        needed.div_ceil(1 << 20)
+    );
     Err(StartError::Conversion { text, code: 5 })
 }
 
@@ -180,7 +188,8 @@ fn rehearsals(dir: &Path) -> impl Iterator<Item = PathBuf> {
 }
 
 fn cleanup_error(staging: &Path, error: &io::Error) -> StartError {
-    StartError::Conversion { text: format!("cannot clean up {} after an interrupted conversion: {error}; check its owner", staging.display()),
+    StartError::Conversion {
+        text: format!("cannot clean up {} after an interrupted conversion: {error}; check its owner", staging.display()),
         code: 5,
     }
 }

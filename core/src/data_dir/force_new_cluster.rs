@@ -6,8 +6,8 @@
 //! Invariant: the rows are durable before the log is told; a crash in between leaves a member that starts, alone or as before.
 
 use super::identity::read_identity;
+use super::open::{check_consistent, open_log, open_state, refuse_half_recovered};
 use super::raft_types::{configuration, from_log};
-use super::open::{open_log, open_state, refuse_half_recovered};
 use super::settings::{DiskSettings, Paths};
 use super::start_error::StartError;
 use crate::engine::EngineError;
@@ -66,7 +66,7 @@ pub(super) fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(
         }
         apply(machine, entry?)?;
     }
-    Ok(())
+    Ok(check_consistent(machine)?)
 }
 
 /// Applies an entry as the apply thread would, but leaves Raft's configuration as it is. Returns the
@@ -74,7 +74,9 @@ pub(super) fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(
 pub(super) fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<Vec<ConfChangeSingle>, EngineError> {
     let entry = from_log(entry);
     if entry.get_entry_type() == EntryType::EntryNormal {
-        return machine.apply(entry.index, entry.term, entry.data, &()).map(|_| Vec::new());
+        machine.apply(entry.index, entry.term, entry.data, &())?;
+        machine.name_epoch(&entry.context);
+        return Ok(Vec::new());
     }
     let corrupt = |e: prost::DecodeError| EngineError::Corrupt(format!("a configuration change: {e}"));
     let change = ConfChangeV2::decode(entry.data).map_err(corrupt)?;
@@ -89,9 +91,9 @@ pub(super) fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<Vec<C
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::files::RealFiles;
     use crate::data_dir::BootstrapPlan;
-    use crate::data_dir::open::open_member;
+    use crate::data_dir::open_member;
+    use crate::env::files::RealFiles;
     use quorate_proto::state::Member;
 
     /// A list of files that is damaged where it was relied on is refused and stays as it is: somebody may still mend it.

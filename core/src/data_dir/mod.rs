@@ -2,7 +2,7 @@
 //!
 //! [`bootstrap`] writes every new member: an empty one, or one from a [`restore`] or a [`conversion`] of etcd's data.
 //! [`recover`] and [`force_new_cluster`] reduce a member's cluster to that member, and [`salvage`] reads a damaged one.
-//! [`open`] prepares a member for its start.
+//! [`open_member()`] prepares a member for its start.
 
 mod bootstrap;
 mod conversion;
@@ -14,6 +14,8 @@ mod layout;
 mod member_rows;
 mod neighbours;
 pub(crate) mod open;
+mod open_member;
+mod origin;
 pub(crate) mod raft_types;
 mod recover;
 mod restore;
@@ -24,19 +26,21 @@ mod start_error;
 mod take_up;
 
 pub use bootstrap::BootstrapPlan;
-pub(crate) use bootstrap::found_in_place;
+pub(crate) use bootstrap::{EMPTY_INDEX, found_in_place};
 pub use conversion::{Converted, check_etcd_data, convert_from_etcd, convert_to_etcd};
 pub use defragment::{Defragmented, defragment};
 pub use force_new_cluster::stand_alone;
 pub use identity::{VolumeOwner, holds_etcd_data, read_identity, read_stamped};
 pub use member_rows::is_member;
 pub use neighbours::refuse_foreign;
+pub(crate) use open_member::{OpenMember, open_member};
+pub use origin::ancestry_of;
 pub use recover::{MemberDiskState, OfflineMember, RecoveryOptions, open_still, recover, recovered_cluster, survey};
 pub use restore::{open_damaged_snapshot, open_snapshot, restore, verify_snapshot};
 pub use salvage::{SalvagedMember, salvage_member};
 pub use settings::DiskSettings;
 pub(crate) use settings::Paths;
-pub use start_check::{check_member, check_new_wal, check_wal_location};
+pub use start_check::{StoredState, check_member, check_new_wal, check_wal_location};
 pub(crate) use start_error::io;
 pub use start_error::{REPLACEMENT_ADVICE, StartError};
 pub use take_up::take_up;

@@ -1,78 +1,15 @@
 //! Open: a member's log and rows, which are both found sound before anything of them changes, and must fit each other.
 
-use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, found};
-use super::identity::read_identity;
-use super::neighbours::refuse_foreign;
 use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io, no_log};
-use crate::engine::{Engine, RocksEngine};
-use crate::env::failpoint::{self, Failpoint};
-use crate::env::files::{Files, close_to_others};
+use crate::engine::{Engine, EngineError, RocksEngine};
+use crate::env::files::Files;
 use crate::mvcc::Store;
-use crate::snapshot::data_dirs;
+use crate::snapshot::{SnapshotError, data_dirs};
 use crate::state::StateMachine;
-use crate::wal::{self, Identity, Replay, VerifiedLog, Wal, replace, take_lock};
-use std::os::unix::fs::PermissionsExt;
+use crate::wal::{self, Identity, Replay, VerifiedLog, Wal, replace};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// A member whose WAL and database are open for writing.
-pub(crate) struct OpenMember {
-    pub identity: Identity,
-    pub wal: Wal,
-    pub replay: Replay,
-    pub store: Arc<Store>,
-    pub machine: StateMachine,
-}
-
-/// Opens the member in the data directory. If there is none, `founding` creates it.
-pub(crate) fn open_member(settings: &DiskSettings, founding: Option<&BootstrapPlan>, files: &Arc<dyn Files>) -> Result<OpenMember, StartError> {
-        if read_identity(&settings.data_dir)?.is_none() {
-            let Some(founding) = founding else {
-                return Err(StartError::Raft("the data directory is empty, and no cluster to form or join was named".into()));
-            };
-            refuse_foreign(settings)?;
-            found(settings, founding, EMPTY_INDEX, files, |_| Ok(()))?;
-        }
-        let identity = read_identity(&settings.data_dir)?.expect("found or made above");
-        let paths = Paths::of(settings, "member");
-        // Whatever is damaged is found before anything is changed, the log's torn tail included. The log takes its lock for good below;
-        // here it only tells a folder in use from a damaged one.
-        drop(take_lock(&paths.wal, files.as_ref()).map_err(|e| no_log(e, &paths.wal))?);
-        let (wal, replay) = open_log(&paths, settings, identity, files)?;
-        keep_private(&settings.data_dir, &paths);
-        if let Some(torn) = &replay.torn {
-            tracing::warn!(file = %torn.file.display(), offset = torn.offset, reason = %torn.reason, "truncated an incomplete write at the end of the log");
-        }
-        failpoint::visit(Failpoint::OpenedLog);
-        let (store, machine) = open_state(&paths, settings, &replay)?;
-        refuse_half_recovered(&machine, identity, settings)?;
-    Ok(OpenMember { identity, wal, replay, store, machine })
-}
-
-/// Closes what an older build, or whoever prepared the volume, left open to other users.
-fn keep_private(data_dir: &Path, paths: &Paths) {
-    for dir in [&paths.dir, &paths.wal] {
-        match close_to_others(dir) {
-            Ok(false) => {}
-            Ok(true) => {
-                tracing::warn!(dir = %dir.display(), "changed the permissions of the data directory to 0700: other users could read it")
-            }
-            Err(e) => {
-                tracing::warn!(dir = %dir.display(), error = %e, "other users can read the data directory, and its permissions cannot be changed")
-            }
-        }
-    }
-    let mode = std::fs::metadata(data_dir).map_or(0, |m| m.permissions().mode() & 0o777);
-    if mode & 0o077 != 0 {
-        tracing::warn!(
-            dir = %data_dir.display(),
-            permission = format!("{mode:o}"),
-            recommended = "700",
-            "check file permission: the data directory is open to other users"
-        );
-    }
-}
 
 /// Finishes what a process that died may have left half done. Names that it gave and had not synced are made durable before anything
 /// is built on them; a recovery's log is put in its place.
@@ -93,7 +30,7 @@ pub(super) fn open_log(
     files: &Arc<dyn Files>,
 ) -> Result<(Wal, Replay), StartError> {
     settle(paths, settings, identity, files)?;
-    let rows = data_dirs::current(&paths.dir)?;
+    let rows = database_in_use(paths)?;
     let (rows, log) = std::thread::scope(|scope| {
         let rows = scope.spawn(|| RocksEngine::verify(&rows, settings.rocks));
         let log = VerifiedLog::read(&paths.wal, identity, files.clone());
@@ -105,6 +42,14 @@ pub(super) fn open_log(
         open_read_only(paths, settings, log.replay())?;
     }
     Ok(log.open(wal::Options::default())?)
+}
+
+/// A damaged pointer to the database counts as damage to the member, not to a snapshot.
+fn database_in_use(paths: &Paths) -> Result<PathBuf, StartError> {
+    data_dirs::current(&paths.dir).map_err(|error| match error {
+        SnapshotError::Damaged(text) => EngineError::Corrupt(text).into(),
+        error => error.into(),
+    })
 }
 
 pub(super) fn open_read_only(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<StateMachine, StartError> {
@@ -119,7 +64,7 @@ pub(super) fn find_rows(paths: &Paths, settings: &DiskSettings, replay: &Replay)
         Ok(StateMachine::open(Arc::new(Store::open(base, settings.delta)?))?)
     };
     let mark = replay.snapshot.as_ref().map_or(0, |s| s.index);
-    let mut rows = data_dirs::current(&paths.dir)?;
+    let mut rows = database_in_use(paths)?;
     let mut machine = open(&rows)?;
     if machine.position().index < mark
         && let Some(name) = data_dirs::staged(&paths.dir, mark)?
@@ -144,7 +89,7 @@ pub(super) fn open_state(
 ) -> Result<(Arc<Store>, StateMachine), StartError> {
     match open_and_clean(paths, settings, replay) {
         // A replaced database or a partial snapshot may take the space that opening needs.
-        Err(StartError::Base(crate::engine::EngineError::NoSpace(_))) => {
+        Err(StartError::Base(EngineError::NoSpace(_))) => {
             let needed = find_rows(paths, settings, replay)?.0;
             if needed != data_dirs::current(&paths.dir)?
                 && let Some(name) = needed.file_name()
@@ -187,6 +132,16 @@ pub(crate) fn refuse_lost(machine: &StateMachine, replay: &Replay) -> Result<(),
     // Rows that stand before the mark lack entries that the log no longer has to give.
     if applied > last || committed > last || applied < mark {
         return Err(StartError::LostData { applied, mark, last, torn, committed });
+    }
+    Ok(())
+}
+
+/// Fails if the database is ahead of the WAL that `machine` has replayed. The next writes would reveal those rows.
+pub(crate) fn check_consistent(machine: &StateMachine) -> Result<(), EngineError> {
+    if machine.has_rows_ahead()? {
+        let text = "the database is ahead of the WAL, as in a file copy of a running member. Copy a stopped member or an atomic disk \
+            snapshot instead, or read this copy with `quorate snapshot salvage`";
+        return Err(EngineError::Corrupt(text.into()));
     }
     Ok(())
 }

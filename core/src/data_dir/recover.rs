@@ -9,8 +9,8 @@
 
 use super::force_new_cluster::{apply, apply_log};
 use super::identity::{VolumeOwner, read_stamped, write_identity};
-use super::raft_types::{conf_state, configuration};
 use super::open::{open_log, open_read_only, open_state, settle};
+use super::raft_types::{conf_state, configuration};
 use super::settings::{DiskSettings, Paths};
 use super::start_error::StartError;
 use crate::env::failpoint::{self, Failpoint};

@@ -1,7 +1,7 @@
 //! Restore: a member of a new cluster out of a snapshot file or of another member's data directory, and a store to read where no member is to
 //! run.
 
-use super::bootstrap::{BootstrapPlan, RESTORED_INDEX, found};
+use super::bootstrap::{BootstrapPlan, found};
 use super::member_rows::{is_member, take_over};
 use super::settings::{DiskSettings, Paths};
 use super::start_error::StartError;
@@ -50,7 +50,7 @@ pub fn restore(
         return Err(SnapshotError::Refused(format!("{dir} already holds a member; restore into another directory")).into());
     }
     let mut reached = ReplayResult::default();
-    let made = found(settings, founding, RESTORED_INDEX, files, |db| {
+    let made = found(settings, founding, founding.restored_index(), files, |db| {
         let rows = match is_member(file) {
             true => take_over(file, db, settings, files)?,
             false => read_rows(file, db, settings, options)?,

@@ -6,14 +6,36 @@ use std::sync::Arc;
 use quorate_proto::state::Member;
 
 use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, RESTORED_INDEX, check_leftover_wal};
+use super::force_new_cluster::apply;
 use super::open::{open_read_only, refuse_half_recovered};
 use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io, no_log};
 use crate::env::files::Files;
 use crate::env::real_path::real_path;
+use crate::mvcc::Store;
+use crate::state::Shared;
 use crate::wal::{Identity, Wal, WalError, replace};
 
-/// Reads the WAL and the database of a stopped member. Returns the members at its last checkpoint,
+/// The part of a member's state that its settings can contradict.
+pub struct StoredState {
+    pub member_id: u64,
+    pub members: Vec<Member>,
+    pub removed_members: usize,
+    pub quota_usage: u64,
+}
+
+impl StoredState {
+    pub fn of(member_id: u64, shared: &Shared, store: &Store) -> Self {
+        Self {
+            member_id,
+            members: shared.members().to_vec(),
+            removed_members: shared.removed_count(),
+            quota_usage: store.quota_usage(),
+        }
+    }
+}
+
+/// Reads the WAL and the database of a stopped member. Returns its committed state,
 /// or `None` if it was removed.
 ///
 /// # Errors
@@ -22,12 +44,17 @@ pub fn check_member(
     settings: &DiskSettings,
     identity: Identity,
     files: &Arc<dyn Files>,
-) -> Result<Option<Vec<Member>>, StartError> {
+) -> Result<Option<StoredState>, StartError> {
     let paths = Paths::of(settings, "member");
     let (replay, _lock) = replace::inspect(&paths.wal, identity, files).map_err(|error| no_log(error, &paths.wal))?;
-    let machine = open_read_only(&paths, settings, &replay)?;
+    let mut machine = open_read_only(&paths, settings, &replay)?;
     refuse_half_recovered(&machine, identity, settings)?;
-    Ok((!machine.shared().is_removed(identity.member)).then(|| machine.shared().members().to_vec()))
+    let position = machine.position().index;
+    for entry in replay.entries_after(position).take(replay.hard_state.commit.saturating_sub(position) as usize) {
+        apply(&mut machine, entry?)?;
+    }
+    Ok((!machine.shared().is_removed(identity.member))
+        .then(|| StoredState::of(identity.member, &machine.shared(), machine.store())))
 }
 
 /// Checks the WAL directory of a member that does not exist yet. `plan` is `None` if other members supply its IDs.
@@ -50,7 +77,11 @@ pub fn check_new_wal(
         Err(WalError::Foreign { found, .. }) if plan.is_none() => replace::inspect(&dir, found, files),
         inspected => inspected,
     }?;
-    check_leftover_wal(&dir, &replay, if is_restored { RESTORED_INDEX } else { EMPTY_INDEX })
+    check_leftover_wal(
+        &dir,
+        &replay,
+        if is_restored { plan.map_or(RESTORED_INDEX, BootstrapPlan::restored_index) } else { EMPTY_INDEX },
+    )
 }
 
 /// Checks the WAL directory of a new member, whose directory `member` appears in one rename.

@@ -10,9 +10,9 @@ use super::layout;
 use super::restore::restore;
 use super::settings::DiskSettings;
 use super::start_check::check_new_wal;
+use super::start_error::StartError;
 use crate::env::files::RealFiles;
 use crate::snapshot::{Founding, RestoreOptions, founding, read_etcd_cluster};
-use super::start_error::StartError;
 use quorate_proto::state::Member;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use std::fs::File;
@@ -33,7 +33,9 @@ pub fn take_up(settings: &DiskSettings) -> Result<(), StartError> {
     }
     std::fs::create_dir_all(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
-    alone.try_lock().map_err(|_| StartError::Conversion { text: format!("{}: another process is converting it", aside.display()), code: 3 })?;
+    alone
+        .try_lock()
+        .map_err(|_| StartError::Conversion { text: format!("{}: another process is converting it", aside.display()), code: 3 })?;
     if founding(dir).is_some() {
         std::fs::rename(dir.join("member"), aside.join("member")).map_err(|e| fail(dir, e))?;
     }
@@ -51,7 +53,8 @@ pub fn take_up(settings: &DiskSettings) -> Result<(), StartError> {
 pub(super) fn rehearse(settings: &DiskSettings) -> Result<Option<Vec<String>>, StartError> {
     let Some((from, found)) = inspect(settings)? else { return Ok(None) };
     let peer_urls = found.members.iter().filter(|(id, _)| *id != found.member).flat_map(|(_, urls)| urls.clone()).collect();
-    let build = |staging: &Path| make_member(&DiskSettings { data_dir: staging.into(), wal_dir: None, ..settings.clone() }, &from, found);
+    let build =
+        |staging: &Path| make_member(&DiskSettings { data_dir: staging.into(), wal_dir: None, ..settings.clone() }, &from, found);
     Exchange::begin(&settings.data_dir)?.rehearse(build)?;
     Ok(Some(peer_urls))
 }
@@ -67,8 +70,7 @@ fn inspect(settings: &DiskSettings) -> Result<Option<(PathBuf, Founding)>, Start
     layout::check(&from)?;
     layout::check_movable(&from)?;
     [from.join("member"), dir.join("member.new")].iter().try_for_each(|path| check_removable(path))?;
-    let plan = BootstrapPlan { cluster_id: found.cluster, member_id: found.member, ..Default::default() };
-    check_new_wal(settings, Some(&plan), true, &RealFiles::shared())?;
+    check_new_wal(settings, Some(&plan_of(&from, found.clone())), true, &RealFiles::shared())?;
     Ok(Some((from, found)))
 }
 
@@ -92,8 +94,10 @@ fn check_removable(path: &Path) -> Result<(), StartError> {
     if path.is_symlink() || !path.is_dir() {
         return Ok(());
     }
-    let fail =
-        |error: std::io::Error| StartError::Conversion { text: format!("cannot write {}: {error}; check its owner", path.display()), code: 5 };
+    let fail = |error: std::io::Error| StartError::Conversion {
+        text: format!("cannot write {}: {error}; check its owner", path.display()),
+        code: 5,
+    };
     let mut entries = path.read_dir().map_err(fail)?.flatten().peekable();
     if entries.peek().is_some() {
         accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS).map_err(|error| fail(error.into()))?;
@@ -105,11 +109,16 @@ fn damaged(aside: &Path) -> StartError {
     StartError::Conversion { text: format!("{}: it is damaged; restore the snapshot again", aside.display()), code: 4 }
 }
 
-fn make_member(settings: &DiskSettings, from: &Path, founding: Founding) -> Result<(), StartError> {
-    let Founding { cluster: cluster_id, member: member_id, members } = founding;
+fn plan_of(from: &Path, Founding { cluster: cluster_id, member: member_id, members }: Founding) -> BootstrapPlan {
+    let (term, index) = read_etcd_cluster(from).map_or((0, 0), |cluster| (cluster.term, cluster.index));
+    // Only `convert-to-etcd` writes an index that clients know, and only for a single member.
+    let index = if members.len() == 1 { index } else { 0 };
     let members = members.into_iter().map(|(id, peer_urls)| Member { id, peer_urls, ..Default::default() }).collect();
-    let term = read_etcd_cluster(from).map_or(0, |cluster| cluster.term);
-    let plan = BootstrapPlan { cluster_id, member_id, members, term, ..Default::default() };
+    BootstrapPlan { cluster_id, member_id, members, term, index, ..Default::default() }
+}
+
+fn make_member(settings: &DiskSettings, from: &Path, founding: Founding) -> Result<(), StartError> {
+    let plan = plan_of(from, founding);
     // A database at its place has no sha256.
     let options = RestoreOptions { skip_hash: true, ..Default::default() };
     let reached = restore(from, settings, &plan, &options, &RealFiles::shared())?;

@@ -65,6 +65,12 @@ impl MemEngine {
         inner.families = inner.durable.clone();
     }
 
+    /// Returns an independent copy of the flushed rows.
+    pub fn image(&self) -> Self {
+        let durable = self.inner.read().durable.clone();
+        Self { inner: RwLock::new(Inner { families: durable.clone(), durable, ..Inner::default() }) }
+    }
+
     /// The rows of a family that are flushed, in order.
     pub fn durable_rows(&self, family: ColumnFamilyId) -> Vec<(Bytes, Bytes)> {
         self.inner.read().durable[family as usize].iter().map(|(k, v)| (k.clone(), v.clone())).collect()

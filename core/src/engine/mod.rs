@@ -15,6 +15,7 @@ mod sorted_file;
 
 pub use mem::MemEngine;
 pub use rocks::{RocksEngine, RocksOptions};
+pub use rocksdb_manifest::manifest_record_ends;
 
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -222,6 +223,10 @@ pub trait Engine: Send + Sync + 'static {
     /// Frees the space of all deleted rows that no view keeps. May take long, and may run on any thread.
     fn reclaim(&self) -> Result<(), EngineError> {
         Ok(())
+    }
+    /// Creates a database with the same rows in the new directory `dir`, from hard links where possible.
+    fn link_into(&self, dir: &std::path::Path) -> Result<(), EngineError> {
+        Err(EngineError::Io(format!("cannot create {}: these rows have no files", dir.display())))
     }
     /// Other rows took the place of these: their files go when the last owner lets go.
     fn retire(&self) {}

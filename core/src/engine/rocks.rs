@@ -537,6 +537,10 @@ impl Engine for RocksEngine {
         self.db.slow_reads.is_slow(std::time::Instant::now())
     }
 
+    fn link_into(&self, dir: &Path) -> Result<(), EngineError> {
+        rocksdb::checkpoint::Checkpoint::new(&self.db.rocks).and_then(|checkpoint| checkpoint.create_checkpoint(dir)).map_err(fail)
+    }
+
     fn retire(&self) {
         self.db.folder.retired.store(true, Ordering::Release);
         self.db.views.expire();

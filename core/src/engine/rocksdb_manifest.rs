@@ -23,22 +23,27 @@ const ENDS: [u8; 2] = [1, 4];
 
 /// Bytes of the whole records at the beginning of a list.
 fn whole(list: &[u8]) -> usize {
-    let (mut at, mut end) = (0, 0);
+    manifest_record_ends(list).pop().unwrap_or(0)
+}
+
+/// Returns the offset after each record of a MANIFEST, up to its first damaged one.
+pub fn manifest_record_ends(list: &[u8]) -> Vec<usize> {
+    let (mut at, mut ends) = (0, Vec::new());
     loop {
         let left = BLOCK - at % BLOCK;
         if left < HEAD {
             at += left;
         }
-        let Some(head) = list.get(at..at + HEAD) else { return end };
+        let Some(head) = list.get(at..at + HEAD) else { return ends };
         let size = usize::from(u16::from_le_bytes([head[4], head[5]]));
         let crc = u32::from_le_bytes([head[0], head[1], head[2], head[3]]);
-        let Some(body) = list.get(at + HEAD - 1..at + HEAD + size) else { return end };
+        let Some(body) = list.get(at + HEAD - 1..at + HEAD + size) else { return ends };
         if crc32c::crc32c(body).rotate_right(15).wrapping_add(0xa282_ead8) != crc {
-            return end;
+            return ends;
         }
         at += HEAD + size;
         if ENDS.contains(&head[6]) {
-            end = at;
+            ends.push(at);
         }
     }
 }

@@ -37,6 +37,7 @@ pub struct SimFiles {
     disk: Arc<Mutex<Disk>>,
 }
 
+#[derive(Clone)]
 struct Disk {
     random: u64,
     generation: u64,
@@ -55,7 +56,7 @@ struct Disk {
     syncs: u64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Node {
     seen: Vec<u8>,
     platter: Vec<u8>,
@@ -90,6 +91,14 @@ impl SimFiles {
     #[must_use]
     pub fn shared(&self) -> Arc<dyn Files> {
         Arc::new(self.clone())
+    }
+
+    /// Returns an independent copy, as an atomic disk snapshot is. `seed` decides what it has of unsynced writes.
+    #[must_use]
+    pub fn image(&self, seed: u64) -> Self {
+        let copy = SimFiles { disk: Arc::new(Mutex::new(self.disk.lock().clone())) };
+        copy.crash(seed);
+        copy
     }
 
     /// Power loss: unsynced sectors and names survive, vanish or tear as `seed` says.

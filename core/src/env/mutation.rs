@@ -134,11 +134,19 @@ pub enum Mutation {
     SlowVotesTimeOut = 66,
     /// Followers that have all lost the leader send their clients away.
     StrandedPeersServe = 67,
+    /// A member acts on the messages of a peer with another history.
+    HistoriesMix = 68,
+    /// A member votes for a log that lacks entries which a peer has committed.
+    IncompleteLogElected = 69,
+    /// Epochs are identified by their term alone.
+    EpochsWithoutId = 70,
+    /// A follower takes a heartbeat's commit index, although its disk has lost entries.
+    HeartbeatCommitTrusted = 71,
 }
 
 impl Mutation {
     /// Every mistake there is.
-    pub const ALL: [Mutation; 64] = [
+    pub const ALL: [Mutation; 68] = [
         Mutation::AckBeforeSync,
         Mutation::ApplyTwice,
         Mutation::StaleReadIndex,
@@ -203,6 +211,10 @@ impl Mutation {
         Mutation::IsolatedMemberServes,
         Mutation::SlowVotesTimeOut,
         Mutation::StrandedPeersServe,
+        Mutation::HistoriesMix,
+        Mutation::IncompleteLogElected,
+        Mutation::EpochsWithoutId,
+        Mutation::HeartbeatCommitTrusted,
     ];
 
     /// The name by which it is asked for, as `ack-before-sync`.

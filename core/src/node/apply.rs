@@ -7,6 +7,8 @@ use super::checkpointer::give_up;
 use super::handle::{Inner, Reply};
 use super::hasher::HashWorker;
 use super::inbox::{ApplyTask, CheckpointTask, LoopEvent};
+use crate::data_dir::ancestry_of;
+use crate::data_dir::open::check_consistent;
 use crate::data_dir::raft_types::configuration;
 use crate::engine::EngineError;
 use crate::env::paths::{self, Path};
@@ -68,6 +70,8 @@ pub(super) struct Applier {
     /// The loop ended while a change of the configuration waited for it: nothing more is applied.
     pub ended: bool,
     pub hasher: HashWorker,
+    /// The last index of the WAL at startup, until a later entry is applied.
+    pub replay_end: Option<u64>,
 }
 
 /// What an entry meets while it is applied.
@@ -155,6 +159,11 @@ impl Applier {
             ApplyTask::Freeze => self.settle(true),
             ApplyTask::InheritLeases => self.inherit_leases(),
             ApplyTask::DropDeadlines(deadlines) => drop(deadlines),
+            ApplyTask::KeepDatabase(index) => {
+                self.settle(true);
+                let _ = self.checkpointer.send(CheckpointTask::KeepDatabase(index));
+            }
+            ApplyTask::StoreCatchUpTarget(target) => drop(self.checkpointer.send(CheckpointTask::StoreCatchUpTarget(target))),
             ApplyTask::View(whom) => {
                 self.settle(true);
                 let _ = self.checkpointer.send(CheckpointTask::View(whom));
@@ -238,7 +247,9 @@ impl Applier {
         self.inner.meter.installing(false);
         self.sink.reset(revision);
         let _ = self.checkpointer.send(CheckpointTask::Sweep);
-        let _ = self.inner.inbox.send(LoopEvent::Installed(index));
+        let ancestry = ancestry_of(&self.machine, self.inner.cluster_id);
+        self.inner.origin.store(ancestry.origin, Ordering::Relaxed);
+        let _ = self.inner.inbox.send(LoopEvent::Installed(ancestry));
     }
 
     /// Applies entries in order, each with what it holds where that is decoded already; false when the loop ended in between, and with it
@@ -251,6 +262,9 @@ impl Applier {
             if e.index <= self.machine.position().index {
                 continue;
             }
+            if self.replay_end.take_if(|end| e.index > *end).is_some() {
+                check_consistent(&self.machine)?;
+            }
             match e.get_entry_type() {
                 EntryType::EntryNormal => {
                     let began = self.inner.time.now();
@@ -259,6 +273,7 @@ impl Applier {
                         Some(batch) => self.machine.apply_batch(e.index, e.term, batch, &host)?,
                         None => self.machine.apply(e.index, e.term, e.data, &host)?,
                     };
+                    self.machine.name_epoch(&e.context);
                     if applied.digest_begun {
                         self.inner.standing.began(e.index);
                     }

@@ -141,9 +141,22 @@ impl Checkpointer {
             CheckpointTask::Sweep => self.begin_sweep(),
             CheckpointTask::View(whom) => self.view(whom),
             CheckpointTask::Install { index, done } => self.install(index, done),
+            CheckpointTask::KeepDatabase(index) => self.keep_database(index),
+            CheckpointTask::StoreCatchUpTarget(target) => {
+                if let Err(error) = self.folders.store_catch_up_target(target) {
+                    tracing::warn!(%error, "cannot record how far this member must catch up");
+                }
+            }
             CheckpointTask::Stop => return false,
         }
         true
+    }
+
+    fn keep_database(&self, index: u64) {
+        match self.folders.keep(self.store.base().as_ref(), index) {
+            Ok(()) => drop(self.node.send(LoopEvent::DatabaseKept(index))),
+            Err(error) => tracing::error!(%error, "this member takes no snapshot, because it cannot keep a copy of its database"),
+        }
     }
 
     fn read_mark(&mut self) {

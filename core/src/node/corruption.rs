@@ -1,7 +1,7 @@
 //! Finds members with wrong data, fences them, and has them rebuilt.
 //!
 //! The inputs are ticks and the digests on the members' responses, which [`compare`] judges. The outputs are commands to propose:
-//! fences, hashes, and an alarm if no majority agrees. A fenced member requests a snapshot to replace its rows.
+//! fences, hashes, and an alarm if no majority agrees. A fenced member keeps a copy of its database, and then requests a snapshot.
 //!
 //! Invariants: a fenced member proposes nothing and sends nobody a snapshot; it keeps its log and its vote, so the cluster loses no
 //! member over it; its fence is lifted only after it was rebuilt and compared again.
@@ -68,6 +68,11 @@ pub(super) struct CorruptionMonitor {
     /// When a snapshot was asked for, or the wish for one given up.
     asked: Option<Duration>,
     arrival: SnapshotWait,
+    /// The index at which a copy of the database was last kept.
+    pub kept_for: u64,
+    /// The commit index at which this member was offered a snapshot that may not descend from its state.
+    pub unknown_descent_at: Option<u64>,
+    keep_requested: Option<Duration>,
 }
 
 impl CorruptionMonitor {
@@ -89,6 +94,9 @@ impl CorruptionMonitor {
             unhashed: BTreeMap::new(),
             asked: None,
             arrival: SnapshotWait::default(),
+            kept_for: 0,
+            unknown_descent_at: None,
+            keep_requested: None,
         }
     }
 
@@ -273,10 +281,24 @@ impl CorruptionMonitor {
 
     // === the fenced member ===
 
+    /// Returns the index under which a copy of the database must be kept before a snapshot may replace it.
+    pub fn missing_copy(&self, inner: &Inner) -> Option<u64> {
+        let index = inner.shared.fenced_at(inner.member_id).max(self.unknown_descent_at)?;
+        (inner.standing.rebuilt_at().max(self.kept_for) < index).then_some(index)
+    }
+
+    /// Works like [`Self::missing_copy`], but only if another attempt is due.
+    pub fn database_to_keep(&mut self, inner: &Inner, now: Duration) -> Option<u64> {
+        let is_due = self.keep_requested.is_none_or(|at| now.saturating_sub(at) >= self.election * AGAIN);
+        let index = self.missing_copy(inner);
+        inner.gauges.lacks_copy.store(index.is_some(), Ordering::Relaxed);
+        index.filter(|_| is_due).inspect(|_| self.keep_requested = Some(now))
+    }
+
     /// Gets this member's rows replaced when it is fenced. A leader must first give up leadership.
     fn mend(&mut self, driver: &mut RaftDriver, inner: &Inner, now: Duration) {
         let is_damaged = inner.shared.fenced_at(inner.member_id).is_some_and(|since| inner.standing.rebuilt_at() < since);
-        if is_damaged && !driver.is_leader() {
+        if is_damaged && !driver.is_leader() && self.missing_copy(inner).is_none() {
             self.ask(driver, inner, now);
         } else {
             if driver.requested().is_some() {

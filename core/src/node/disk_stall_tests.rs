@@ -174,7 +174,7 @@ fn a_follower_outlives_a_log_that_stands_still() {
         ..settings(dir.path())
     };
     let members = [7, 8, 9].map(|id| Member { id, ..Default::default() }).to_vec();
-    let founding = BootstrapPlan { cluster_id: 1, member_id: 7, members, ..Default::default() };
+    let founding = crate::data_dir::BootstrapPlan { cluster_id: 1, member_id: 7, members, ..Default::default() };
     let latch = Arc::<Latch>::default();
     let opened = NodeBuilder::open(settings, Some(&founding), Arc::new(Latched(latch.clone()))).expect("it opens");
     let leader = Arc::<Leader>::default();

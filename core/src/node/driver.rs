@@ -9,7 +9,9 @@
 //! does not stand for election until the machine has it; raft-rs may not batch appends: it puts entries of any index into a message
 //! that has none, and the follower then acknowledges entries it does not have; every read round has a context of its own.
 
+mod history;
 mod last_voter;
+mod message_check;
 mod reads;
 mod state;
 #[cfg(test)]
@@ -18,9 +20,11 @@ mod tests;
 use super::backlog::Backlog;
 use super::commit_broadcast::CommitBroadcast;
 use super::log_store::{LogStore, weight};
-use crate::data_dir::raft_types::to_log;
+use super::peer_histories::PeerHistories;
 use super::read_index::{self, ReadIndexQueue, last_heartbeats};
+use crate::data_dir::raft_types::to_log;
 use crate::env::mutation::{self, Mutation};
+use crate::state::ancestry::Ancestry;
 use crate::wal::{Group, HardState as LogHardState, SnapshotMark};
 use bytes::Bytes;
 use prost::Message as _;
@@ -38,7 +42,9 @@ pub(super) struct DriverSettings {
     pub pre_vote: bool,
     /// Index of the last entry the machine has applied durably.
     pub applied: u64,
-    /// Draws the election timeouts; raft's own chances when `None`.
+    /// The ancestry up to the end of the log.
+    pub ancestry: Ancestry,
+    /// Draws the election timeouts and the epochs' IDs, which are random when `None`.
     pub seed: Option<u64>,
 }
 
@@ -109,7 +115,10 @@ pub(super) struct RaftDriver {
     taking_up: Option<u64>,
     /// That entries are not taken for the time being was said.
     told_behind: bool,
-    has_reported_conflict: bool,
+    pub histories: PeerHistories,
+    epoch_seed: u64,
+    /// This member has lost acknowledged entries, and its leader cannot send them again.
+    pub cannot_catch_up: bool,
     rounds: ReadIndexQueue,
     /// Requests of members whose word completes the quorum; only a crowd's pause holds them.
     confirmed: ReadIndexQueue,
@@ -135,6 +144,7 @@ impl RaftDriver {
             ..Default::default()
         };
         let raw = RawNode::new(&config, store, logger)?;
+        let histories = PeerHistories::new(settings.ancestry.clone(), raw.raft.raft_log.committed);
         let mut driver = Self {
             raw,
             writing: VecDeque::new(),
@@ -154,7 +164,9 @@ impl RaftDriver {
             chance: settings.seed,
             taking_up: None,
             told_behind: false,
-            has_reported_conflict: false,
+            histories,
+            epoch_seed: settings.seed.unwrap_or_else(rand::random),
+            cannot_catch_up: false,
             rounds: ReadIndexQueue::default(),
             confirmed: ReadIndexQueue::default(),
             now: Duration::ZERO,
@@ -271,13 +283,11 @@ impl RaftDriver {
         }
     }
 
-    /// A message from a peer. Proposals never come this way, and an empty one would end the process: both are dropped.
-    pub fn step(&mut self, message: Message) {
+    /// Processes a peer's message that [`RaftDriver::admit`] has accepted.
+    pub fn step(&mut self, mut message: Message) {
         match message.get_msg_type() {
-            MessageType::MsgPropose => {}
+            _ if !message_check::is_well_formed(&message, self.raw.raft.raft_log.last_index()) => {}
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote if self.is_from_leaving_voter(&message) => {}
-            // Raft takes the one entry that holds the context for granted.
-            MessageType::MsgReadIndex if message.entries.len() != 1 => {}
             MessageType::MsgReadIndex if self.is_leader() => self.read(message),
             // The leader sends it again, as what the network lost; its heartbeats are answered meanwhile.
             MessageType::MsgAppend if self.is_behind() => {
@@ -296,7 +306,9 @@ impl RaftDriver {
                     self.raw.raft.vote = raft::INVALID_ID;
                 }
                 self.forget_request(&message);
-                self.report_committed_conflict(&message);
+                self.reset_progress(&message);
+                let needs_reset = self.distrust_commit(&mut message);
+                let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.get_metadata().index);
                 let message = self.misread(message);
                 let tells_commit = message.get_msg_type() == MessageType::MsgAppend && message.entries.is_empty();
                 self.taken += message.entries.iter().map(weight).sum::<usize>();
@@ -305,28 +317,19 @@ impl RaftDriver {
                 if let Err(e) = self.raw.step(message) {
                     tracing::debug!(error = %e, "raft rejected a message");
                 }
+                if needs_reset {
+                    self.request_progress_reset();
+                }
+                if let Some(index) = snapshot {
+                    self.adopt_snapshot(from, index);
+                }
+                self.update_ancestry();
                 let last = self.raw.raft.raft_log.last_index();
                 if tells_commit && self.committed() > committed && self.answered == (self.term(), from, last) {
                     self.told_commit = Some(last);
                 }
                 self.draw_timeout();
             }
-        }
-    }
-
-    /// Logs once if the leader's log differs at this member's commit index. Raft cannot repair that. It
-    /// happens if the members were not restored alike.
-    fn report_committed_conflict(&mut self, message: &Message) {
-        let is_conflict = message.get_msg_type() == MessageType::MsgAppend
-            && message.term >= self.term()
-            && message.index == self.committed()
-            && self.raw.raft.raft_log.term(message.index).is_ok_and(|term| term != message.log_term);
-        if is_conflict && !std::mem::replace(&mut self.has_reported_conflict, true) {
-            tracing::error!(
-                index = message.index,
-                "cannot follow the leader, because its log differs from this member's committed log. Keep all data directories. \
-                 After a restore, check that every member was restored from the same snapshot with the same version"
-            );
         }
     }
 
@@ -473,7 +476,9 @@ impl RaftDriver {
         let mut out = DriverEffects::default();
         self.taken = 0;
         self.next_round();
+        self.withhold_campaign();
         loop {
+            self.update_ancestry();
             self.tell_committed();
             if !self.raw.has_ready() {
                 break;
@@ -481,7 +486,6 @@ impl RaftDriver {
             let mut ready = self.raw.ready();
             let mut messages = ready.take_messages();
             last_heartbeats(&mut messages);
-            out.send.extend(messages);
             out.reads.extend(ready.take_read_states().into_iter().map(|r| (r.request_ctx, r.index)));
             let accepted = Some(ready.snapshot()).filter(|snapshot| !snapshot.is_empty());
             let mark = accepted.map(|snapshot| self.accept(snapshot));
@@ -503,6 +507,8 @@ impl RaftDriver {
             }
             let mut after = ready.take_persisted_messages();
             self.drop_echo(&mut after);
+            // A lone voter leads before its term is on disk. After a crash, it would give that term another epoch ID.
+            if self.sworn.0 > self.durable { &mut after } else { &mut out.send }.extend(messages);
             // A heartbeat is answered at once, and a read asked for: all they say is that this member is in that term, which its disk
             // knows already.
             if self.sworn.0 <= self.durable {

@@ -7,6 +7,7 @@ use super::digest_report::LocalDigests;
 use super::inbox::{CheckedChange, ECHO, LoopEvent, PROPOSAL, READ, READ_REQUEST};
 use super::observer::NodeObserver;
 use super::outage::Outage;
+use super::peer_histories::HistoryConflict;
 use super::proposal_claim::{self, WithdrawClaim};
 use super::timeline::{Phase, Timeline};
 use super::wait::{PendingResponse, WaitError, WaitTable};
@@ -147,6 +148,8 @@ pub(super) struct Gauges {
     /// Spares calls the lock of [`Inner::outage`].
     pub has_outage: AtomicBool,
     pub hides_outages: AtomicBool,
+    /// The member must keep a copy of its database before it takes a snapshot.
+    pub lacks_copy: AtomicBool,
 }
 
 /// Bounds and durations of requests.
@@ -161,6 +164,8 @@ pub(super) struct RequestLimits {
 pub(super) struct Inner {
     pub member_id: MemberId,
     pub cluster_id: u64,
+    pub origin: AtomicU64,
+    pub history_conflicts: ArcSwap<Vec<HistoryConflict>>,
     pub inbox: Sender<LoopEvent>,
     pub ports: WaitTable<Reply>,
     pub gauges: Gauges,
@@ -539,6 +544,21 @@ impl NodeHandle {
             0 => index > self.0.shared.applied_index(),
             wanted => index >= wanted,
         }
+    }
+
+    /// Returns true while this member would reject a snapshot, because it has not kept a copy of its database.
+    pub fn lacks_copy(&self) -> bool {
+        self.0.gauges.lacks_copy.load(Ordering::Relaxed)
+    }
+
+    /// Returns the origin of this member's store.
+    pub fn origin(&self) -> u64 {
+        self.0.origin.load(Ordering::Relaxed)
+    }
+
+    /// Returns the peers whose history conflicts with this member's.
+    pub fn history_conflicts(&self) -> Arc<Vec<HistoryConflict>> {
+        self.0.history_conflicts.load_full()
     }
 
     /// Returns true if this member still needs a snapshot that did not fit on its disk.

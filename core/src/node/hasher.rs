@@ -60,6 +60,7 @@ impl NodeHandle {
                 hash_revision: h.hash_revision,
                 compact_revision: h.compact_revision,
                 revision: h.current_revision,
+                origin: self.origin(),
             }),
             Err(ReadError::Compacted) => Ok(refused(HashRefusal::Compacted)),
             Err(ReadError::FutureRevision) => Ok(refused(HashRefusal::FutureRevision)),

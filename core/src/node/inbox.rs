@@ -1,11 +1,13 @@
 //! Inbox: what the node's threads are told, by each other and from outside. The loop takes [`LoopEvent`]s, the thread that applies
 //! [`ApplyTask`]s, the checkpointer [`CheckpointTask`]s.
 
+use super::peer_histories::LogEnd;
 use super::proposal_claim::SendClaim;
 use crate::lease::LeaseClock;
 use crate::queue::{Sender, WakeClass};
 use crate::snapshot::{PinnedSnapshot, SnapshotError};
 use crate::state::AppliedPosition;
+use crate::state::ancestry::Ancestry;
 use crate::types::MemberId;
 use bytes::Bytes;
 use quorate_proto::peer::BatchId;
@@ -51,8 +53,10 @@ pub(super) enum LoopEvent {
     Peer(Vec<Message>),
     Persisted(u64),
     Applied(u64),
-    /// A snapshot is in place, up to this index.
-    Installed(u64),
+    /// A snapshot with this ancestry is in place.
+    Installed(Ancestry),
+    /// A copy of the database is kept under this index.
+    DatabaseKept(u64),
     /// The machine allowed a committed configuration change; the new state goes back.
     ApplyChange {
         change: ConfChangeV2,
@@ -94,6 +98,10 @@ pub(super) enum ApplyTask {
     InheritLeases,
     /// Free the lease deadlines of a former leader.
     DropDeadlines(Box<LeaseClock>),
+    /// Write a checkpoint, and then keep a copy of the database under this index.
+    KeepDatabase(u64),
+    /// Passed on to the checkpointer.
+    StoreCatchUpTarget(Option<LogEnd>),
     Stop,
 }
 
@@ -110,6 +118,9 @@ pub(super) enum CheckpointTask {
         index: u64,
         done: Sender<()>,
     },
+    /// Keep a copy of the database under this index.
+    KeepDatabase(u64),
+    StoreCatchUpTarget(Option<LogEnd>),
     Stop,
 }
 

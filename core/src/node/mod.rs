@@ -9,6 +9,7 @@
 //! [`start`] puts them together over a member that [`crate::data_dir`] has opened. [`sim`] puts them together without threads.
 //! [`corruption`] finds members whose data cannot be trusted, by the [`digest_report`]s that [`hasher`] computes.
 //! [`leadership`] decides when a leader gives up leadership, and [`outage`] when a member sends its clients away.
+//! [`peer_histories`] keeps members with different histories apart.
 
 mod apply;
 mod backlog;
@@ -28,6 +29,7 @@ mod leadership;
 mod log_store;
 mod observer;
 mod outage;
+mod peer_histories;
 mod peer_notices;
 mod peer_reports;
 mod proposal_claim;
@@ -45,6 +47,7 @@ pub use corruption::CorruptionSettings;
 pub use handle::{LeaderLeaseState, NodeHandle, ProposeError, Renewal, Status};
 pub use observer::NodeObserver;
 pub use outage::{Outage, OutageCause, OutageStage};
+pub use peer_histories::{HistoryConflict, MemberHistory};
 pub use raft_loop::{PeerLink, PeerMessage, PeerSink};
 pub use settings::NodeSettings;
 pub use start::{Node, NodeBuilder};

@@ -22,6 +22,11 @@ pub(super) fn probe(from: MemberId, to: MemberId) -> Message {
     message
 }
 
+/// Returns a message that has no effect but to carry the sender's history stamp.
+pub(super) fn stamp_carrier(from: MemberId, to: MemberId) -> Message {
+    Message { reject: true, ..Notice::default().into_message(from, to) }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Notice {
     /// The sender has no working connection to a leader.
@@ -39,7 +44,7 @@ impl Notice {
     }
 
     fn of(message: &Message) -> Option<Self> {
-        let is_notice = message.get_msg_type() == MessageType::MsgReadIndex && message.entries.is_empty();
+        let is_notice = message.get_msg_type() == MessageType::MsgReadIndex && message.entries.is_empty() && !message.reject;
         is_notice.then_some(Self { is_stranded: message.reject_hint & 1 != 0, is_syncing_vote: message.reject_hint & 2 != 0 })
     }
 }

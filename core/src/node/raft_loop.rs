@@ -10,6 +10,7 @@ mod elections;
 mod failover;
 mod forward;
 mod health;
+mod history;
 mod leadership;
 mod leases;
 mod log;
@@ -119,6 +120,7 @@ pub(super) struct RaftLoop {
     health: health::Health,
     failover: failover::Failover,
     elections: elections::Elections,
+    history: history::HistoryReports,
     pace_of_entries: EntryPace,
     /// Followers whose clients made some of those that wait.
     forwarders: Vec<MemberId>,
@@ -201,6 +203,7 @@ impl RaftLoop {
             failover: failover::Failover::new(health.timeout, tick),
             health,
             elections: elections::Elections::default(),
+            history: history::HistoryReports::default(),
             store_bytes: inner.store.compressed_bytes(),
             driver,
             inner,
@@ -336,11 +339,15 @@ impl RaftLoop {
             self.check_health();
             self.tick_leadership();
         }
+        self.tick_history();
         self.forget_the_late(now);
         self.retry_reads(now);
         self.tick_leases(now);
         self.drop_old_view(now);
         self.enfranchise();
+        if let Some(index) = self.integrity.database_to_keep(&self.inner, now) {
+            self.apply.send(ApplyTask::KeepDatabase(index));
+        }
         for op in self.integrity.tick(&mut self.driver, &self.inner, &self.health.peers, now) {
             self.propose_own(op);
         }
@@ -366,6 +373,9 @@ impl RaftLoop {
             LoopEvent::Heirs(answer) => drop(answer.send(self.transfer_candidates())),
             LoopEvent::Peer(messages) => {
                 for mut message in messages {
+                    if !self.admit(&message) {
+                        continue;
+                    }
                     if let Some(standing) = self.integrity.hear(&mut message, &self.inner) {
                         self.failover.evidence.record_preference(message.from, standing.preference, standing.newest.0);
                     }
@@ -380,7 +390,10 @@ impl RaftLoop {
             LoopEvent::Pin(answer) => self.apply.send(ApplyTask::View(SnapshotConsumer::Reader(answer))),
             LoopEvent::Snapshot { message, complete, answer } => drop(answer.send(self.take_snapshot(message, complete))),
             LoopEvent::Applied(index) => self.applied(index),
-            LoopEvent::Installed(index) => {
+            LoopEvent::DatabaseKept(index) => self.integrity.kept_for = index,
+            LoopEvent::Installed(ancestry) => {
+                let index = ancestry.position().last_index;
+                self.driver.histories.log.inherit(ancestry);
                 self.installed(index);
                 self.applied(index);
             }
@@ -429,6 +442,7 @@ impl RaftLoop {
     fn advance(&mut self) {
         self.driver.set_time(self.inner.time.now());
         self.look_at_applied();
+        self.track_catch_up();
         self.propose();
         self.start_round();
         let effects = self.driver.ready();
@@ -494,12 +508,13 @@ impl RaftLoop {
                 write.group.must_sync = false;
             }
             self.integrity.tell(&mut write.after, &self.inner, self.preference());
+            self.driver.stamp(&mut write.after);
             self.log(write.group, write.after);
         }
         if !effects.send.is_empty() {
             self.integrity.tell(&mut effects.send, &self.inner, self.preference());
             self.attach_reports(&mut effects.send);
-            self.peers.send(effects.send);
+            self.send(effects.send);
         }
         if let Some(last) = effects.committed.last() {
             if self.inner.timeline.is_on() {

@@ -16,15 +16,17 @@ use super::raft_loop::{Log, PeerSink, RaftLoop};
 use super::settings::NodeSettings;
 use super::start::{NodeBuilder, NodeEnv, NodeParts};
 use super::wait::PendingResponse;
+use crate::data_dir::open::check_consistent;
 use crate::data_dir::{BootstrapPlan, DiskSettings, StartError, found_in_place};
-use crate::engine::RocksOptions;
+use crate::engine::{Batch, ColumnFamilyId, Engine, RocksOptions};
 use crate::env::abort;
 use crate::env::clock::Clock;
 use crate::env::files_sim::SimFiles;
 use crate::mvcc::{EventSink, FlushPolicy, Store, Thresholds};
 use crate::queue::Receiver;
 use crate::snapshot::data_dirs_mem::MemFolders;
-use crate::snapshot::{Chunk, PinnedSnapshot, ReadCursor, Receiver as SnapshotReceiver, SnapshotError};
+use crate::snapshot::{Chunk, PinnedSnapshot, ReadCursor, Receiver as SnapshotReceiver, RestoreOptions, Restoring, SnapshotError};
+use crate::state::ancestry::Ancestry;
 use crate::state::{ApplyResponse, StateMachine};
 use crate::types::MemberId;
 use crate::wal::{Identity, Options as WalOptions, SteppedQueue, SteppedWriter, Wal, WalError, WalTask};
@@ -82,7 +84,12 @@ const LOG_DIR: &str = "wal";
 impl SteppedSettings {
     fn node(&self) -> NodeSettings {
         NodeSettings {
-            disk: DiskSettings { data_dir: Path::new("").to_path_buf(), wal_dir: None, rocks: RocksOptions::default(), delta: self.delta() },
+            disk: DiskSettings {
+                data_dir: Path::new("").to_path_buf(),
+                wal_dir: None,
+                rocks: RocksOptions::default(),
+                delta: self.delta(),
+            },
             heartbeat: self.heartbeat,
             election: self.election,
             pre_vote: self.pre_vote,
@@ -124,7 +131,29 @@ impl MemDisk {
     /// When the disk is not empty or refuses.
     pub fn found(&self, settings: &SteppedSettings, founding: &BootstrapPlan) -> Result<(), StartError> {
         let store = Arc::new(Store::open(Arc::new(self.folders.current()), settings.delta())?);
-        found_in_place(founding, Path::new(LOG_DIR), self.files.shared(), settings.wal(founding.member_id), &store)
+        found_in_place(founding, false, Path::new(LOG_DIR), self.files.shared(), settings.wal(founding.member_id), &store)
+    }
+
+    /// Returns an independent copy, as an atomic disk snapshot is. `seed` decides what it has of unsynced writes.
+    pub fn image(&self, seed: u64) -> Self {
+        Self { files: self.files.image(seed), folders: Arc::new(self.folders.image()) }
+    }
+
+    /// Makes a member on an empty disk from the database of `source`, as a restore does.
+    ///
+    /// # Errors
+    /// When the disk is not empty or refuses.
+    pub fn restore(&self, settings: &SteppedSettings, founding: &BootstrapPlan, source: &Self) -> Result<(), StartError> {
+        let (from, to) = (source.folders.current(), self.folders.current());
+        let mut batch = Batch::default();
+        for family in ColumnFamilyId::ALL {
+            from.durable_rows(family).into_iter().for_each(|(key, value)| batch.put(family, key, value));
+        }
+        to.write(batch)?;
+        Restoring::of_member(Arc::new(to.clone()), founding.cluster_id)?.end(&RestoreOptions::default())?;
+        let store = Arc::new(Store::open(Arc::new(to), settings.delta())?);
+        check_consistent(&StateMachine::open(store.clone())?)?;
+        found_in_place(founding, true, Path::new(LOG_DIR), self.files.shared(), settings.wal(founding.member_id), &store)
     }
 
     /// Opens the member on this disk as a start does: the log is replayed, a snapshot that was half put to use is finished.
@@ -376,6 +405,14 @@ impl SteppedNode {
     /// The running checksum of every change since the beginning.
     pub fn digest(&self) -> u128 {
         self.applier.lock().machine.position().digest
+    }
+
+    /// Returns the ancestry of the committed log.
+    pub fn committed_ancestry(&self) -> Ancestry {
+        let histories = &self.main.lock().driver.histories;
+        let mut ancestry = histories.log.clone();
+        ancestry.truncate(histories.committed);
+        ancestry
     }
 
     /// The term it is in and its newest entry, as its log has them.

@@ -13,9 +13,9 @@ use super::raft_loop::{Log, PeerSink, RaftLoop};
 use super::settings::NodeSettings;
 use super::timeline::Timeline;
 use super::wait::WaitTable;
-use crate::data_dir::open::{OpenMember, open_member, refuse_lost};
+use crate::data_dir::open::refuse_lost;
 use crate::data_dir::raft_types::{conf_state, from_log};
-use crate::data_dir::{BootstrapPlan, Paths, StartError, io};
+use crate::data_dir::{BootstrapPlan, OpenMember, Paths, StartError, ancestry_of, io, open_member};
 use crate::env::abort;
 use crate::env::clock::Clock;
 use crate::env::failpoint::{self, Failpoint};
@@ -113,7 +113,9 @@ impl NodeBuilder {
         };
         // Raft asks for the last entry that was applied, and all after it.
         let entries = replay.entries_after(position.index.saturating_sub(1)).map(|entry| entry.map(from_log));
-        let entries = entries.collect::<Result<_, _>>()?;
+        let entries = entries.collect::<Result<Vec<_>, _>>()?;
+        let mut ancestry = ancestry_of(&machine, identity.cluster);
+        entries.iter().for_each(|entry| ancestry.advance(entry.index, entry.term, &entry.context));
         let mut log = LogStore::new(hard_state, conf, (mark.index, mark.term), entries, settings.entry_cache);
         log.set_reader(wal.reader());
         let ticks = (settings.election.as_millis() / settings.heartbeat.as_millis().max(1)).max(3) as usize;
@@ -123,6 +125,7 @@ impl NodeBuilder {
             heartbeat_ticks: 1,
             pre_vote: settings.pre_vote,
             applied: position.index,
+            ancestry,
             seed,
         };
         let logger = slog::Logger::root(LogDrain, slog::o!());
@@ -150,7 +153,8 @@ impl NodeBuilder {
 
     /// Starts the threads.
     pub fn run(self, peers: Arc<dyn PeerSink>, sink: Box<dyn EventSink>) -> Result<Node, StartError> {
-        let folders = Arc::new(RocksDataDirs { member: Paths::of(&self.settings.disk, "member").dir, rocks: self.settings.disk.rocks });
+        let folders =
+            Arc::new(RocksDataDirs { member: Paths::of(&self.settings.disk, "member").dir, rocks: self.settings.disk.rocks });
         let time = Clock::system();
         let hasher = HashWorker::Threads(Arc::default());
         let home = peers.home();
@@ -187,7 +191,7 @@ impl NodeBuilder {
 
     /// Puts the loop, apply and the checkpointer together, with the queues between them; nothing runs yet.
     pub(super) fn parts(
-        self,
+        mut self,
         surroundings: NodeEnv,
         peers: Arc<dyn PeerSink>,
         sink: Box<dyn EventSink>,
@@ -196,6 +200,7 @@ impl NodeBuilder {
     ) -> Result<NodeParts, StartError> {
         let settings = self.settings;
         let NodeEnv { time, folders, first_sequence, life, hasher } = surroundings;
+        self.driver.histories.catch_up_target = folders.catch_up_target();
         let (inbox, inputs) = queue::bounded(INBOX);
         let min_lease_ttl = (settings.election.as_millis() as i64 * 3 / 2 + 999) / 1000;
         let limits = RequestLimits { timeout: settings.request_timeout, election: settings.election, min_lease_ttl };
@@ -205,6 +210,8 @@ impl NodeBuilder {
         let inner = Arc::new(Inner {
             member_id: self.identity.member,
             cluster_id: self.identity.cluster,
+            origin: self.driver.histories.log.origin.into(),
+            history_conflicts: ArcSwap::default(),
             inbox: inbox.clone(),
             ports: WaitTable::new(first_sequence),
             gauges: Gauges::default(),
@@ -239,6 +246,7 @@ impl NodeBuilder {
             sink,
             reconfigure: reconfigure(inbox),
             ended: false,
+            replay_end: Some(self.driver.last().0),
             hasher,
         };
         let applier = Arc::new(Mutex::new(applier));

@@ -3,7 +3,7 @@
 //! `member/db` is the first; after a snapshot it is `member/db.<index>.<id>`, named by the file `member/CURRENT`, which is replaced
 //! in one step. A received folder counts only once `<folder>.ready` stands beside it: that file is written last and names the index.
 
-use super::SnapshotError;
+use super::{SnapshotError, kept_databases};
 use crate::engine::{Engine, EngineError, RocksEngine, RocksOptions};
 use crate::env::files::{Files, RealFiles};
 use std::io::{self, Write};
@@ -29,6 +29,18 @@ pub trait DataDirs: Send + Sync {
     /// # Errors
     /// When there is none, or the disk fails.
     fn take_up(&self, index: u64) -> Result<Arc<dyn Engine>, SnapshotError>;
+    /// Keeps a copy of `rows`, the database in use, under the log index `index`. Does nothing if that copy exists.
+    ///
+    /// # Errors
+    /// Fails if too many copies exist, or the disk fails.
+    fn keep(&self, rows: &dyn Engine, index: u64) -> Result<(), SnapshotError>;
+    /// Returns the term and index that a member which lost entries must reach.
+    fn catch_up_target(&self) -> Option<(u64, u64)>;
+    /// Stores or removes that target durably.
+    ///
+    /// # Errors
+    /// Fails if the disk does.
+    fn store_catch_up_target(&self, target: Option<(u64, u64)>) -> Result<(), SnapshotError>;
     /// Free bytes on the disk; none while it takes not a single write.
     fn free(&self) -> u64;
     /// Returns the bytes that a snapshot may still write: the free space less a reserve. The reserve is
@@ -74,6 +86,24 @@ impl DataDirs for RocksDataDirs {
         Ok(Arc::new(RocksEngine::open(&path, self.rocks)?))
     }
 
+    fn keep(&self, rows: &dyn Engine, index: u64) -> Result<(), SnapshotError> {
+        kept_databases::keep(&self.member, rows, index)
+    }
+
+    fn catch_up_target(&self) -> Option<(u64, u64)> {
+        let text = std::fs::read_to_string(self.member.join(CATCH_UP)).ok()?;
+        let (term, index) = text.trim_end().split_once(' ')?;
+        term.parse().ok().zip(index.parse().ok())
+    }
+
+    fn store_catch_up_target(&self, target: Option<(u64, u64)>) -> Result<(), SnapshotError> {
+        let path = self.member.join(CATCH_UP);
+        match target {
+            Some((term, index)) => replace(&self.member, CATCH_UP, &format!("{term} {index}\n")),
+            None => std::fs::remove_file(&path).map_err(fail(&path)),
+        }
+    }
+
     fn free(&self) -> u64 {
         // The quota of a user, or of files, leaves free bytes that are not for us.
         let probe = self.member.join("space.probe");
@@ -104,6 +134,7 @@ const MAX_RESERVE_BYTES: u64 = 256 << 20;
 const FIRST: &str = "db";
 const POINTER: &str = "CURRENT";
 const READY: &str = "ready";
+const CATCH_UP: &str = "catch-up";
 
 fn fail(path: &Path) -> impl FnOnce(io::Error) -> SnapshotError {
     let path = path.to_path_buf();
@@ -117,8 +148,8 @@ fn is_rows(name: &str) -> bool {
 /// The folder in use.
 pub fn current(member: &Path) -> Result<PathBuf, SnapshotError> {
     let pointer = member.join(POINTER);
-    let name = match std::fs::read_to_string(&pointer) {
-        Ok(text) => text.trim_end().to_string(),
+    let name = match std::fs::read(&pointer) {
+        Ok(text) => String::from_utf8_lossy(&text).trim_end().to_string(),
         Err(e) if e.kind() == io::ErrorKind::NotFound => FIRST.to_string(),
         Err(e) => return Err(fail(&pointer)(e)),
     };
@@ -127,6 +158,20 @@ pub fn current(member: &Path) -> Result<PathBuf, SnapshotError> {
         return Err(SnapshotError::Damaged(format!("{} names {name:?}, which is not a database directory", pointer.display())));
     }
     Ok(member.join(name))
+}
+
+/// Returns every directory that may hold a whole database, without relying on the file `CURRENT`.
+///
+/// A received database is whole once it is marked. A start removes the mark of the database in use, which is then the oldest.
+pub fn complete_databases(member: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
+    let index_of = |name: &str| if name == FIRST { Some(0) } else { name.split('.').nth(1)?.parse::<u64>().ok() };
+    let databases: Vec<_> = names(member)?.into_iter().filter(|name| is_rows(name) && member.join(name).is_dir()).collect();
+    let oldest = databases.iter().filter_map(|name| index_of(name)).min();
+    let in_use = current(member).ok();
+    let is_complete = |name: &&String| {
+        index_of(name) == oldest || member.join(format!("{name}.{READY}")).exists() || in_use == Some(member.join(name))
+    };
+    Ok(databases.iter().filter(is_complete).map(|name| member.join(name)).collect())
 }
 
 /// A name no folder has yet, for the rows of a snapshot.

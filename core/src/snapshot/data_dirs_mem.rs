@@ -21,6 +21,7 @@ struct State {
     made: u64,
     /// Writes that the disk still takes; all when there is no such limit.
     room: Option<usize>,
+    catch_up_target: Option<(u64, u64)>,
 }
 
 #[derive(Default)]
@@ -35,7 +36,7 @@ impl Default for MemFolders {
     fn default() -> Self {
         let current = "db".to_string();
         let folders = BTreeMap::from([(current.clone(), Folder::default())]);
-        Self { state: Mutex::new(State { folders, current, made: 0, room: None }) }
+        Self { state: Mutex::new(State { folders, current, made: 0, room: None, catch_up_target: None }) }
     }
 }
 
@@ -44,6 +45,16 @@ impl MemFolders {
     pub fn current(&self) -> Arc<MemEngine> {
         let state = self.state.lock();
         state.folders[&state.current].rows.clone()
+    }
+
+    /// Returns an independent copy, as an atomic disk snapshot is.
+    pub fn image(&self) -> Self {
+        let state = self.state.lock();
+        let copy = |(name, folder): (&String, &Folder)| {
+            (name.clone(), Folder { rows: Arc::new(folder.rows.image()), ready: folder.ready })
+        };
+        let folders = state.folders.iter().map(copy).collect();
+        Self { state: Mutex::new(State { folders, current: state.current.clone(), room: None, ..*state }) }
     }
 
     /// Power loss. `keep` draws how many of so many unflushed batches survive.
@@ -111,6 +122,20 @@ impl DataDirs for MemFolders {
         // To open rows takes a write.
         rows.flush()?;
         Ok(Arc::new(rows))
+    }
+
+    fn keep(&self, rows: &dyn Engine, _index: u64) -> Result<(), SnapshotError> {
+        // Nothing reads the copy in a simulation, but making it takes a write.
+        Ok(rows.flush()?)
+    }
+
+    fn catch_up_target(&self) -> Option<(u64, u64)> {
+        self.state.lock().catch_up_target
+    }
+
+    fn store_catch_up_target(&self, target: Option<(u64, u64)>) -> Result<(), SnapshotError> {
+        self.state.lock().catch_up_target = target;
+        Ok(())
     }
 
     fn free(&self) -> u64 {

@@ -17,6 +17,7 @@ mod etcd;
 pub mod export;
 pub mod file;
 mod history_row;
+pub mod kept_databases;
 pub mod pinned;
 pub mod receive;
 pub mod replay;

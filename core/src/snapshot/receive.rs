@@ -324,6 +324,18 @@ mod tests {
             self.inner.take_up(index)
         }
 
+        fn keep(&self, rows: &dyn Engine, index: u64) -> Result<(), SnapshotError> {
+            self.inner.keep(rows, index)
+        }
+
+        fn catch_up_target(&self) -> Option<(u64, u64)> {
+            self.inner.catch_up_target()
+        }
+
+        fn store_catch_up_target(&self, target: Option<(u64, u64)>) -> Result<(), SnapshotError> {
+            self.inner.store_catch_up_target(target)
+        }
+
         fn free(&self) -> u64 {
             self.inner.free()
         }

@@ -249,6 +249,7 @@ fn is_kept(key: &[u8]) -> bool {
         sys::RECOVERY,
         sys::DOWNGRADE,
         sys::TIME_MARK,
+        sys::ORIGIN,
         // Its entries are of another log.
         sys::FENCE,
     ];

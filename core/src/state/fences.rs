@@ -107,7 +107,7 @@ mod tests {
                 put(&store, id, Some(Fence { index: 9, lifted: id == 2 }));
             }
             let mut machine = StateMachine::open(store.clone()).unwrap();
-            machine.found(vec![Member { id: 1, ..Default::default() }, Member { id: 2, ..Default::default() }], 1, 1);
+            machine.found(vec![Member { id: 1, ..Default::default() }, Member { id: 2, ..Default::default() }], 1, 1, 0);
             assert_eq!(machine.shared().fences().len(), 2);
             assert!(if recovered { machine.stand_alone_as(1, None, &[]) } else { machine.stand_alone(1) });
             assert!(machine.shared().fences().is_empty());

@@ -5,8 +5,9 @@
 //!
 //! [`feature_level`] knows what entries and rows may hold, [`state_machine`] walks an entry's proposals, [`txn`] evaluates transactions,
 //! [`host`] is who has it applied, [`members`] keeps the member list, [`fences`] the members set aside, [`digest`] is the running checksum,
-//! [`shared`] is what other threads may read at any time.
+//! [`ancestry`] records where the state came from, and [`shared`] is what other threads may read at any time.
 
+pub mod ancestry;
 mod brief;
 mod digest;
 mod feature_level;

@@ -65,6 +65,11 @@ impl Shared {
         self.removed.load().contains(&id)
     }
 
+    /// Returns how many members the cluster has ever removed.
+    pub fn removed_count(&self) -> usize {
+        self.removed.load().len()
+    }
+
     /// The lowest id among those that were removed.
     pub fn any_removed(&self) -> Option<MemberId> {
         self.removed.load().first().copied()

@@ -5,6 +5,7 @@ mod long_write;
 mod users;
 
 use self::long_write::LongWrite;
+use super::ancestry::Ancestry;
 use super::digest;
 use super::fences::{self, Fence};
 use super::host::ApplyHost;
@@ -14,8 +15,8 @@ use super::response_budget::ResponseBudget;
 use super::shared::Shared;
 use super::{feature_level, time_marks, txn};
 use crate::auth::{AuthTable, Identity};
-use crate::engine::EngineError;
-use crate::engine::schema::sys;
+use crate::engine::schema::{log, sys};
+use crate::engine::{ColumnFamilyId, EngineError};
 use crate::env::mutation::{self, Mutation};
 use crate::env::paths::{self, Path};
 use crate::lease::{Lease, LeaseTable};
@@ -115,13 +116,20 @@ pub struct StateMachine {
     shared: Arc<Shared>,
     members: Members,
     position: AppliedPosition,
+    ancestry: Ancestry,
 }
 
 impl StateMachine {
     /// Takes up the machine where the durable rows left it.
     pub fn open(store: Arc<Store>) -> Result<Self, EngineError> {
         let shared = Arc::new(Shared::default());
-        let mut machine = Self { store, shared, members: Members::default(), position: AppliedPosition::default() };
+        let mut machine = Self {
+            store,
+            shared,
+            members: Members::default(),
+            position: AppliedPosition::default(),
+            ancestry: Ancestry::new(0, 0, 0),
+        };
         machine.reload()?;
         Ok(machine)
     }
@@ -129,16 +137,21 @@ impl StateMachine {
     /// Takes everything from the store again: a snapshot has put other rows there.
     pub fn reload(&mut self) -> Result<(), EngineError> {
         let store = self.store.clone();
+        let mut epochs = Vec::new();
         self.position = match store.sys_get(&sys::single(sys::APPLIED))? {
             Some(row) => {
                 let row = rows::Applied::decode(row).map_err(|e| EngineError::Corrupt(format!("applied position: {e}")))?;
                 feature_level::check_format(row.format)?;
                 let digest = row.digest.as_ref().try_into().map(u128::from_be_bytes).unwrap_or_default();
                 let digest = if row.digest_format == digest::FORMAT { digest } else { 0 };
+                epochs = row.epochs;
                 AppliedPosition { index: row.index, term: row.term, time_ms: row.time_ms, digest }
             }
             None => AppliedPosition::default(),
         };
+        let origin = store.sys_get(&sys::single(sys::ORIGIN))?.map_or(Ok([0; 8]), |row| row.as_ref().try_into());
+        let origin = u64::from_be_bytes(origin.map_err(|_| EngineError::Corrupt("the origin row".into()))?);
+        self.ancestry = Ancestry::load(origin, self.position.term, self.position.index, epochs);
         self.members = Members::load(&store)?;
         self.publish_voters(&self.configuration()?.unwrap_or_default());
         self.load_side()?;
@@ -178,13 +191,34 @@ impl StateMachine {
         self.position
     }
 
+    pub fn ancestry(&self) -> &Ancestry {
+        &self.ancestry
+    }
+
+    /// Takes the epoch's ID from the `context` of the entry that was just applied, if that has one.
+    pub fn name_epoch(&mut self, context: &[u8]) {
+        self.ancestry.advance(self.position.index, self.position.term, context);
+    }
+
+    /// Returns true if the database has rows of later revisions than the applied one.
+    ///
+    /// An interrupted checkpoint leaves such rows until the WAL is replayed. An import writes them on purpose.
+    pub fn has_rows_ahead(&self) -> Result<bool, EngineError> {
+        let (base, next) = (self.store.base(), log::lower(self.store.revision().saturating_add(1)));
+        Ok(!self.shared.is_importing() && base.cursor(ColumnFamilyId::Log, &next, None)?.row().is_some())
+    }
+
     /// Flips a bit of the digest: what a simulation does to the applied state.
     pub fn flip_digest(&mut self, bit: u32) {
         self.position.digest ^= 1 << (bit % u128::BITS);
     }
 
-    /// Gives a fresh machine its founding members, at the log position where the cluster's log begins.
-    pub fn found(&mut self, members: Vec<Member>, index: u64, term: u64) {
+    /// Gives a fresh machine its founding members, at the log position where the cluster's log begins. An `origin` of 0 is not stored.
+    pub fn found(&mut self, members: Vec<Member>, index: u64, term: u64, origin: u64) {
+        if origin != 0 {
+            self.store.put_sys(sys::single(sys::ORIGIN), Some(Bytes::copy_from_slice(&origin.to_be_bytes())));
+        }
+        self.ancestry = Ancestry::new(origin, term, index);
         for member in members {
             self.members.put(&self.store, member);
         }
@@ -198,6 +232,7 @@ impl StateMachine {
         }
         self.position.index = index;
         self.position.term = term;
+        self.ancestry.advance(index, term, &[]);
         self.position.time_ms = self.position.time_ms.max(time_ms);
         self.shared.applied.store(index, Ordering::Release);
     }
@@ -661,6 +696,7 @@ impl StateMachine {
             format: feature_level::ROWS_FORMAT,
             time_ms: p.time_ms,
             digest_format: digest::FORMAT,
+            epochs: self.ancestry.epochs().to_vec(),
         };
         self.store.put_sys(sys::single(sys::APPLIED), Some(row.encode_to_vec().into()));
         self.store.freeze()

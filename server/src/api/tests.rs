@@ -23,6 +23,7 @@ use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use tonic::{Code, Request, Status, codec::CompressionEncoding, transport::Channel};
 
 use super::*;
+use crate::data_dir::{BootstrapPlan, DiskSettings};
 use crate::{
     auth::TokenKind,
     engine::RocksOptions,
@@ -30,7 +31,7 @@ use crate::{
     lease::LeaseTable,
     mvcc::FlushPolicy,
     net::{Address, ConnectionLimit, ListenerConfig, ListenerSet, MemoryAccount, NetThreads},
-    node::{BootstrapPlan, CompactionThrottle, Node, NodeBuilder, NodeSettings},
+    node::{CompactionThrottle, Node, NodeBuilder, NodeSettings},
     watch::HubOptions,
 };
 
@@ -148,8 +149,12 @@ impl World {
     async fn start_edited(members: u64, edit: impl FnOnce(&mut Limits, &mut Fixed), adjust: impl FnOnce(&mut Context)) -> World {
         let dir = tempfile::tempdir().unwrap();
         let settings = NodeSettings {
-            data_dir: dir.path().to_path_buf(),
-            wal_dir: None,
+            disk: DiskSettings {
+                data_dir: dir.path().to_path_buf(),
+                wal_dir: None,
+                rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1 },
+                delta: FlushPolicy { freeze_bytes: 1 << 20, has_keeper: true },
+            },
             heartbeat: Duration::from_millis(10),
             election: Duration::from_millis(100),
             pre_vote: true,
@@ -158,8 +163,6 @@ impl World {
             lease_checkpoints: false,
             catch_up_entries: 5000,
             no_sync: true,
-            rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1 },
-            delta: FlushPolicy { freeze_bytes: 1 << 20, has_keeper: true },
             entry_cache: 1 << 20,
             sweep: CompactionThrottle { rows: 1000, pause: Duration::from_millis(1) },
             meter: Arc::new(()),

@@ -101,10 +101,12 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         listen_client_http_urls,
         listen_metrics_urls,
         advertise_peer_urls,
+        has_advertise_peer_urls: s.differs("initial-advertise-peer-urls"),
         advertise_client_urls,
         socket_reuse_port: s.bool("socket-reuse-port")?,
         socket_reuse_address: s.bool("socket-reuse-address")?,
         initial_cluster,
+        has_initial_cluster: s.differs("initial-cluster"),
         initial_cluster_state: if s.text("initial-cluster-state") == "existing" {
             ClusterState::Existing
         } else {

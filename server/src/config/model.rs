@@ -47,12 +47,16 @@ pub struct Config {
     pub listen_client_http_urls: Vec<ListenUrl>,
     pub listen_metrics_urls: Vec<ListenUrl>,
     pub advertise_peer_urls: Vec<Url>,
+    /// `--initial-advertise-peer-urls` was given.
+    pub has_advertise_peer_urls: bool,
     pub advertise_client_urls: Vec<Url>,
     pub socket_reuse_port: bool,
     pub socket_reuse_address: bool,
 
     /// As written; read by [`Config::first_start`], for a member without data only. Empty when `discovery` is to find the members.
     pub initial_cluster: String,
+    /// `--initial-cluster` was given.
+    pub has_initial_cluster: bool,
     pub discovery: Option<Discovery>,
     pub initial_cluster_state: ClusterState,
     pub initial_cluster_token: String,

@@ -6,8 +6,8 @@
 //! knows of a cluster already; a cluster is joined only under an id that it lists and has never seen started.
 
 use crate::config::{self, Bootstrap, BootstrapSource, Config, InitialCluster};
-use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::data_dir::{BootstrapPlan, VolumeOwner};
+use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::peer::etcd::{MIXED_CLUSTER, is_etcd};
 use crate::peer::{Dial, ask_members};
 use quorate_proto::state::Member;
@@ -108,6 +108,7 @@ pub fn decide(plan: &BootstrapMembers, heard: &[PeerProbe]) -> BootstrapDecision
                 joins: true,
                 stamp: plan.stamp.clone(),
                 term: 0,
+                index: 0,
             }),
         };
     }
@@ -165,6 +166,7 @@ fn founding(bootstrap: Bootstrap, stamp: &VolumeOwner) -> BootstrapPlan {
         joins: false,
         stamp: stamp.clone(),
         term: 0,
+        index: 0,
     }
 }
 

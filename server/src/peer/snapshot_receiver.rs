@@ -15,8 +15,8 @@ use tonic::{Status, Streaming};
 /// How long the rows of a transfer that broke off wait for another attempt. A sender that can go on with them does so within seconds;
 /// after a change of the leader nobody can, and they may be as many as those in use.
 const KEPT: Duration = Duration::from_secs(10 * 60);
-/// Delays the rejection of an offer that would not fit, because the sender retries immediately.
-const NO_SPACE_PAUSE: Duration = Duration::from_secs(3);
+/// Delays the rejection of an offer that this member cannot take yet, because the sender retries immediately.
+const REJECTION_PAUSE: Duration = Duration::from_secs(3);
 
 /// One attempt of a transfer.
 pub(super) struct SnapshotStreamReceiver {
@@ -63,9 +63,13 @@ impl SnapshotStreamReceiver {
             let _ = node.offer_snapshot(message, false).await;
             return Err(Status::already_exists(format!("already have the data of the snapshot at entry {index}")));
         }
+        if node.lacks_copy() {
+            tokio::time::sleep(REJECTION_PAUSE).await;
+            return Err(Status::unavailable("the peer must first keep a copy of its database; see its log"));
+        }
         let handle = node.clone();
         if blocking(move || Ok(handle.receiver().should_wait_for_space(Instant::now()))).await? {
-            tokio::time::sleep(NO_SPACE_PAUSE).await;
+            tokio::time::sleep(REJECTION_PAUSE).await;
             return Err(Status::resource_exhausted("the peer has no disk space for a snapshot"));
         }
         let handle = node.clone();

@@ -127,8 +127,8 @@ impl ClusterObserver {
 }
 
 fn shown(usage: MemberUsage) -> Usage {
-    let MemberUsage { disk_free, disk_size, quota_usage, disk_full, outage } = usage;
-    Usage { disk_free, disk_size, quota_usage, disk_full, outage }
+    let MemberUsage { disk_free, disk_size, quota_usage, disk_full, outage, history_conflicts, kept_databases } = usage;
+    Usage { disk_free, disk_size, quota_usage, disk_full, outage, history_conflicts, kept_databases }
 }
 
 impl ClusterSource for ClusterObserver {

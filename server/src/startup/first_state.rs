@@ -3,8 +3,9 @@
 use super::join::{self, ClientListeners};
 use super::member::Member;
 use super::services::Services;
-use super::{ExitError, announce};
+use super::{ExitError, announce, contradictions};
 use crate::config::Config;
+use crate::data_dir::StoredState;
 use crate::gateway;
 use crate::membership::removal;
 use crate::net::ListenerSet;
@@ -29,7 +30,11 @@ pub(super) async fn wait(
             // Alive is not the same as able to serve: probes are answered while a quorum, or this member's first state, is awaited.
             join::leave(waiting.take()).await;
             waiting = Some(join::open_clients(clients, answers(config, node, services))?);
+            // A wrong setting may be the reason why no leader appears.
+            report_contradictions(config, node);
             state.await;
+        } else {
+            report_contradictions(config, node);
         }
         Ok::<(), ExitError>(())
     };
@@ -45,6 +50,12 @@ pub(super) async fn wait(
         tokio::spawn(async move { waiting.close(timeout).await });
     }
     Ok(true)
+}
+
+fn report_contradictions(config: &Config, node: &NodeHandle) {
+    for contradiction in contradictions::find(config, &StoredState::of(node.status().member_id, node.shared(), node.store())) {
+        tracing::warn!("{}", contradiction.text);
+    }
 }
 
 /// What is answered without a leader: a member that has a state shows it.

@@ -4,9 +4,9 @@
 //! and then takes them up. A member that ends in between leaves nothing behind, or all rows sealed in the log: then any leader completes it.
 
 use crate::api::{ImportError, ImportFolder, StateImport};
+use crate::data_dir::{self, DiskSettings};
 use crate::membership::version_monitor;
 use crate::mvcc::ReadError;
-use crate::data_dir::{self, DiskSettings};
 use crate::node::{NodeHandle, ProposeError};
 use crate::peer::{Dial, MemberVersion};
 use crate::snapshot::RestoreOptions;

@@ -4,6 +4,7 @@
 //! that cannot answer, or stands elsewhere, is told of in the log and proves nothing.
 
 use super::ExitError;
+use crate::data_dir::ancestry_of;
 use crate::node::NodeBuilder;
 use crate::peer::Dial;
 use crate::peer::ask_hash;
@@ -25,7 +26,7 @@ pub async fn compare(opened: &NodeBuilder, dial: &Arc<dyn Dial>, timeout: Durati
     }
     tracing::info!(local_member_id = own, "starting initial corruption check");
     let mine = opened.store().hash_kv(0).map_err(|e| ExitError::new(4, format!("{own} cannot hash its history: {e}")))?;
-    let mut differ = 0;
+    let (mut differ, origin) = (0, ancestry_of(opened.machine(), identity.cluster).origin);
     for member in shared.members().iter().filter(|m| m.id != identity.member) {
         let peer = format!("{:x}", member.id);
         let mut answer = None;
@@ -41,6 +42,9 @@ pub async fn compare(opened: &NodeBuilder, dial: &Arc<dyn Dial>, timeout: Durati
         let Some(theirs) = answer else { continue };
         let same_base = theirs.compact_revision == mine.compact_revision;
         match theirs.refusal() {
+            HashRefusal::None if ![0, origin].contains(&theirs.origin) => {
+                tracing::warn!(remote_peer_id = peer, "skipping a peer that was created from different data");
+            }
             HashRefusal::FutureRevision => {
                 tracing::warn!(remote_peer_id = peer, "cannot fetch hash from slow remote peer");
             }

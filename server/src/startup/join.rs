@@ -4,13 +4,13 @@
 use super::ExitError;
 use super::connection_limits::ConnectionLimits;
 use crate::config::{self, Config, Discovery};
+use crate::data_dir::{BootstrapPlan, DiskSettings, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign, survey};
 use crate::discovery;
 use crate::env::files::RealFiles;
 use crate::gateway::{self, StatusSources, Versions};
 use crate::membership::bootstrap::{self, BootstrapMembers};
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::net::{Listener, ListenerConfig, ListenerSet, NetThreads, ServerTls};
-use crate::data_dir::{BootstrapPlan, DiskSettings, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign, survey};
 use crate::peer::{Dial, vacant};
 use axum::Router;
 use std::path::Path;

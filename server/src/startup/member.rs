@@ -4,10 +4,10 @@ use super::join::{self, ClientListeners, JoinResult};
 use super::sockets::Sockets;
 use super::{ExitError, initial_corruption_check, memory_budget};
 use crate::config::{self, Config};
+use crate::data_dir::stand_alone;
 use crate::env::files::RealFiles;
 use crate::membership::{MembershipService, MembershipSettings, removal};
 use crate::net::NetThreads;
-use crate::data_dir::{stand_alone};
 use crate::node::{Node, NodeBuilder, PeerSink};
 use crate::peer::{Dial, MemberVersion, PeerSettings, Transport};
 use crate::telemetry::Metrics;
@@ -104,6 +104,7 @@ pub(super) fn run(config: &Config, opened: NodeBuilder, dial: &Arc<dyn Dial>, ne
     tracing::info!(
         member_id = format!("{:016x}", identity.member),
         cluster_id = format!("{:016x}", identity.cluster),
+        origin = format!("{:016x}", handle.origin()),
         revision = handle.store().revision(),
         "snapshot-catchup-entries" = config.snapshot_catchup_entries,
         "opened the member"

@@ -111,7 +111,8 @@ pub(super) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSett
 pub(crate) fn disk_settings(config: &Config) -> DiskSettings {
     let memory = memory_limit(config);
     // Three are in memory at most. Smaller ones mean more checkpoints, so only limits below 128 MiB get less than 4 MiB.
-    let delta = failpoint::delta_bytes().map_or_else(|| share(memory, 64, 2, 32).max(share(memory, 32, 2, 4)), |bytes| bytes as usize);
+    let delta =
+        failpoint::delta_bytes().map_or_else(|| share(memory, 64, 2, 32).max(share(memory, 32, 2, 4)), |bytes| bytes as usize);
     DiskSettings {
         data_dir: config.data_dir.clone(),
         wal_dir: config.wal_dir.clone(),

@@ -44,7 +44,9 @@ pub fn convert_etcd_data(config: &Config) -> Result<(), ExitError> {
         source::v2_warning(&config.data_dir).inspect(|warning| tracing::warn!("{warning}"));
         log_progress(total_bytes)
     };
-    if let Some(Converted { revision, has_nospace_alarm, kept }) = data_dir::convert_from_etcd(&settings, request_reader(config), on_begin)? {
+    if let Some(Converted { revision, has_nospace_alarm, kept }) =
+        data_dir::convert_from_etcd(&settings, request_reader(config), on_begin)?
+    {
         tracing::info!(
             revision,
             seconds = began.elapsed().as_secs(),

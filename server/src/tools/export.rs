@@ -7,8 +7,8 @@
 use super::arguments::{only_path, usage};
 use super::input::Input;
 use super::{progress, recover, source};
-use crate::env::files::RealFiles;
 use crate::data_dir::{StartError, is_member, open_snapshot, open_still, verify_snapshot};
+use crate::env::files::RealFiles;
 use crate::snapshot::{ReplayTarget, SnapshotError, is_pipe, save_for_etcd};
 use crate::startup::ExitError;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};

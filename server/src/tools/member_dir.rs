@@ -1,6 +1,6 @@
 //! The data directory of a member that does not run, as a recovery looks at it.
 
-use crate::data_dir::{MemberDiskState, DiskSettings};
+use crate::data_dir::{DiskSettings, MemberDiskState};
 use crate::telemetry::log;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};

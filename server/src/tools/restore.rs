@@ -8,9 +8,9 @@ use super::arguments::{only_path, usage};
 use super::input::Input;
 use super::{progress, source};
 use crate::config::{self, Config};
+use crate::data_dir;
 use crate::env::files::RealFiles;
 use crate::membership::bootstrap;
-use crate::data_dir;
 use crate::startup::{self, ExitError};
 
 pub(super) const FLAGS: &[Flag] = &[

@@ -2,9 +2,9 @@
 
 use crate::harness::{CLUSTER, Cluster, Tuning, must, put, value};
 use crate::restored::assert_added_member_agrees;
-use quorate::env::files::RealFiles;
 use quorate::data_dir::{BootstrapPlan, restore};
-use quorate::node::{NodeBuilder};
+use quorate::env::files::RealFiles;
+use quorate::node::NodeBuilder;
 use quorate::snapshot::{RestoreOptions, export, status};
 use quorate_proto::state::Member;
 use sha2::{Digest, Sha256};
@@ -47,7 +47,10 @@ async fn saved_and_restored() {
     let mut settings = cluster.settings(0);
     settings.disk.data_dir = dir.path().join("plain");
     restore(&file, &settings.disk, &founding, &RestoreOptions::default(), &RealFiles::shared()).expect("it restores");
-    assert!(restore(&file, &settings.disk, &founding, &RestoreOptions::default(), &RealFiles::shared()).is_err(), "never over a member");
+    assert!(
+        restore(&file, &settings.disk, &founding, &RestoreOptions::default(), &RealFiles::shared()).is_err(),
+        "never over a member"
+    );
     let opened = NodeBuilder::open(settings, None, RealFiles::shared()).expect("it opens");
     assert_eq!((opened.identity().cluster, opened.identity().member), (901, 900));
     assert_eq!(opened.store().revision(), revision);

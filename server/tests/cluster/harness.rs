@@ -2,11 +2,11 @@
 
 use harness::Port;
 use quorate::api::{MemberError, Membership};
+use quorate::data_dir::BootstrapPlan;
 use quorate::engine::RocksOptions;
 use quorate::env::files::RealFiles;
 use quorate::membership::{MembershipService, MembershipSettings};
 use quorate::mvcc::{FlushPolicy, RevisionEvents};
-use quorate::data_dir::{BootstrapPlan};
 use quorate::node::{CompactionThrottle, CorruptionSettings, EventSink, Node, NodeBuilder, NodeHandle, NodeSettings};
 use quorate::peer::{PeerSettings, PlainDial, Transport};
 use quorate::state::ApplyError;
@@ -181,10 +181,10 @@ impl Cluster {
     pub fn settings(&self, at: usize) -> NodeSettings {
         NodeSettings {
             disk: quorate::data_dir::DiskSettings {
-            data_dir: self.slots[at].dir.path().to_path_buf(),
-            wal_dir: None,
-            rocks: RocksOptions { block_cache: 8 << 20, write_buffer: 8 << 20, background_jobs: 1 },
-            delta: FlushPolicy { freeze_bytes: self.tuning.freeze_bytes, has_keeper: true },
+                data_dir: self.slots[at].dir.path().to_path_buf(),
+                wal_dir: None,
+                rocks: RocksOptions { block_cache: 8 << 20, write_buffer: 8 << 20, background_jobs: 1 },
+                delta: FlushPolicy { freeze_bytes: self.tuning.freeze_bytes, has_keeper: true },
             },
             heartbeat: Duration::from_millis(50),
             election: Duration::from_millis(500),

@@ -98,6 +98,18 @@ async fn a_damaged_member_is_found_and_rebuilt() {
     assert_eq!(value(cluster.handle(at), "key-7").as_deref(), Some(&b"value"[..]));
     assert!(!cluster.running(at).told.lock().unwrap().resets.is_empty(), "its rows were replaced");
     assert!(cluster.handle(other).shared().alarms().is_empty());
+    let [kept] = &quorate::snapshot::kept_databases::list(&cluster.slots[at].dir.path().join("member"))[..] else {
+        panic!("not one copy")
+    };
+    let (settings, scratch) =
+        (quorate::data_dir::DiskSettings { data_dir: kept.clone(), ..cluster.settings(at).disk }, tempfile::tempdir().unwrap());
+    let mut values = Vec::new();
+    let visit = |_, _, kv: &Bytes| {
+        values.push(KeyValue::decode(kv.clone()).unwrap().value);
+        Ok(())
+    };
+    quorate::data_dir::salvage_member(&settings, scratch.path()).unwrap().store.each_kept(visit).unwrap();
+    assert!(values.contains(&"walue".into()), "the kept database has the differing value");
     cluster.agree();
     cluster.stop(at);
     cluster.run(at);

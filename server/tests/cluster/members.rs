@@ -2,10 +2,10 @@
 
 use crate::harness::{Cluster, Running, Tuning, eventually, must, put, value};
 use quorate::api::{MemberError, Membership};
+use quorate::data_dir::stand_alone;
 use quorate::env::files::RealFiles;
 use quorate::membership::{MembershipService, MembershipSettings};
-use quorate::data_dir::{stand_alone};
-use quorate::node::{NodeHandle};
+use quorate::node::NodeHandle;
 use quorate::state::ApplyError;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use quorate::env::files::RealFiles;
 use quorate::data_dir::{BootstrapPlan, restore};
+use quorate::env::files::RealFiles;
 use quorate::snapshot::RestoreOptions;
 
 use crate::harness::{CLUSTER, Cluster, Tuning, must, put};

@@ -2,9 +2,9 @@
 
 use crate::harness::{Cluster, Tuning, eventually, must, put, value};
 use crate::restored::assert_added_member_agrees;
-use quorate::env::files::RealFiles;
 use quorate::data_dir::{BootstrapPlan, open_still, restore, survey};
-use quorate::node::{NodeHandle};
+use quorate::env::files::RealFiles;
+use quorate::node::NodeHandle;
 use quorate::snapshot::RestoreOptions;
 use quorate_proto::entry::{self, Command, command::Op};
 

@@ -168,6 +168,9 @@ pub struct Message {
     /// The election priority.
     #[prost(int64, tag = "16")]
     pub priority: i64,
+    /// Quorate's own field: an encoded `HistoryStamp`. raft-rs and releases up to 0.3.0 ignore it.
+    #[prost(bytes = "bytes", tag = "100")]
+    pub history: Bytes,
 }
 
 /// What a member must find again after a restart, beside its log.

@@ -60,6 +60,8 @@ pub enum Fault {
     NoLinkCarriesAppends,
     /// No link carries large entries, and one is proposed. Small writes must resume.
     NoLinkCarriesLargeEntries,
+    /// Disks are rolled back, restored or cloned; see [`crate::mistakes`].
+    Mistakes,
 }
 
 impl Fault {
@@ -86,6 +88,10 @@ impl Fault {
             Mutation::SlowVotesTimeOut => Self::ElectionOnSlowDisks,
             Mutation::StrandedPeersServe => Self::LeaderFrozen,
             Mutation::StuckMemberServes => Self::FollowerWithoutAppends,
+            Mutation::HistoriesMix
+            | Mutation::IncompleteLogElected
+            | Mutation::EpochsWithoutId
+            | Mutation::HeartbeatCommitTrusted => Self::Mistakes,
             _ => return None,
         })
     }
@@ -93,6 +99,9 @@ impl Fault {
 
 /// Returns the violations.
 pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
+    if fault == Fault::Mistakes {
+        return crate::mistakes::run(settings);
+    }
     let mut sim = Simulation::new(Settings { seconds: 0, ..settings });
     let size = settings.members;
     if matches!(fault, Fault::IdleLeaderWithoutAppends | Fault::ElectionOnSlowDisks) {

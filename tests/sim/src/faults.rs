@@ -2,8 +2,8 @@
 
 use crate::member::Stage;
 use crate::simulation::{Event, MS, SECOND, Simulation};
-use quorate::env::files_sim::Fault;
 use quorate::data_dir::StartError;
+use quorate::env::files_sim::Fault;
 use std::path::{Path, PathBuf};
 
 /// Time before the end in which nothing breaks any more.

@@ -7,8 +7,8 @@
 use crate::member::{CLUSTER, Stage, name_of};
 use crate::net::KINDS;
 use crate::simulation::{Event, MS, SECOND, Simulation};
-use quorate::membership::bootstrap::{BootstrapDecision, BootstrapMembers, PeerProbe, decide};
 use quorate::data_dir::VolumeOwner;
+use quorate::membership::bootstrap::{BootstrapDecision, BootstrapMembers, PeerProbe, decide};
 use quorate::types::MemberId;
 use quorate_proto::entry::command::Op;
 use quorate_proto::entry::{Command, MemberAttributes};

@@ -24,6 +24,7 @@ pub mod leases;
 pub mod liveness;
 pub mod member;
 pub mod migration;
+pub mod mistakes;
 pub mod model;
 pub mod multiplexed_watches;
 pub mod net;

@@ -5,10 +5,10 @@ use crate::net::Net;
 use crate::simulation::{ELECTION, Event, HEARTBEAT};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use quorate::data_dir::{BootstrapPlan, StartError};
 use quorate::env::clock::{Clock, ManualClock};
 use quorate::mvcc::{RevisionEvents, Store, Thresholds};
 use quorate::node::sim::{Incarnation, MemDisk, SteppedNode, SteppedSettings, Waiting};
-use quorate::data_dir::{BootstrapPlan, StartError};
 use quorate::node::{EventSink, PeerLink, PeerSink};
 use quorate::peer::unlisted::UnlistedPeers;
 use quorate::types::{KeyRange, MemberId, Revision};
@@ -229,7 +229,7 @@ pub fn url_of(at: usize) -> String {
 }
 
 /// The last `learners` of the `members` are learners.
-fn founding(at: usize, members: usize, learners: usize) -> BootstrapPlan {
+pub fn founding(at: usize, members: usize, learners: usize) -> BootstrapPlan {
     let row = |i| MemberRow {
         id: id_of(i),
         name: name_of(i),
@@ -244,6 +244,7 @@ fn founding(at: usize, members: usize, learners: usize) -> BootstrapPlan {
         joins: false,
         stamp: Default::default(),
         term: 0,
+        index: 0,
     }
 }
 

@@ -9,7 +9,10 @@ use crate::net::KINDS;
 use crate::ops::Response;
 use crate::simulation::{Event, HEARTBEAT, MS, SECOND, Simulation};
 use quorate::env::abort;
+use quorate::mvcc::RevisionEvents;
+use quorate::node::Status;
 use quorate::node::sim::{Answered, LogStep, SteppedNode};
+use raft::eraftpb::Message;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 impl Simulation {
@@ -24,7 +27,7 @@ impl Simulation {
             Some(Ok(())) => {
                 let life = self.members[at].life;
                 self.note(&format!("member {at} starts its life {life}"));
-                let end = self.members[at].running.as_ref().map(|r| r.node.log_end());
+                let end = self.members[at].running.as_ref().map(|r| r.node.log_end()).filter(|_| !self.may_fork);
                 if let Some(Err(e)) = end.map(|end| self.ledger.came_back(self.members[at].id, end)) {
                     self.violation(format!("member {at}: {e}"));
                 }
@@ -171,26 +174,8 @@ impl Simulation {
         let forwards = std::mem::take(&mut *running.outgoing.forwards.lock());
         let revisions = std::mem::take(&mut running.published.lock().revisions);
         let status = running.node.handle().status();
-        for revision in &revisions {
-            if let Err(e) = self.history.observe(self.now, revision) {
-                self.violation(format!("member {at}: {e}"));
-            }
-        }
-        for message in &messages {
-            for told in [self.ledger.sent(message, &status), self.ledger.appended(message, &status)] {
-                if let Err(e) = told {
-                    self.violation(format!("member {at}: {e}"));
-                }
-            }
-        }
-        self.look_at_members(at);
-        if status.is_leader {
-            let first = !self.leaders.contains_key(&status.term);
-            let known = *self.leaders.entry(status.term).or_insert(at);
-            if known != at {
-                self.violation(format!("members {known} and {at} both lead in term {}", status.term));
-            }
-            self.look_at_leader(at, first, &status);
+        if !self.may_fork {
+            self.check_one_history(at, &revisions, &messages, &status);
         }
         self.members[at].voters = self.voters_of(at);
         let life = self.members[at].life;
@@ -208,6 +193,35 @@ impl Simulation {
         }
         self.collect(at);
         self.poke(at);
+    }
+
+    /// Checks what a member has just published and sent.
+    fn check_one_history(&mut self, at: usize, revisions: &[RevisionEvents], messages: &[Message], status: &Status) {
+        if let Some(conflict) = self.members[at].running.as_ref().and_then(|r| r.node.handle().history_conflicts().first().copied())
+        {
+            self.violation(format!("a false conflict: {conflict}"));
+        }
+        for revision in revisions {
+            if let Err(e) = self.history.observe(self.now, revision) {
+                self.violation(format!("member {at}: {e}"));
+            }
+        }
+        for message in messages {
+            for told in [self.ledger.sent(message, status), self.ledger.appended(message, status)] {
+                if let Err(e) = told {
+                    self.violation(format!("member {at}: {e}"));
+                }
+            }
+        }
+        self.look_at_members(at);
+        if status.is_leader {
+            let first = !self.leaders.contains_key(&status.term);
+            let known = *self.leaders.entry(status.term).or_insert(at);
+            if known != at {
+                self.violation(format!("members {known} and {at} both lead in term {}", status.term));
+            }
+            self.look_at_leader(at, first, status);
+        }
     }
 
     /// Gives every part that has work its next turn.

@@ -261,6 +261,8 @@ pub struct Simulation {
     /// The last faults are over; nothing more breaks.
     pub calm: bool,
     pub heals: u32,
+    /// Disks may be rolled back or restored, so the checks that assume one history are off.
+    pub may_fork: bool,
     /// The network is split: two sides may each take their leader for the only one.
     pub split: bool,
     /// The member that stops receiving messages when it next forwards a proposal.
@@ -317,6 +319,7 @@ impl Simulation {
             hash: Xxh3::with_seed(settings.seed),
             calm: false,
             heals: 0,
+            may_fork: false,
             split: false,
             flapping: None,
             retries: 0,

@@ -57,6 +57,28 @@ converts() {
   describe | diff expected -
   write 1
 }
+applied_index() { ctl 1 endpoint status -w json | jq '.[0].Status.raftAppliedIndex'; }
+# etcd holds a request until it has applied the index in the request's token, so no conversion may lower the index.
+keeps_the_raft_index() {
+  local index
+  etcd 1
+  for _ in 1 2 3 4; do write 1; done
+  index=$(applied_index)
+  stop 1
+  serve 1 --convert-etcd-data
+  [ "$(applied_index)" -gt "$index" ]
+  for _ in 1 2 3 4; do write 1; done
+  index=$(applied_index)
+  stop 1
+  quorate convert-to-etcd --data-dir d1
+  etcd 1
+  [ "$(applied_index)" -gt "$index" ]
+  write 1
+  stop 1
+  etcd 1
+  join 2 1
+  diff <(ctl 1 get "" --prefix) <(ctl 2 get "" --prefix)
+}
 # is_refused ERROR PAST: the check and the start both fail, and change nothing.
 is_refused() {
   local before
@@ -114,6 +136,7 @@ for release in "${releases[@]}"; do
     rejected_changes_in_the_wal maintained self_signed; do
     row "etcd $version: $past" converts $past
   done
+  row "etcd $version: the Raft index" keeps_the_raft_index
   row "etcd $version: a restored cluster that grew" is_refused "cannot be mixed" "etcd 1; restore; etcd 1 $lazy; join 2 1"
 done
 

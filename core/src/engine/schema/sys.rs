@@ -13,6 +13,8 @@ pub const LIVE: u8 = 0x05;
 pub const INTERVAL_COUNTS: u8 = 0x06;
 /// When revisions were written; see `state::time_marks`.
 pub const TIME_MARK: u8 = 0x07;
+/// The origin of a restored store, eight bytes; see `state/ANCESTRY.md`.
+pub const ORIGIN: u8 = 0x08;
 pub const LEASE: u8 = 0x10;
 pub const LEASE_KEY: u8 = 0x11;
 /// Until when no lease ends by itself, by the entry clock.

@@ -27,6 +27,11 @@ impl RaftDriver {
         (index, log.term(index).unwrap_or(0))
     }
 
+    /// Returns the index up to which the log is on disk.
+    pub fn durable_index(&self) -> u64 {
+        self.raw.raft.raft_log.persisted
+    }
+
     /// A leader that has committed an entry of its own term knows everything that was committed before it.
     pub fn may_serve_reads(&self) -> bool {
         self.is_leader() && self.raw.raft.commit_to_current_term()

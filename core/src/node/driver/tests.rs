@@ -4,7 +4,15 @@ fn lone() -> RaftDriver {
     let conf = ConfState { voters: vec![1], ..Default::default() };
     let state = raft::eraftpb::HardState { term: 1, commit: 1, ..Default::default() };
     let store = LogStore::new(state, conf, (1, 1), Vec::new(), 1 << 20);
-    let settings = DriverSettings { id: 1, election_ticks: 10, heartbeat_ticks: 1, pre_vote: true, applied: 1, seed: None };
+    let settings = DriverSettings {
+        id: 1,
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+        pre_vote: true,
+        applied: 1,
+        ancestry: Ancestry::new(9, 1, 1),
+        seed: None,
+    };
     RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).expect("a driver")
 }
 
@@ -16,7 +24,15 @@ fn leader_of_two() -> RaftDriver {
 fn leader_of(conf: ConfState) -> RaftDriver {
     let state = raft::eraftpb::HardState { term: 1, commit: 1, ..Default::default() };
     let store = LogStore::new(state, conf, (1, 1), Vec::new(), 1 << 20);
-    let settings = DriverSettings { id: 1, election_ticks: 10, heartbeat_ticks: 1, pre_vote: false, applied: 1, seed: None };
+    let settings = DriverSettings {
+        id: 1,
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+        pre_vote: false,
+        applied: 1,
+        ancestry: Ancestry::new(9, 1, 1),
+        seed: None,
+    };
     let mut driver = RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).expect("a driver");
     driver.campaign();
     settle(&mut driver);
@@ -181,7 +197,15 @@ fn heartbeats_are_answered_without_waiting_for_entries() {
     let conf = ConfState { voters: vec![1, 2, 3], ..Default::default() };
     let state = raft::eraftpb::HardState { term: 1, commit: 1, ..Default::default() };
     let store = LogStore::new(state, conf, (1, 1), Vec::new(), 1 << 20);
-    let settings = DriverSettings { id: 2, election_ticks: 10, heartbeat_ticks: 1, pre_vote: true, applied: 1, seed: None };
+    let settings = DriverSettings {
+        id: 2,
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+        pre_vote: true,
+        applied: 1,
+        ancestry: Ancestry::new(9, 1, 1),
+        seed: None,
+    };
     let mut driver = RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).unwrap();
     let message = |kind: MessageType| {
         let mut message = Message { from: 1, to: 2, term: 2, ..Default::default() };
@@ -212,7 +236,15 @@ fn a_follower_whose_apply_stands_still_takes_a_bounded_part() {
     let conf = ConfState { voters: vec![1, 2, 3], ..Default::default() };
     let state = raft::eraftpb::HardState { term: 2, commit: 1, ..Default::default() };
     let store = LogStore::new(state, conf, (1, 1), Vec::new(), 1 << 20);
-    let settings = DriverSettings { id: 2, election_ticks: 10, heartbeat_ticks: 1, pre_vote: true, applied: 1, seed: None };
+    let settings = DriverSettings {
+        id: 2,
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+        pre_vote: true,
+        applied: 1,
+        ancestry: Ancestry::new(9, 1, 1),
+        seed: None,
+    };
     let mut driver = RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).unwrap();
     let data = Bytes::from(vec![7; 1 << 20]);
     let append = |driver: &mut RaftDriver| {
@@ -239,7 +271,15 @@ fn a_follower_whose_apply_stands_still_takes_a_bounded_part() {
 /// A member that is offered leadership, or whose election timeout runs out, while its snapshot is being put in place waits for it.
 #[test]
 fn no_election_before_a_snapshot_is_in_place() {
-    let settings = DriverSettings { id: 2, election_ticks: 10, heartbeat_ticks: 1, pre_vote: true, applied: 0, seed: None };
+    let settings = DriverSettings {
+        id: 2,
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+        pre_vote: true,
+        applied: 0,
+        ancestry: Ancestry::new(9, 0, 0),
+        seed: None,
+    };
     let store = LogStore::new(Default::default(), ConfState::default(), (0, 0), Vec::new(), 1 << 20);
     let logger = slog::Logger::root(slog::Discard, slog::o!());
     let mut driver = RaftDriver::new(&settings, store, &logger).unwrap();
@@ -303,4 +343,53 @@ fn last_voter_votes_for_the_leaving_one_only_if_that_has_a_longer_log() {
         driver.step(Message { index, log_term, term: log_term + 1, ..from_two(MessageType::MsgRequestVote, &driver) });
         assert_eq!(driver.raw.raft.vote, vote);
     }
+}
+
+/// Draws each field from a few values around the log's end, so that many messages get past Raft's first checks.
+#[test]
+fn no_peer_message_panics() {
+    use rand::{Rng, SeedableRng};
+    for seed in 0..3000 {
+        let random = &mut rand::rngs::StdRng::seed_from_u64(seed);
+        let mut driver = leader_of(ConfState { voters: vec![1, 2, 3], ..Default::default() });
+        for _ in 0..40 {
+            let (term, last) = driver.log_end();
+            let mut near = |value: u64| match random.random_range(0..20) {
+                0 => 0,
+                1 => u64::MAX,
+                2..12 => value,
+                _ => value.saturating_add_signed(random.random_range(-2..=2)),
+            };
+            let mut message = Message { from: near(2).max(2), to: 1, term: near(driver.term()), ..Message::default() };
+            (message.index, message.log_term, message.reject_hint) = (near(last), near(term), near(last));
+            (message.commit, message.commit_term, message.request_snapshot) = (near(last), near(term), near(0));
+            let entry =
+                |offset| Entry { index: near(message.index.wrapping_add(offset)), term: near(message.term), ..Entry::default() };
+            let entries: Vec<_> = (1..3).map(entry).collect();
+            let metadata = message.mut_snapshot().mut_metadata();
+            (metadata.index, metadata.term) = (near(last.wrapping_add(1)), near(term));
+            metadata.set_conf_state(ConfState { voters: vec![near(1), near(2), near(3)], ..ConfState::default() });
+            message.entries = entries[..random.random_range(0..3)].to_vec();
+            (message.msg_type, message.reject) = (random.random_range(0..20), random.random());
+            let description = format!("seed {seed}: {message:?}");
+            let step = || {
+                driver.step(message);
+                (0..random.random_range(0..4)).for_each(|_| driver.tick());
+                settle(&mut driver);
+                driver.applied(driver.committed());
+            };
+            assert!(std::panic::catch_unwind(std::panic::AssertUnwindSafe(step)).is_ok(), "{description}");
+        }
+    }
+}
+
+#[test]
+fn lone_voter_sends_its_learner_nothing_before_its_term_is_durable() {
+    let mut driver = lone();
+    let learner = raft::eraftpb::ConfChangeSingle { change_type: ConfChangeType::AddLearnerNode.into(), node_id: 2 };
+    driver.apply_change(&ConfChangeV2 { changes: vec![learner], ..Default::default() }).unwrap();
+    driver.campaign();
+    driver.tick();
+    let effects = driver.ready();
+    assert!(driver.is_leader() && effects.send.is_empty() && !effects.log[0].after.is_empty());
 }

@@ -129,6 +129,6 @@ impl RaftLoop {
             Report { has_resigned: true, must_abstain: must_abstain(to), ..Report::default() }.attach(&mut message);
             message
         };
-        self.peers.send(self.driver.conf_state().voters.into_iter().filter(|id| *id != from).map(notice).collect());
+        self.send(self.driver.conf_state().voters.into_iter().filter(|id| *id != from).map(notice).collect());
     }
 }

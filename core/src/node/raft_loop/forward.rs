@@ -48,7 +48,7 @@ impl RaftLoop {
     /// Queues the proposals of the follower `from`. An older follower sends no `id`.
     pub(super) fn accept_forwarded(&mut self, from: MemberId, id: Option<BatchId>, proposals: Vec<Bytes>) {
         self.drop_batches_of_other_terms();
-        if id.is_some_and(|id| !self.accepted.accept(from, id)) {
+        if self.driver.histories.conflicts_with(from) || id.is_some_and(|id| !self.accepted.accept(from, id)) {
             return;
         }
         if !self.forwarders.contains(&from) {

@@ -146,7 +146,7 @@ impl RaftLoop {
             let is_other = |id: &&MemberId| **id != own_id && **id != leader;
             let notices = conf.voters.iter().chain(&conf.learners).filter(is_other).map(|to| notice.into_message(own_id, *to));
             let probes = conf.voters.iter().filter(|id| is_probing && is_other(id)).map(|to| probe(own_id, *to));
-            self.peers.send(notices.chain(probes).collect());
+            self.send(notices.chain(probes).collect());
         }
     }
 

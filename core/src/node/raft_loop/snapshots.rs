@@ -120,7 +120,14 @@ impl RaftLoop {
     /// Steps a snapshot whose rows are complete; true when raft takes it. A second one while the first is not yet installed would
     /// end the process.
     pub(super) fn take_snapshot(&mut self, message: Message, complete: bool) -> bool {
-        if self.installing.is_some() {
+        if self.installing.is_some() || !self.admit(&message) {
+            return false;
+        }
+        if complete && self.driver.histories.is_descent_unknown(message.from) {
+            self.integrity.unknown_descent_at = Some(self.driver.committed());
+        }
+        // The leader sends the snapshot again.
+        if self.integrity.missing_copy(&self.inner).is_some() {
             return false;
         }
         let index = message.get_snapshot().get_metadata().index;

@@ -38,7 +38,7 @@ fn stage(member: &Path, settings: &NodeSettings) {
     let store = open_rows(&member.join(&name), &settings.disk).unwrap();
     let mut machine = StateMachine::open(store.clone()).unwrap();
     machine.put_configuration(&configuration(&ConfState { voters: vec![7], ..Default::default() }));
-    machine.found(founding().members, 50, 3);
+    machine.found(founding().members, 50, 3, 0);
     machine.settle(true);
     store.checkpoint(true).unwrap();
     drop((machine, store));

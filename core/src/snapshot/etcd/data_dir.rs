@@ -15,6 +15,8 @@ pub struct EtcdCluster {
     pub cluster_id: u64,
     pub member_id: u64,
     pub term: u64,
+    /// The index of the last entry.
+    pub index: u64,
     /// Voters and learners at the end of the WAL.
     pub members: Vec<EtcdMember>,
 }
@@ -44,24 +46,31 @@ pub fn read_etcd_cluster(data_dir: &Path) -> Result<EtcdCluster, SnapshotError> 
         cluster_id: tail.ids.cluster,
         member_id: tail.ids.node,
         term: tail.term,
+        index: tail.entries.last().map_or(0, |entry| entry.index).max(tail.commit).max(applied),
         members: membership.members.into_values().collect(),
     })
 }
 
-/// Writes `store` as the directory `member` of a single-member etcd. Returns the revision once the
-/// files are durable.
+/// Writes `store` as the directory `member` of a single-member etcd, whose log continues at `term` after
+/// `index`. Returns the revision once the files are durable.
 ///
 /// # Errors
 /// Fails if the files exist or cannot be written.
-pub fn write_etcd_member(dir: &Path, store: &Store, cluster_id: u64, term: u64, member: &EtcdMember) -> Result<i64, SnapshotError> {
+pub fn write_etcd_member(
+    dir: &Path,
+    store: &Store,
+    cluster_id: u64,
+    (term, index): (u64, u64),
+    member: &EtcdMember,
+) -> Result<i64, SnapshotError> {
     let fail = |error| SnapshotError::Io { path: dir.to_path_buf(), error };
     let (snap, wal) = (dir.join("snap"), dir.join("wal"));
     [&snap, &wal].into_iter().try_for_each(fs::create_dir_all).map_err(fail)?;
     let json = bytes::Bytes::from(serde_json::to_vec(member).expect("a member has only strings and numbers"));
-    let revision = save::save_database(store, &snap.join("db"), member.id, json.clone())?;
+    let revision = save::save_database(store, &snap.join("db"), member.id, json.clone(), index)?;
     let change = MemberChange { kind: ADD_NODE, node: member.id, context: json };
-    let log = log::first_file(Metadata { node: member.id, cluster: cluster_id }, term, &change);
-    let (snapshot_name, snapshot) = raft_snapshot::file(member.id, &member.name, &member.peer_urls);
+    let log = log::first_file(Metadata { node: member.id, cluster: cluster_id }, term, index, &change);
+    let (snapshot_name, snapshot) = raft_snapshot::file(index, member.id, &member.name, &member.peer_urls);
     for (path, content) in [(snap.join(snapshot_name), snapshot), (wal.join(log::FIRST_FILE), log)] {
         let mut file = File::create_new(path).map_err(fail)?;
         file.write_all(&content).and_then(|()| file.sync_all()).map_err(fail)?;

@@ -166,9 +166,9 @@ fn read_tail(dir: &Path, index: u64, keeps_requests: bool) -> Result<Tail, Snaps
 /// The name of a log's first file.
 pub(super) const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";
 
-/// Returns a log at `term` whose only entry is the committed `change`, covered by a Raft snapshot.
-pub(super) fn first_file(ids: Metadata, term: u64, change: &MemberChange) -> Vec<u8> {
-    let entry = Entry { kind: CHANGE, term: raft_snapshot::TERM, index: raft_snapshot::INDEX, data: change.encode_to_vec().into() };
+/// Returns a log at `term` whose only entry is the committed `change` at `index`, covered by a Raft snapshot.
+pub(super) fn first_file(ids: Metadata, term: u64, index: u64, change: &MemberChange) -> Vec<u8> {
+    let entry = Entry { kind: CHANGE, term: raft_snapshot::TERM, index, data: change.encode_to_vec().into() };
     // Index 0 and term 0, both encoded as etcd does.
     let no_snapshot = vec![0x08, 0, 0x10, 0];
     let records = [
@@ -177,7 +177,7 @@ pub(super) fn first_file(ids: Metadata, term: u64, change: &MemberChange) -> Vec
         (SNAPSHOT, no_snapshot),
         (ENTRY, entry.encode_to_vec()),
         (STATE, State { term: term.max(entry.term), commit: entry.index }.encode_to_vec()),
-        (SNAPSHOT, raft_snapshot::wal_record(ids.node)),
+        (SNAPSHOT, raft_snapshot::wal_record(index, ids.node)),
     ];
     let (mut file, mut crc) = (Vec::new(), 0);
     for (kind, data) in records {

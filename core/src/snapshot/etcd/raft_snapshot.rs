@@ -6,8 +6,7 @@
 use prost::Message;
 use serde_json::{Value, json};
 
-/// The position of the snapshot: the entry that adds the only member.
-pub(super) const INDEX: u64 = 1;
+/// The term of the snapshot, and of the entry that adds the only member.
 pub(super) const TERM: u64 = 1;
 
 /// `raftpb.ConfState`.
@@ -74,14 +73,13 @@ pub(super) fn newest(dir: &std::path::Path) -> Option<Snapshot> {
 }
 
 /// Returns the snapshot's WAL record for a cluster of `member_id` alone.
-pub(super) fn wal_record(member_id: u64) -> Vec<u8> {
-    WalSnapshot { index: INDEX, term: TERM, conf_state: Some(ConfState { voters: vec![member_id], learners: Vec::new() }) }
-        .encode_to_vec()
+pub(super) fn wal_record(index: u64, member_id: u64) -> Vec<u8> {
+    WalSnapshot { index, term: TERM, conf_state: Some(ConfState { voters: vec![member_id], learners: Vec::new() }) }.encode_to_vec()
 }
 
 /// Returns the name and content of the `.snap` file. etcd 3.7 does not read it, but older versions
 /// need it, and 3.4 takes the membership from its v2 store.
-pub(super) fn file(member_id: u64, name: &str, peer_urls: &[String]) -> (String, Vec<u8>) {
+pub(super) fn file(index: u64, member_id: u64, name: &str, peer_urls: &[String]) -> (String, Vec<u8>) {
     let id = format!("{member_id:x}");
     let directory = |path: &str, children: Value| json!({"Path": path, "Children": children});
     let key = |name: &str, value: Value| json!({"Path": format!("/0/members/{id}/{name}"), "Value": value.to_string()});
@@ -95,11 +93,11 @@ pub(super) fn file(member_id: u64, name: &str, peer_urls: &[String]) -> (String,
         store: json!({"Root": root, "CurrentVersion": 2}).to_string().into(),
         position: Some(Position {
             conf_state: Some(ConfState { voters: vec![member_id], learners: Vec::new() }),
-            index: INDEX,
+            index,
             term: TERM,
         }),
     };
     let encoded = snapshot.encode_to_vec();
     let file = SnapFile { crc: crc32c::crc32c(&encoded), snapshot: encoded.into() };
-    (format!("{TERM:016x}-{INDEX:016x}.snap"), file.encode_to_vec())
+    (format!("{TERM:016x}-{index:016x}.snap"), file.encode_to_vec())
 }

@@ -44,8 +44,8 @@ pub struct SaveOptions {
     pub origin: Option<SnapshotHeader>,
     /// Leaves users and roles behind.
     pub without_auth: bool,
-    /// The ID and JSON of the only member, if the database goes into a data directory.
-    pub member: Option<(u64, Bytes)>,
+    /// The ID, JSON and applied index of the only member, if the database goes into a data directory.
+    pub member: Option<(u64, Bytes, u64)>,
 }
 
 /// Writes a store, which nobody changes meanwhile, into a new file; durable on return, which says of which revision it is.
@@ -57,8 +57,8 @@ pub fn save(store: &Store, path: &Path, without_auth: bool) -> Result<i64, Snaps
 }
 
 /// Works like [`save`], but writes `member/snap/db` of an etcd whose only member has this `id` and `json`.
-pub(super) fn save_database(store: &Store, path: &Path, id: u64, json: Bytes) -> Result<i64, SnapshotError> {
-    save_file(store, path, SaveOptions { member: Some((id, json)), ..SaveOptions::default() })
+pub(super) fn save_database(store: &Store, path: &Path, id: u64, json: Bytes, index: u64) -> Result<i64, SnapshotError> {
+    save_file(store, path, SaveOptions { member: Some((id, json, index)), ..SaveOptions::default() })
 }
 
 fn save_file(store: &Store, path: &Path, options: SaveOptions) -> Result<i64, SnapshotError> {
@@ -108,7 +108,7 @@ pub(super) fn write<W: Write>(
     }
     out.bucket(schema::META).map_err(fail)?;
     for name in schema::OF_CLUSTER {
-        if let (schema::MEMBERS, Some((id, json))) = (name, &options.member) {
+        if let (schema::MEMBERS, Some((id, json, _))) = (name, &options.member) {
             out.row(format!("{id:x}").as_bytes(), json).map_err(fail)?;
         }
         out.bucket(name).map_err(fail)?;
@@ -150,10 +150,11 @@ fn start(revision: i64) -> Bytes {
 
 fn meta(compacted: i64, options: &SaveOptions) -> BTreeMap<&'static str, Vec<u8>> {
     // `etcdutl snapshot restore` replaces this position with that of its own Raft snapshot.
-    let [index, term] = [raft_snapshot::INDEX, raft_snapshot::TERM].map(|number| number.to_be_bytes().to_vec());
+    let index = options.member.as_ref().map_or(1, |(.., index)| *index);
+    let [index, term] = [index, raft_snapshot::TERM].map(|number| number.to_be_bytes().to_vec());
     let version = options.storage_version.clone().into_bytes();
     let mut meta = BTreeMap::from([(schema::INDEX, index), (schema::TERM, term), (schema::VERSION, version)]);
-    if let Some((id, _)) = options.member {
+    if let Some((id, ..)) = options.member {
         meta.insert(schema::CONF_STATE, serde_json::json!({"voters": [id]}).to_string().into_bytes());
     }
     if compacted > 0 {

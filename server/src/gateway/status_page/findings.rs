@@ -148,6 +148,20 @@ fn of_member(view: &ClusterView, member: &MemberView) -> Vec<Finding> {
             "Check its log, disk and peer connections. Clients that list the other members use those.",
         ));
     }
+    for conflict in &usage.history_conflicts {
+        found.push(finding(
+            Severity::Critical,
+            format!("The member {title} has a peer with a different history."),
+            format!("The {conflict}."),
+        ));
+    }
+    for path in &usage.kept_databases {
+        found.push(finding(
+            Severity::Notice,
+            format!("The member {title} has kept its former database in {path}."),
+            "`quorate snapshot salvage PATH --out FILE` reads it. Delete it to free its space.",
+        ));
+    }
     if usage.disk_full {
         found.push(finding(
             Severity::Critical,

@@ -95,6 +95,10 @@ pub struct Usage {
     pub disk_full: bool,
     /// Why it cannot serve clients; empty if it can.
     pub outage: String,
+    /// Describes each peer with a different history, and the remedy.
+    pub history_conflicts: Vec<String>,
+    /// The paths of the databases that rebuilds have kept.
+    pub kept_databases: Vec<String>,
 }
 
 impl MemberView {

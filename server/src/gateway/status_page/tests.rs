@@ -58,7 +58,7 @@ fn silent(view: &mut ClusterView, ids: &[u64]) {
 fn what_is_found() {
     use Severity::{Critical, Notice, Warning};
     assert_eq!(after(|_| {}), []);
-    let cases: [(&str, Severity, &str, Vec<Finding>); 19] = [
+    let cases: [(&str, Severity, &str, Vec<Finding>); 21] = [
         (
             "a lost quorum",
             Critical,
@@ -83,6 +83,8 @@ fn what_is_found() {
         ("no space", Critical, "rejects writes", after(|v| v.alarms = vec![(Alarm::NoSpace, 1)])),
         ("one differs", Warning, "The data of m2 differs", after(|v| v.alarms = vec![(Alarm::Corrupt, 2)])),
         ("nobody agrees", Critical, "rejects client requests", after(|v| v.alarms = vec![(Alarm::Corrupt, 0)])),
+        ("another history", Critical, "m2 has a peer", after(|v| usage(&mut v.members[1]).history_conflicts = vec!["why".into()])),
+        ("a kept database", Notice, "database in /kept", after(|v| usage(&mut v.members[1]).kept_databases = vec!["/kept".into()])),
         ("an outage", Warning, "m2 cannot serve clients: why", after(|v| usage(&mut v.members[1]).outage = "why".into())),
         ("a full disk", Critical, "The disk of m2 is full", after(|v| usage(&mut v.members[1]).disk_full = true)),
         ("a disk that fills", Warning, "has only 5.4 GB of 107 GB left", after(|v| usage(&mut v.members[1]).disk_free = 5 << 30)),

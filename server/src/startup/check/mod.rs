@@ -4,12 +4,12 @@ mod connections;
 mod paths;
 mod summary;
 
-use super::{ExitError, disk_settings, join, leader_priority, observers, sign_in, traces};
+use super::{ExitError, contradictions, disk_settings, join, leader_priority, observers, sign_in, traces};
 use crate::config::{ClusterState, Config, Url};
+use crate::data_dir::{self, StartError};
 use crate::env::files::RealFiles;
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::membership::{bootstrap, removal};
-use crate::data_dir::{self, StartError};
 use crate::telemetry::Metrics;
 
 /// Reports a finding that does not keep the server from working.
@@ -48,7 +48,7 @@ pub async fn check(
     let mut own_urls = config.advertise_peer_urls.clone();
     let (contents, peer_urls) = match check_etcd_data(config)? {
         Some(peer_urls) => (Contents::EtcdData, peer_urls),
-        None => check_member(config, &mut own_urls)?,
+        None => check_member(config, &mut own_urls, warn)?,
     };
     print(&summary::describe(config, contents, &peer_urls, &rules));
     connections::check_urls(config, &own_urls, &peer_urls, contents == Contents::RunningMember, warn).await?;
@@ -57,7 +57,7 @@ pub async fn check(
 
 /// Returns the contents of the data directory and the other members' peer URLs. Replaces `own_urls`
 /// with the stored ones, because an existing member ignores its flag.
-fn check_member(config: &Config, own_urls: &mut Vec<Url>) -> Result<(Contents, Vec<String>), ExitError> {
+fn check_member(config: &Config, own_urls: &mut Vec<Url>, warn: Warn<'_>) -> Result<(Contents, Vec<String>), ExitError> {
     let (settings, files) = (disk_settings(config), RealFiles::shared());
     let listed = config.bootstrap_config.as_deref().map(BootstrapConfig::read).transpose().map_err(failed)?;
     let members = match (&listed, &config.discovery) {
@@ -93,8 +93,15 @@ fn check_member(config: &Config, own_urls: &mut Vec<Url>) -> Result<(Contents, V
             Ok((Contents::StoppedMember, Vec::new()))
         }
         Err(error) => Err(error.into()),
-        Ok(members) => {
-            let members = members.ok_or_else(removed)?;
+        Ok(stored) => {
+            let stored = stored.ok_or_else(removed)?;
+            for contradiction in contradictions::find(config, &stored) {
+                if contradiction.is_fatal {
+                    return Err(failed(contradiction.text));
+                }
+                warn(contradiction.text);
+            }
+            let members = stored.members;
             if let Some(own) = members.iter().find(|member| member.id == identity.member) {
                 *own_urls = own.peer_urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
             }

@@ -16,8 +16,8 @@ mod usage;
 
 use super::{progress, recover};
 use crate::config::ETCD_VERSION;
-use crate::env::files::RealFiles;
 use crate::data_dir;
+use crate::env::files::RealFiles;
 use crate::startup::ExitError;
 use place::DataPlace;
 use quorate_cli::command::{Command, Match, find, without_help};

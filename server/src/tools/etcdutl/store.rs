@@ -6,9 +6,9 @@
 use super::place::{self, DataPlace};
 use super::{ExitError, FAILED, failed};
 use crate::api::etcd_log;
+use crate::data_dir::{self, StartError};
 use crate::env::files::RealFiles;
 use crate::mvcc::Store;
-use crate::data_dir::{self, StartError};
 use crate::snapshot::{RestoreOptions, SnapshotError};
 use crate::tools::{input::Input, progress, recover};
 use quorate_cli::flags::Parsed;

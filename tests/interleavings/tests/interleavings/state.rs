@@ -11,7 +11,7 @@ fn member_list_is_published_before_the_applied_index() {
     check_schedules(300, || {
         let member = |id| Member { id, ..Member::default() };
         let mut machine = StateMachine::open(open_store()).unwrap();
-        machine.found(vec![member(1)], 1, 1);
+        machine.found(vec![member(1)], 1, 1, 0);
         let shared = machine.shared();
         let addition = MemberChange { member: Some(member(2)), ..MemberChange::default() };
         spawn(move || machine.apply_change(2, 1, Some(addition)).unwrap());

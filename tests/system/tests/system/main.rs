@@ -14,6 +14,7 @@ mod crash {
     mod fixtures;
     mod full;
     mod heavy_reads;
+    mod histories;
     mod kill;
     mod large_deletions;
     mod leaderless;

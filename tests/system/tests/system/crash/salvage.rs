@@ -55,7 +55,7 @@ fn salvage_exports_the_readable_data_and_changes_nothing() {
     server.kill();
     let intact = tree::read(&original).expect("readable");
 
-    let cases: [(&str, Damage, i64); 7] = [
+    let cases: [(&str, Damage, i64); 12] = [
         ("checkpointed-record", |data| corrupt(data, b"key-10"), 50),
         ("recent-record", |data| corrupt(data, b"key-40"), 40),
         ("header", |data| corrupt(data, b"QRTMWAL"), 50),
@@ -63,6 +63,11 @@ fn salvage_exports_the_readable_data_and_changes_nothing() {
         ("no-wal", |data| fs::remove_dir_all(data.join("member/wal")), 30),
         ("no-identity", |data| fs::remove_file(data.join("member/identity")), 50),
         ("no-current", |data| fs::remove_file(data.join("member/db/CURRENT")), 50),
+        ("empty-current", |data| fs::write(data.join("member/db/CURRENT"), ""), 50),
+        ("zeroed-current", |data| fs::write(data.join("member/db/CURRENT"), [0; 16]), 50),
+        ("stale-current", |data| fs::write(data.join("member/db/CURRENT"), "MANIFEST-000001\n"), 50),
+        ("zeroed-pointer", |data| fs::write(data.join("member/CURRENT"), [0; 16]), 50),
+        ("stale-pointer", |data| fs::write(data.join("member/CURRENT"), "db.7.0000000000000001\n"), 50),
     ];
     for (name, damage, keys) in cases {
         let (data, out) = (scratch.path().join(name), scratch.path().join(format!("{name}.db")));
