@@ -104,6 +104,12 @@ impl ClusterProbe {
             .find_map(|error| error.strip_prefix(quorate_client::proto::NOT_SERVING)?.strip_prefix(": "))
     }
 
+    /// Returns the description of two members with different histories, if a member reports any.
+    pub fn history_conflict(&self) -> Option<&str> {
+        let mut errors = self.answers.values().flat_map(|status| &status.errors);
+        errors.find_map(|error| error.strip_prefix(quorate_client::proto::HISTORY_CONFLICT)?.strip_prefix(": "))
+    }
+
     /// Settles which store is spoken of.
     fn choose(&mut self, known: Option<u64>) {
         let id = |answer: &pb::StatusResponse| answer.header.as_ref().map(|header| header.cluster_id).filter(|id| *id != 0);

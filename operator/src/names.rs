@@ -339,6 +339,9 @@ names! {
         /// A member needs to be replaced, but `spec.repair.mode` is `Manual`.
         /// Remedy: Set the mode to `Auto`, or follow the message.
         RepairIsManual,
+        /// Members have different histories, so the operator replaces no running member.
+        /// Remedy: Save a snapshot of each side. Then remove the members of one side, or restore a backup.
+        HistoryConflict,
         /// A member needs to be replaced, but the other members have no quorum.
         /// Remedy: Bring another member back first.
         RepairNeedsQuorum,

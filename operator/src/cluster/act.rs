@@ -35,6 +35,12 @@ pub(super) async fn act(
             }
         }
         Step::Remove { member } => members.remove(survey, *member).await?,
+        Step::RemoveAndKeepVolume { member, slot } => {
+            if let Some(volume) = objects.claims.get(slot).and_then(|claim| claim.spec.as_ref()?.volume_name.as_ref()) {
+                volume_retention::keep(client, cluster, volume, &cluster.claim(*slot)).await?;
+            }
+            members.remove(survey, *member).await?;
+        }
         Step::MoveLeader { to, .. } => members.move_leader(survey, *to).await?,
         Step::DeletePod { slot, uid, evict: true } => {
             // Quotas and policies may have changed since the spec was admitted.

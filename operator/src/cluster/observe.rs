@@ -398,6 +398,7 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         upkeep: upkeep(cluster, survey, status, now),
         stores: survey.stores,
         leaderless: survey.answers.values().any(|answer| answer.leader == 0),
+        history_conflict: survey.history_conflict().map(str::to_owned),
         import: import_state::state(cluster, status),
     }
 }
@@ -573,6 +574,7 @@ fn members_view(
             leader: member.id == leader,
             silent: answer.is_none(),
             healthy: answer.is_some_and(|answer| is_up_to_date(answer, survey)),
+            is_fenced: answer.is_some_and(|status| status.errors.contains(&format!("memberID:{} alarm:CORRUPT", member.id))),
             // An empty store reports a size of 1. Replacing it would free nothing.
             needs_empty_volume: answer.is_some_and(|status| lacks_space_for_snapshot(status) && status.db_size > 1),
             needs_larger_volume: answer.is_some_and(|status| lacks_space_for_snapshot(status) && status.db_size <= 1),

@@ -63,6 +63,8 @@ pub struct ClusterView {
     pub stores: usize,
     /// A member that answers knows no leader.
     pub leaderless: bool,
+    /// Describes two members with different histories.
+    pub history_conflict: Option<String>,
     /// How the import of another store's data stands, where there is one.
     pub import: Option<ImportState>,
 }
@@ -217,6 +219,8 @@ pub struct Member {
     pub needs_empty_volume: bool,
     /// It has no data, and its snapshot still does not fit.
     pub needs_larger_volume: bool,
+    /// Its data differs from the majority's, so it may be the only copy.
+    pub is_fenced: bool,
 }
 
 /// A volume that a member wrote on.
@@ -346,6 +350,11 @@ impl ClusterView {
         let refused = pod.refuses() && pod.restarts >= 1 && !pod.running && !pod.strange_image;
         let unreachable = pod.node_lost && self.now - pod.since >= self.wish.repair_after;
         refused || unreachable
+    }
+
+    /// Returns true if the slot's server last exited because of its data, which nobody could then compare with the cluster's.
+    pub fn has_refused_data(&self, slot: Ordinal) -> bool {
+        self.pod(slot).is_some_and(|pod| pod.exit_code == Some(exit::DATA) && !pod.ready)
     }
 
     /// The slot's pod is to end and cannot: its node has been off for so long that nobody waits for it any more.

@@ -16,6 +16,7 @@
 //! - a pod is forgotten only when its slot has no member;
 //! - a volume is deleted only when no member of the list wrote on it; old volumes of a task go only when the new store serves, or
 //!   are kept;
+//! - a repair keeps the volume of a member that refused its data, and removes no running member whose data differs;
 //! - members leave permanently only when the spec has fewer, when they have lost their data or have no space to catch up, or, while all
 //!   are well and a spare member has a volume of the new storage class, to join again with one.
 
@@ -108,6 +109,13 @@ pub enum Step {
         /// Its id.
         member: u64,
     },
+    /// Set the reclaim policy of a member's PersistentVolume to Retain, and then remove the member.
+    RemoveAndKeepVolume {
+        /// Its ID.
+        member: u64,
+        /// Its slot.
+        slot: Ordinal,
+    },
     /// Let another member lead.
     MoveLeader {
         /// Who leads.
@@ -181,7 +189,7 @@ impl Step {
             Step::SetReplicas(_) => "SetReplicas",
             Step::AddLearner { .. } => "AddLearner",
             Step::Promote { .. } => "Promote",
-            Step::Remove { .. } => "Remove",
+            Step::Remove { .. } | Step::RemoveAndKeepVolume { .. } => "Remove",
             Step::MoveLeader { .. } => "MoveLeader",
             Step::DeletePod { .. } => "DeletePod",
             Step::ResizePod { .. } => "ResizePod",
@@ -200,6 +208,7 @@ impl Step {
         matches!(
             self,
             Self::Remove { .. }
+                | Self::RemoveAndKeepVolume { .. }
                 | Self::ForcePod { .. }
                 | Self::DeleteVolume { .. }
                 | Self::RetireVolume { .. }
@@ -379,6 +388,7 @@ fn with_quorum(view: &PlanInput<'_>, move_volume: fn(&PlanInput<'_>) -> Option<D
     scale::cover(view)
         .or_else(|| rollout::mend(view.observed, view.set, view.members))
         .or_else(|| maintenance::heal(view))
+        .or_else(|| repair::history_conflict(view))
         .or_else(|| repair::learner(view))
         .or_else(|| repair::lost_member(view))
         .or_else(|| repair::empty_slot(view))

@@ -8,6 +8,16 @@ use crate::names::Reason;
 /// How long a voter must be unresponsive on a stopped node, or lack the space for a snapshot, before it is removed.
 const GRACE_PERIOD: Seconds = 30;
 
+/// Blocks all changes while members have different histories, because either side may hold the only copy of some writes.
+///
+/// A member that exits because of its data is still replaced. Its volume is kept.
+pub(super) fn history_conflict(view: &PlanInput<'_>) -> Option<Decision> {
+    let conflict = view.observed.history_conflict.as_ref()?;
+    let first_lost = view.voters().find(|member| is_lost(view.observed, member));
+    let is_repairable = first_lost.and_then(|member| member.slot).is_some_and(|slot| view.observed.has_refused_data(slot));
+    (!is_repairable).then(|| Decision::blocked(Kind::Replace, None, Reason::HistoryConflict, conflict.as_str()))
+}
+
 /// A learner comes first: nothing else is begun until it votes or is gone.
 pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
     let member = view.members.iter().filter(|member| member.learner && member.slot.is_some()).min_by_key(|member| member.slot)?;
@@ -24,7 +34,7 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
             format!("remove learner {slot}: it is no longer needed"),
         ));
     }
-    if is_lost(observed, member) && (observed.wish.automatic_repair || !member.needs_empty_volume) {
+    if is_lost(observed, member) && ((observed.wish.automatic_repair && !member.is_fenced) || !member.needs_empty_volume) {
         return Some(Decision::act(
             kind,
             Some(slot),
@@ -91,6 +101,11 @@ pub(super) fn lost_member(view: &PlanInput<'_>) -> Option<Decision> {
         );
         return Some(Decision::blocked(Kind::Replace, Some(slot), Reason::RepairIsManual, message));
     }
+    if member.is_fenced && member.needs_empty_volume {
+        let message =
+            format!("member {slot} has no space to rebuild its data, which differs from the others': raise spec.storage.size");
+        return Some(Decision::blocked(Kind::Replace, Some(slot), Reason::VolumeTooSmall, message));
+    }
     if view.healthy_without(member.id) < view.quorum() {
         let message = format!(
             "member {slot} must be replaced ({what}), but the other members have no quorum: bring another member back first"
@@ -103,7 +118,9 @@ pub(super) fn lost_member(view: &PlanInput<'_>) -> Option<Decision> {
     {
         return Some(seen);
     }
-    Some(Decision { step: Step::Remove { member: member.id }, ..seen })
+    let member = member.id;
+    let step = if observed.has_refused_data(slot) { Step::RemoveAndKeepVolume { member, slot } } else { Step::Remove { member } };
+    Some(Decision { step, ..seen })
 }
 
 /// A pod whose slot has no member: give it an empty volume if it has a used one, then add it.

@@ -3,6 +3,7 @@
 //! The model keeps the truth that the planner cannot see: whose data is on which volume. Faults never take a majority's data, so every
 //! history must end as wished once the faults stop; and whatever the planner does on the way is judged against the truth.
 
+mod histories;
 mod journal;
 mod maintenance;
 mod mistakes;
@@ -499,7 +500,7 @@ fn an_old_refusal_is_no_damage() {
     (pod.ready, pod.exit_code, pod.restarts) = (false, Some(exit::DATA), 1);
     assert_eq!(twice(&mut observed).step, Step::Nothing);
     observed.slots.get_mut(&slot).unwrap().pod.as_mut().unwrap().running = false;
-    assert_eq!(twice(&mut observed).step, Step::Remove { member: id });
+    assert_eq!(twice(&mut observed).step, Step::RemoveAndKeepVolume { member: id, slot: 1 });
 }
 
 /// An image that refuses what a newer one wrote halts; the member keeps its volume, and taking the change back mends it. Where another
@@ -519,7 +520,7 @@ fn an_image_that_refuses_sound_data_halts() {
     (pod.strange_image, pod.since) = (true, observed.now - 1000);
     assert_eq!(twice(&mut observed).blocked.map(|blocked| blocked.reason), Some(Reason::RolloutHalted));
     observed.slots.get_mut(&slot).unwrap().pod.as_mut().unwrap().strange_image = false;
-    assert_eq!(twice(&mut observed).step, Step::Remove { member: id });
+    assert_eq!(twice(&mut observed).step, Step::RemoveAndKeepVolume { member: id, slot: 1 });
 }
 
 /// A learner that does not come up does not keep a voter that lost its data from being replaced.

@@ -91,7 +91,12 @@ pub(super) fn findings(status: &ClusterStatus, seen: &StatusInput<'_>, ill: &[St
     }
     [
         finding("Available", false, Reason::NoQuorum, "no quorum of members is reachable"),
-        finding("QuorumHealthy", false, Reason::QuorumLost, lost_text(status, seen)),
+        finding(
+            "QuorumHealthy",
+            false,
+            Reason::QuorumLost,
+            observed.history_conflict.clone().unwrap_or_else(|| lost_text(status, seen)),
+        ),
         finding("Degraded", true, Reason::NoQuorum, "no quorum of members is reachable"),
     ]
 }

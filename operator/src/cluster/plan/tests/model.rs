@@ -121,6 +121,8 @@ pub(super) struct Model {
     pub(super) former: Option<(Vec<ModelMember>, u64)>,
     /// PersistentVolumes that were put aside.
     pub(super) aside: BTreeMap<u64, Disk>,
+    /// The contents of the volumes that repairs have kept.
+    pub(super) retained: Vec<Disk>,
     /// Rounds until the first volume is filled; None: the job fails.
     pub(super) fills_in: Option<u64>,
     pub(super) upkeep: MaintenancePlan,
@@ -168,6 +170,7 @@ impl Model {
             past: Vec::new(),
             former: None,
             aside: BTreeMap::new(),
+            retained: Vec::new(),
             fills_in: Some(0),
             upkeep: MaintenancePlan::default(),
             revision: 5000,
@@ -430,9 +433,11 @@ impl Model {
             healthy: self.healthy(member),
             needs_empty_volume: member.behind > NEVER_CATCHES_UP / 2 && !member.learner,
             needs_larger_volume: member.behind > NEVER_CATCHES_UP / 2 && member.learner,
+            is_fenced: false,
         };
         let heard = self.deaf == 0;
         ClusterView {
+            history_conflict: None,
             now: self.now,
             wish: self.wish.clone(),
             formed: self.formed,
@@ -579,6 +584,10 @@ impl Model {
                     self.require(!owned, "no volume of a member is deleted");
                     self.volumes.get_mut(slot).unwrap().terminating = true;
                 }
+            }
+            Step::RemoveAndKeepVolume { member, slot } => {
+                self.retained.extend(self.volumes.get(slot).map(|volume| volume.disk));
+                self.take(&Plan { step: Step::Remove { member: *member }, ..plan.clone() });
             }
             Step::RetireVolume { slot, uid, keep } => self.judge_retirement(*slot, uid, *keep),
             Step::ReleaseVolume { volume } => {
