@@ -158,10 +158,12 @@ volume_lost() {
 
 # What is on the volume cannot be read any more: the server refuses it, and the member is replaced as if it had lost it.
 volume_damaged() {
-  local slot=2 id
+  local slot=2 id volume
   [ "$(leader)" != "$CLUSTER-2" ] || slot=0
-  id=$(member_id "$CLUSTER-$slot") && echo damaged > "$LAB_RUN/volumes/pvc-$(uid_of pvc "data-$CLUSTER-$slot")/data/member/identity" &&
-    k delete pod "$CLUSTER-$slot" --grace-period=0 --force && within 240 another_member "$CLUSTER-$slot" "$id" && within 240 settled 3 && writes_go_on
+  id=$(member_id "$CLUSTER-$slot") && volume=pvc-$(uid_of pvc "data-$CLUSTER-$slot") && echo damaged > "$LAB_RUN/volumes/$volume/data/member/identity" &&
+    k delete pod "$CLUSTER-$slot" --grace-period=0 --force && within 240 another_member "$CLUSTER-$slot" "$id" && within 240 settled 3 && writes_go_on &&
+    is Retain lab exec kubectl get pv "$volume" -o 'jsonpath={.spec.persistentVolumeReclaimPolicy}' &&
+    grep -q damaged "$LAB_RUN/volumes/$volume/data/member/identity"
 }
 another_member() { local id; id=$(member_id "$1") && [ -n "$id" ] && [ "$id" != "$2" ]; }
 

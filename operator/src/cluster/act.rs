@@ -56,8 +56,10 @@ pub(super) async fn act(
         Step::RetireVolume { slot, uid, keep } => {
             let name = cluster.claim(*slot);
             let known = plan.task.iter().flat_map(|task| &task.old).find(|old| old.claim == *uid);
-            if let Some(old) = known.filter(|old| *keep && !old.volume.is_empty()) {
-                volume_retention::keep(client, cluster, &old.volume, &name).await?;
+            let claim = objects.claims.get(slot).filter(|claim| claim.metadata.uid.as_ref() == Some(uid));
+            let volume = known.map(|old| &old.volume).or_else(|| claim?.spec.as_ref()?.volume_name.as_ref());
+            if let Some(volume) = volume.filter(|volume| *keep && !volume.is_empty()) {
+                volume_retention::keep(client, cluster, volume, &name).await?;
             }
             apply::delete::<PersistentVolumeClaim>(client, namespace, &name, uid).await?;
         }

@@ -24,7 +24,7 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
     let slot = member.slot?;
     let observed = view.observed;
     let kind = kind_of_join(observed, slot);
-    let remove = Step::Remove { member: member.id };
+    let remove = removal(observed, member, slot);
     if slot >= observed.wish.replicas {
         return Some(Decision::act(
             Kind::ScaleIn,
@@ -118,9 +118,15 @@ pub(super) fn lost_member(view: &PlanInput<'_>) -> Option<Decision> {
     {
         return Some(seen);
     }
-    let member = member.id;
-    let step = if observed.has_refused_data(slot) { Step::RemoveAndKeepVolume { member, slot } } else { Step::Remove { member } };
-    Some(Decision { step, ..seen })
+    Some(Decision { step: removal(observed, member, slot), ..seen })
+}
+
+/// Returns the step that removes `member`. Data that may differ from the cluster's is kept.
+fn removal(observed: &ClusterView, member: &Member, slot: Ordinal) -> Step {
+    match member.is_fenced || observed.has_refused_data(slot) {
+        true => Step::RemoveAndKeepVolume { member: member.id, slot },
+        false => Step::Remove { member: member.id },
+    }
 }
 
 /// A pod whose slot has no member: give it an empty volume if it has a used one, then add it.
@@ -144,6 +150,13 @@ pub(super) fn empty_slot(view: &PlanInput<'_>) -> Option<Decision> {
                 "volume claim {slot} holds the data of a removed member: delete it and the pod, or set spec.repair.mode to Auto"
             );
             return Some(Decision::blocked(kind, Some(slot), Reason::RepairIsManual, message));
+        }
+        // An administrator may have removed the member, so its volume may not be retained yet.
+        if !volume.terminating && observed.has_refused_data(slot) {
+            let step = Step::RetireVolume { slot, uid: volume.uid.clone(), keep: true };
+            let text =
+                format!("delete volume claim {slot}, whose member was removed, and keep its PersistentVolume {}", volume.name);
+            return Some(Decision::act(kind, Some(slot), StepId::DeleteVolume, step, text));
         }
         if !volume.terminating {
             let step = Step::DeleteVolume { slot, uid: volume.uid.clone() };

@@ -50,3 +50,29 @@ fn member_that_refuses_its_data_is_replaced_and_its_volume_is_kept() {
     assert!(model.settled() && has_replaced_despite_conflict);
     assert!(model.retained == [Disk::Damaged(id)]);
 }
+
+#[test]
+fn refused_data_is_kept_after_an_administrator_has_removed_its_member() {
+    let mut model = settled(3);
+    let volume = model.volumes.get_mut(&1).unwrap();
+    let Disk::Of(id) = volume.disk else { panic!("the volume has no data") };
+    volume.disk = Disk::Damaged(id);
+    model.pods.get_mut(&1).unwrap().starting = 1;
+    model.members.retain(|member| member.id != id);
+    for _ in 0..300 {
+        model.pass();
+        model.operate(false);
+    }
+    assert!(model.settled() && model.aside.values().eq([&Disk::Damaged(id)]));
+}
+
+#[test]
+fn learner_that_refuses_its_data_keeps_its_volume() {
+    let mut observed = settled(3).look();
+    let member = last_member(&mut observed);
+    (member.learner, member.healthy) = (true, false);
+    let (member, slot) = (member.id, member.slot.unwrap());
+    let pod = observed.slots.get_mut(&slot).unwrap().pod.as_mut().unwrap();
+    (pod.ready, pod.running, pod.exit_code, pod.restarts) = (false, false, Some(exit::DATA), 1);
+    assert_eq!(twice(&mut observed).step, Step::RemoveAndKeepVolume { member, slot });
+}

@@ -200,9 +200,9 @@ impl Model {
 
     pub(super) fn judge_retirement(&mut self, slot: Ordinal, uid: &str, keep: bool) {
         let Some(volume) = self.volumes.get(&slot).filter(|volume| volume.uid.to_string() == uid).cloned() else { return };
-        let task = self.task.clone().unwrap();
-        self.require(task.is_old(uid), "only volumes of before are retired");
-        if task.stage == TaskStage::Filling {
+        let is_retired = self.task.as_ref().map_or(keep, |task| task.is_old(uid));
+        self.require(is_retired, "a task retires only volumes of before, and a repair keeps what it retires");
+        if self.task.as_ref().is_some_and(|task| task.stage == TaskStage::Filling) {
             self.require(keep && self.pods.is_empty(), "before the restored data serves, old data is only put aside");
         } else {
             self.require(self.has_quorum(), "old data goes only when the new store serves");
