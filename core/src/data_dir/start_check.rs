@@ -49,9 +49,13 @@ pub fn check_member(
     let (replay, _lock) = replace::inspect(&paths.wal, identity, files).map_err(|error| no_log(error, &paths.wal))?;
     let mut machine = open_read_only(&paths, settings, &replay)?;
     refuse_half_recovered(&machine, identity, settings)?;
-    let position = machine.position().index;
-    for entry in replay.entries_after(position).take(replay.hard_state.commit.saturating_sub(position) as usize) {
-        apply(&mut machine, entry?)?;
+    for entry in replay.entries_after(machine.position().index) {
+        let entry = entry?;
+        // The stored commit index lags, and the only voter commits its whole log when it starts.
+        if entry.index > replay.hard_state.commit && !machine.shared().voters().iter().eq([&identity.member]) {
+            break;
+        }
+        apply(&mut machine, entry)?;
     }
     Ok((!machine.shared().is_removed(identity.member))
         .then(|| StoredState::of(identity.member, &machine.shared(), machine.store())))
