@@ -70,8 +70,8 @@ pub(super) struct CorruptionMonitor {
     arrival: SnapshotWait,
     /// The index at which a copy of the database was last kept.
     pub kept_for: u64,
-    /// The commit index at which this member was offered a snapshot that may not descend from its state.
-    pub unknown_descent_at: Option<u64>,
+    /// The leader whose snapshot may not descend from this member's state, and the commit index at its offer.
+    pub unknown_descent: Option<(MemberId, u64)>,
     keep_requested: Option<Duration>,
 }
 
@@ -95,7 +95,7 @@ impl CorruptionMonitor {
             asked: None,
             arrival: SnapshotWait::default(),
             kept_for: 0,
-            unknown_descent_at: None,
+            unknown_descent: None,
             keep_requested: None,
         }
     }
@@ -283,8 +283,8 @@ impl CorruptionMonitor {
 
     /// Returns the index under which a copy of the database must be kept before a snapshot may replace it.
     pub fn missing_copy(&self, inner: &Inner) -> Option<u64> {
-        let index = inner.shared.fenced_at(inner.member_id).max(self.unknown_descent_at)?;
-        (inner.standing.rebuilt_at().max(self.kept_for) < index).then_some(index)
+        let fence = inner.shared.fenced_at(inner.member_id).filter(|index| inner.standing.rebuilt_at() < *index);
+        fence.max(self.unknown_descent.map(|(_, index)| index)).filter(|index| self.kept_for < *index)
     }
 
     /// Works like [`Self::missing_copy`], but only if another attempt is due.

@@ -3,7 +3,7 @@
 pub use quorate_proto::state::Epoch;
 
 /// Older epochs are forgotten.
-const MAX_EPOCHS: usize = 1024;
+pub const MAX_EPOCHS: usize = 1024;
 
 /// How one state relates to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,8 @@ use crate::restored::assert_added_member_agrees;
 use quorate::data_dir::{BootstrapPlan, open_still, restore, survey};
 use quorate::env::files::RealFiles;
 use quorate::node::NodeHandle;
-use quorate::snapshot::RestoreOptions;
+use quorate::snapshot::{RestoreOptions, kept_databases};
+use quorate::state::ancestry::MAX_EPOCHS;
 use quorate_proto::entry::{self, Command, command::Op};
 
 /// The log keeps next to nothing, and every few writes are checkpointed.
@@ -65,6 +66,24 @@ async fn a_follower_far_behind_gets_a_snapshot() {
     let rows = std::fs::read_dir(cluster.slots[down].dir.path().join("member")).expect("the folder");
     let rows = rows.filter(|e| e.as_ref().is_ok_and(|e| e.file_name().to_string_lossy().starts_with("db"))).count();
     assert_eq!(rows, 1, "superseded rows are removed");
+    assert!(kept_databases::list(&cluster.slots[down].dir.path().join("member")).is_empty());
+}
+
+#[tokio::test]
+async fn follower_that_precedes_all_recorded_epochs_keeps_a_copy_of_its_database() {
+    let mut cluster = Cluster::start(3, forgetful());
+    let down = cluster.follower();
+    write_many(cluster.handle(down), 0, 20).await;
+    cluster.stop(down);
+    let (mut leader, mut next) = (cluster.leader(), cluster.follower());
+    for _ in 0..=MAX_EPOCHS {
+        cluster.handle(leader).transfer_leader(cluster.slots[next].id).await.expect("the transfer");
+        (leader, next) = (next, leader);
+    }
+    write_many(cluster.handle(leader), 20, 900).await;
+    cluster.run(down);
+    cluster.agree();
+    assert_eq!(kept_databases::list(&cluster.slots[down].dir.path().join("member")).len(), 1);
 }
 
 /// A receiver that goes down in the middle of a snapshot gets it when it is back.

@@ -44,6 +44,10 @@ impl RaftLoop {
 
     pub(super) fn tick_history(&mut self) {
         self.driver.histories.forget(|peer| self.inner.shared.is_removed(peer));
+        let leader = self.driver.leader();
+        self.integrity
+            .unknown_descent
+            .take_if(|(sender, _)| *sender != leader || !self.driver.histories.is_descent_unknown(leader));
         let conflicts = self.driver.histories.conflicts(self.inner.member_id);
         self.exit_if_excluded(&conflicts);
         let known = self.inner.history_conflicts.load();

@@ -124,7 +124,7 @@ impl RaftLoop {
             return false;
         }
         if complete && self.driver.histories.is_descent_unknown(message.from) {
-            self.integrity.unknown_descent_at = Some(self.driver.committed());
+            self.integrity.unknown_descent = Some((message.from, self.driver.committed()));
         }
         // The leader sends the snapshot again.
         if self.integrity.missing_copy(&self.inner).is_some() {
