@@ -58,7 +58,8 @@ fn absent_members(config: &Config, stored: &StoredState, own: &Member) -> Option
     if names.len() <= stored.removed_members {
         return None;
     }
-    let is_listed = listed.get(&config.name).is_some_and(|urls| has_any(own, urls));
+    // A list without this member's name is only stale.
+    let is_fatal = is_alone && listed.get(&config.name).is_some_and(|urls| !has_any(own, urls) || !has_served(own));
     let flags = [
         ("name", config.name.clone()),
         ("initial-cluster", config.initial_cluster.clone()),
@@ -73,7 +74,7 @@ fn absent_members(config: &Config, stored: &StoredState, own: &Member) -> Option
          each host, with its own name and URL: `quorate snapshot restore SNAPSHOT --data-dir=NEW_DIR{flags}`",
         names.join(", ")
     );
-    Some(Contradiction { text, is_fatal: is_alone && (!is_listed || !has_served(own)) })
+    Some(Contradiction { text, is_fatal })
 }
 
 /// A member publishes its client URLs when it first serves.
@@ -233,6 +234,7 @@ mod tests {
         for (flags, stored, remedy) in [
             (&[THREE][..], stored(&["a", "b"], 0), "member add"),
             (&[THREE], stored(&["a"], 0), "member add"),
+            (&["--initial-cluster=b=http://b:2380"], stored(&["a"], 0), "member add"),
             (&["--initial-cluster=a=http://a:2380"], restored, "http://b:2380,http://c:2380"),
             (&["--name=b"], three(), "member list"),
             (&["--initial-advertise-peer-urls=http://new:2380"], three(), "--peer-urls=http://new:2380"),
