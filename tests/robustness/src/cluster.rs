@@ -106,15 +106,17 @@ impl Cluster {
 
     async fn compare_hashes(&self) -> Result<(), String> {
         'again: for _ in 0..50 {
-            let revision = self.shared.book.with(|p| p.history.head());
-            let mut first: Option<(u32, i64)> = None;
+            // The last revision of a run may be a compaction's. Each member hashes that from its own previous sweep, unless asked for 0.
+            let is_final = self.shared.stop.load(Ordering::Relaxed);
+            let revision = if is_final { 0 } else { self.shared.book.with(|p| p.history.head()) };
+            let mut first: Option<(u32, (i64, i64))> = None;
             let request_hash = |client: Client| {
                 tokio::spawn(async move { client.timeout(Some(HASH_TIMEOUT)).hash_kv(pb::HashKvRequest { revision }).await })
             };
             let requests: Vec<_> = (0..MEMBERS).filter_map(|at| self.all().only(&endpoint(at))).map(request_hash).collect();
             for (at, request) in requests.into_iter().enumerate() {
                 let hash = match request.await.map_err(|e| format!("HashKV of member {}: {e}", at + 1))? {
-                    Ok(a) => (a.hash, a.compact_revision),
+                    Ok(a) => (a.hash, (a.compact_revision, a.hash_revision)),
                     // Compacted meanwhile, or not there yet.
                     Err(_) => {
                         sleep(Duration::from_millis(100)).await;
