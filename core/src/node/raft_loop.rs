@@ -363,6 +363,8 @@ impl RaftLoop {
     }
 
     pub fn take(&mut self, input: LoopEvent) {
+        // After a pause, the previous time would make a new request look expired.
+        self.driver.set_time(self.inner.time.now());
         match input {
             LoopEvent::Propose(bytes, claim) => self.enqueue(self.driver.time(), bytes, claim),
             LoopEvent::Forwarded(from, id, proposals) => self.accept_forwarded(from, id, proposals),

@@ -371,3 +371,21 @@ fn what_is_no_proposal_is_not_forwarded_into_an_entry() {
     world.step(true);
     assert_eq!(world.node.handle().store().revision(), before + 1);
 }
+
+#[test]
+fn first_request_after_a_pause_is_not_dropped_as_late() {
+    let mut world = World::new(10);
+    world.now += Duration::from_secs(60);
+    world.time.set(world.now, world.now);
+    let put = Put { key: "k".into(), ..Default::default() };
+    let mut waiting = world.node.propose(Command { op: Some(Op::Put(put)) }).unwrap();
+    // The loop takes its events, then ticks, and only then proposes.
+    let mut main = world.node.main.lock();
+    while let Ok(event) = main.inbox.try_recv() {
+        main.take(event);
+    }
+    drop(main);
+    world.node.tick();
+    world.step(true);
+    assert!(matches!(waiting.poll(), Some(Answered::Applied(_))));
+}
