@@ -150,6 +150,8 @@ unary! { ElectionClient {
 unary! { BackupClient {
     /// Tells a member that it may forget what has been copied.
     backup_stored => stored(backup::StoredRequest) -> backup::StoredResponse, Reads;
+    /// Returns the member's epochs and revision, after a linearizable read.
+    backup_ancestry => ancestry(backup::AncestryRequest) -> backup::AncestryResponse, Reads;
 } }
 
 unary! { MigrationClient {

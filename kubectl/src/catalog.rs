@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{ListParams, LogParams, Patch, PatchParams};
-use quorate_operator::agent::catalog::Summary;
+use quorate_backup::catalog::Summary;
 use quorate_operator::backup::listing::REQUEST;
 use quorate_operator::cluster::agent_job::{self, Progress, pod::object_name};
 use quorate_operator::cluster::restore::default_store;

@@ -24,7 +24,7 @@ pub enum Command {
     Backups {
         /// The subcommand
         #[command(subcommand)]
-        command: Box<crate::agent::host::BackupsCommand>,
+        command: Box<quorate_backup::host::BackupsCommand>,
     },
     /// Take, restore or verify backups (the operator runs this in backup pods)
     Agent {

@@ -46,16 +46,16 @@ fn main() -> ExitCode {
     }
 }
 
-fn backups(command: &quorate_operator::agent::host::BackupsCommand) -> ExitCode {
+fn backups(command: &quorate_backup::host::BackupsCommand) -> ExitCode {
     use std::io::Write;
     tracing_subscriber::fmt().with_env_filter("warn").with_ansi(false).with_writer(std::io::stderr).init();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let (error, code) = match runtime.map(|runtime| runtime.block_on(quorate_operator::agent::host::run(command))) {
+    let (error, code) = match runtime.map(|runtime| runtime.block_on(quorate_backup::host::run(command))) {
         Ok(Ok(output)) => match writeln!(std::io::stdout(), "{output}") {
             Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => (error.to_string(), 1),
             _ => return ExitCode::SUCCESS,
         },
-        Ok(Err(error)) => (error.to_string(), if error.refutes() { quorate_operator::agent::REFUTED } else { 1 }),
+        Ok(Err(error)) => (error.to_string(), if error.refutes() { quorate_backup::REFUTED } else { 1 }),
         Err(error) => (error.to_string(), 1),
     };
     eprintln!("error: {error}");
@@ -70,7 +70,7 @@ fn agent(work: &quorate_operator::agent::AgentCommand) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let (words, code) = match runtime.map(|runtime| runtime.block_on(quorate_operator::agent::work(work))) {
         Ok(Ok(words)) => (words, ExitCode::SUCCESS),
-        Ok(Err(error)) if error.refutes() => (error.to_string(), ExitCode::from(quorate_operator::agent::REFUTED)),
+        Ok(Err(error)) if error.refutes() => (error.to_string(), ExitCode::from(quorate_backup::REFUTED)),
         Ok(Err(error)) => (error.to_string(), ExitCode::FAILURE),
         Err(error) => (error.to_string(), ExitCode::FAILURE),
     };

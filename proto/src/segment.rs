@@ -17,6 +17,9 @@ use crate::backup::{Delta, Segment, SideRow};
 /// The precision of the times in incremental files.
 pub const TIME_RESOLUTION_MS: i64 = 250;
 
+/// Clocks that differ by more than this disagree. The entry clock ignores a smaller step backward, and follows a larger one.
+pub const MAX_CLOCK_SKEW_MS: i64 = 2000;
+
 /// The largest file that the backup agent compresses. A reader rejects compressed content above this size.
 pub const MAX_COMPRESSED_CONTENT_BYTES: usize = 64 << 20;
 

@@ -14,7 +14,6 @@ use super::SCHEDULE_LABEL;
 use super::folder;
 use super::retention::{RunningChain, verdict};
 use crate::address::every_address_here;
-use crate::agent::Report;
 use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::deployment::{PORT, read};
 use crate::cluster::agent_job::pod::AgentJob;
@@ -27,6 +26,7 @@ use crate::crd::backup::{IncrementalSpec, IncrementalStatus, QuorateBackupStoreS
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
 use crate::names::Reason;
 use crate::now;
+use quorate_backup::Report;
 
 /// Who writes, as Kubernetes keeps account of fields.
 const MANAGER: &str = "quorate-operator";

@@ -13,7 +13,6 @@ use serde_json::json;
 use super::SCHEDULE_LABEL;
 use super::retention::Keep;
 use super::{Outcome, folder, retention, verify, volume_snapshot};
-use crate::agent::BackupResult;
 use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references;
@@ -26,6 +25,7 @@ use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, Quora
 use crate::kubernetes::list_readable;
 use crate::names::{MemberPhase, MemberRole, Phase, Reason};
 use crate::{now, once};
+use quorate_backup::BackupResult;
 
 /// Until the next look at a backup that waits or runs.
 const PACE: Duration = Duration::from_secs(3);

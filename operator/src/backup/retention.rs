@@ -7,12 +7,12 @@ use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 
 use super::verify;
-use crate::agent::{Report, catalog};
 use crate::cluster::maintenance::duration;
 use crate::crd::backup::QuorateBackupScheduleSpec;
 use crate::crd::{QuorateBackup, QuorateCluster};
 use crate::names::Phase;
 use crate::once::is_copy;
+use quorate_backup::{Report, catalog};
 
 /// After a backup that failed, the deltas wait so long for the next one, seconds.
 const AGAIN: i64 = 300;

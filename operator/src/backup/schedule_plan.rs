@@ -12,7 +12,6 @@ use kube::ResourceExt;
 
 use super::SCHEDULE_LABEL;
 use super::retention::{Keep, failures, is_of, postpones_next, proves_next, succeeded, superseded, under_way};
-use crate::agent::catalog::format_time;
 use crate::conditions::{set_condition, set_condition_to};
 use crate::crd::backup::{QuorateBackupSpec, ScheduleStatus, Verify};
 use crate::crd::restore_plan::RestoreWindow;
@@ -20,6 +19,7 @@ use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateCluster};
 use crate::cron::{Cron, last_due};
 use crate::names::{EventReason, Phase, Reason};
 use crate::once::is_copy;
+use quorate_backup::catalog::format_time;
 
 /// The longest time between two reconciles.
 pub(super) const PACE: Duration = Duration::from_secs(60);

@@ -13,8 +13,6 @@ use serde_json::json;
 
 use super::SCHEDULE_LABEL;
 use super::record;
-use crate::agent::Verified;
-use crate::agent::restore::ROOM;
 use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references;
@@ -26,6 +24,8 @@ use crate::crd::backup::BackupStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
 use crate::names::{Phase, Reason};
 use crate::now;
+use quorate_backup::Verified;
+use quorate_backup::restore::ROOM;
 
 /// The annotations of a QuorateBackup of which each other value asks for another verification. The second is deprecated.
 const VERIFY: [&str; 2] = ["quorate.io/verify", "quorate.io/prove"];

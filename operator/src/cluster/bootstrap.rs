@@ -14,9 +14,9 @@ use super::preflight::{self, Preflight, PreflightResult};
 use super::restore::{self, NotLocated, RestoreStage, VolumeRestore};
 use super::validate::ValidatedCluster;
 use super::{Error, ReconcileContext, apply, build, volume_retention};
-use crate::agent::restore::revision_bump;
 use crate::crd::cluster::{BootstrapSpec, RestoreSource};
 use crate::crd::status::{BootstrapStatus, ClusterStatus};
+use quorate_backup::restore::revision_bump;
 
 /// Returns a hash of the requested backup source, or `None` if the spec requests none.
 fn request_hash(spec: &BootstrapSpec) -> Option<String> {

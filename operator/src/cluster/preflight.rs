@@ -5,7 +5,6 @@ use k8s_openapi::api::batch::v1::Job;
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value};
 
-use crate::agent::Restored;
 use crate::cluster::agent_job::pod::AgentJob;
 use crate::cluster::agent_job::references;
 use crate::cluster::agent_job::{self, Progress, forget, job_of, progress, trying};
@@ -13,6 +12,7 @@ use crate::cluster::restore::Located;
 use crate::cluster::validate::ValidatedCluster;
 use crate::cluster::volume_snapshot::{self, SnapshotState};
 use crate::cluster::{Error, ReconcileContext};
+use quorate_backup::Restored;
 
 /// Tries before a source counts as bad; each asks a store that fails again and again for minutes.
 const TRIES: u32 = 1;

@@ -287,7 +287,7 @@ pub async fn bump(
     reached: i64,
 ) -> Result<i64, Error> {
     if let Some(plan) = plan {
-        return Ok(crate::agent::restore::revision_bump(plan, reached));
+        return Ok(quorate_backup::restore::revision_bump(plan, reached));
     }
     let mut begins = 0;
     if let Some(backup) = &source.backup_ref {
@@ -295,5 +295,5 @@ pub async fn bump(
         let status = api.get_opt(&backup.name).await?.and_then(|backup| backup.status);
         begins = status.and_then(|status| status.revision).unwrap_or(0);
     }
-    Ok((reached - begins).max(0).saturating_add(crate::agent::REVISION_BUMP))
+    Ok((reached - begins).max(0).saturating_add(quorate_backup::REVISION_BUMP))
 }

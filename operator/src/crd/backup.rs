@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use clap::ValueEnum;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
+pub use quorate_backup::bucket::{Addressing, Checksum};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -215,22 +215,6 @@ pub struct S3Store {
     /// as PEM. Default: the credentials of the pod's environment, such as IRSA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<NameReference>,
-}
-
-/// Where a bucket's name is in its URL.
-#[derive(JsonSchema, Serialize, Deserialize, ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum Addressing {
-    Path,
-    VirtualHost,
-}
-
-/// What an upload is checked by.
-#[derive(JsonSchema, Serialize, Deserialize, ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum Checksum {
-    SHA256,
-    None,
 }
 
 /// A volume of this namespace.

@@ -17,7 +17,7 @@ pub mod maintenance;
 pub mod prefix_quota;
 mod reference;
 pub mod restore;
-pub mod restore_plan;
+pub use quorate_backup::restore_plan;
 mod rules;
 pub mod status;
 pub mod task;

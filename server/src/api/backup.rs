@@ -47,6 +47,10 @@ impl pb::backup_server::Backup for Backup {
             .await
     }
 
+    async fn ancestry(&self, _: Request<pb::AncestryRequest>) -> Result<Response<pb::AncestryResponse>, Status> {
+        Err(Status::unimplemented("this member does not report its ancestry"))
+    }
+
     async fn stored(&self, request: Request<pb::StoredRequest>) -> Result<Response<pb::StoredResponse>, Status> {
         self.0
             .unary(

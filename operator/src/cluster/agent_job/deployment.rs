@@ -116,7 +116,7 @@ fn parse<T: DeserializeOwned>(answer: &str) -> Result<T, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::Report;
+    use quorate_backup::Report;
 
     /// The page is read; another answer is none.
     #[test]

@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 
 use self::pod::{AgentJob, template};
 use super::observe::node_off_since;
-use crate::agent::REFUTED;
 use crate::kubernetes;
+use quorate_backup::REFUTED;
 
 /// Tries of a Job before it counts as failed.
 const TRIES: u32 = 3;

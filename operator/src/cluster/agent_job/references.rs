@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
 use kube::{Api, Client};
 
-use crate::agent::encryption;
 use crate::crd::backup::QuorateBackupStoreSpec;
 use crate::crd::cluster::NameReference;
+use quorate_backup::encryption;
 
 /// Entries of Secrets that become the environment by which the library for object stores finds credentials: all of these for S3.
 pub const S3_KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];

@@ -5,7 +5,8 @@ use proc_macro2::{TokenStream, TokenTree};
 use std::path::Path;
 
 /// The crates whose messages users read.
-const CRATES: &[&str] = &["bench", "cli", "client", "core", "ctl", "http2", "insight", "kubectl", "operator", "proto", "server"];
+const CRATES: &[&str] =
+    &["backup", "bench", "cli", "client", "core", "ctl", "http2", "insight", "kubectl", "operator", "proto", "server"];
 
 /// Help texts, tables and a shell's script, where blanks make columns.
 const COLUMNS: &[&str] = &[
@@ -13,7 +14,7 @@ const COLUMNS: &[&str] = &[
     "cli/src/completion.rs",
     "ctl/src/commands/top.rs",
     "kubectl/src/status.rs",
-    "operator/src/agent/catalog/summary.rs",
+    "backup/src/catalog/summary.rs",
     "server/src/config/help.rs",
 ];
 

@@ -341,7 +341,7 @@ mod tests {
     use super::super::bucket::{Asked, Service, azure, gcs, s3};
     use super::super::standin::{Habits, Standin};
     use super::*;
-    use crate::crd::backup::{Addressing, Checksum};
+    use crate::bucket::{Addressing, Checksum};
 
     const QUICK: Patience =
         Patience { first: Duration::from_millis(1), longest: Duration::from_millis(5), gives_up: Duration::from_secs(5) };

@@ -15,7 +15,7 @@ use super::plan::{Planned, Planner};
 use super::segment_pipes::{CONCURRENT_DOWNLOADS, SegmentPipes};
 use super::store::Store;
 use super::{DIGEST, DigestTrailer, Error, Source, io};
-use crate::crd::restore_plan::RestorePlan;
+use crate::restore_plan::RestorePlan;
 
 /// Far more writes than a cluster does between a backup and its loss; revisions beyond it were never given out.
 pub const REVISION_BUMP: i64 = 1_000_000_000;

@@ -16,7 +16,7 @@ use super::restore::{Member, fetch_and_make};
 use super::store::Store;
 use super::temporary_server::{Measured, PEER_URL, TemporaryServer};
 use super::{Error, Manifest, Restored, Source, io};
-use crate::crd::restore_plan::RestorePlan;
+use crate::restore_plan::RestorePlan;
 
 /// What was recorded when the backup was taken.
 #[derive(Clone, Debug, clap::Args)]

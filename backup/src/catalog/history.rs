@@ -2,7 +2,7 @@
 
 use super::segment::{Chain, RESTART, Segment, SegmentGraph};
 use super::{Coverage, FullBackup, format_time};
-use crate::crd::restore_plan::RestoreWindow;
+use crate::restore_plan::RestoreWindow;
 
 /// The backups of one cluster ID in one directory. A restore or a quorum recovery starts a new history.
 #[derive(Debug, Default)]

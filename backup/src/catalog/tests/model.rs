@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::agent::plan::stopping_point;
+use crate::plan::stopping_point;
 
 #[derive(Default)]
 struct Model {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
-use crate::agent::catalog::Segment;
-use crate::agent::store::Store;
-use crate::agent::{Error, now_ms};
+use crate::catalog::Segment;
+use crate::store::Store;
+use crate::{Error, now_ms};
 
 const INTERVAL: Duration = Duration::from_secs(3600);
 

@@ -6,16 +6,34 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::ValueEnum;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::multipart::MultipartStore;
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::Error;
 use super::store_tls::StoreConnector;
-use crate::crd::backup::{Addressing, Checksum};
+
+/// Where a bucket's name is in its URL.
+#[derive(JsonSchema, Serialize, Deserialize, ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Addressing {
+    Path,
+    VirtualHost,
+}
+
+/// What an upload is checked by.
+#[derive(JsonSchema, Serialize, Deserialize, ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Checksum {
+    SHA256,
+    None,
+}
 
 /// Where backups are, as the pod's flags say. Credentials come from the environment.
 #[derive(Clone, Debug, Default, clap::Args)]

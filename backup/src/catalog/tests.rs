@@ -208,7 +208,7 @@ fn time_inside_an_undated_backlog_is_rejected() {
     use quorate_client::proto::backup::{Delta, Row};
     let stop = |side_whole, earliest_ms| {
         let delta = Delta { revision: 9, time_ms: 9000, rows: vec![Row::default()], side_whole, earliest_ms, ..Delta::default() };
-        crate::agent::plan::stopping_point((1000, 5), &[delta], Time(5000))
+        crate::plan::stopping_point((1000, 5), &[delta], Time(5000))
     };
     assert!(stop(true, None).is_err_and(|why| why.contains("(revision 5) and ")) && stop(false, Some(0)).is_err());
     assert_eq!([stop(false, None), stop(true, Some(8900))], [Ok((1000, 5)), Ok((1000, 5))]);

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Catalog, FullBackup, History, format_time};
-use crate::crd::restore_plan::RestoreWindow;
+use crate::restore_plan::RestoreWindow;
 
 /// The backups in a store.
 #[derive(Debug, Serialize, Deserialize)]

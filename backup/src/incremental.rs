@@ -10,7 +10,6 @@
 
 mod inventory;
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -22,14 +21,13 @@ use quorate_client::proto::etcdserverpb as pb;
 use quorate_client::proto::mvccpb::KeyValue;
 use quorate_client::proto::segment;
 use quorate_client::{Client, Code, EtcdError, Streaming};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 
 use self::inventory::{Inventory, Tip};
 use super::bucket::StoreFlags;
 use super::catalog::{Coverage, RESTART, Segment};
 use super::store::Store;
-use super::{Error, Report, catalog, client, io, now_ms, page};
+use super::{Error, Report, catalog, client, io, now_ms};
 
 /// Bytes of keys and values after which a file is written before its time.
 const LARGE: usize = 8 << 20;
@@ -70,32 +68,9 @@ pub struct Settings {
     /// Seconds between uploads while there are changes
     #[arg(long, default_value_t = 5, value_name = "N")]
     pub interval: u64,
-    /// Address of the /status endpoint; an empty host listens on all addresses
-    #[arg(long, default_value = ":8081", value_parser = crate::address::parse, value_name = "[HOST]:PORT")]
-    pub listen: SocketAddr,
 }
 
 type ChangePage = Arc<Mutex<Report>>;
-
-/// Runs until told to stop by SIGTERM or SIGINT; then what was read is written.
-///
-/// # Errors
-/// Settings that cannot work; trouble with members or the store is waited out and shown.
-pub async fn run(settings: &Settings) -> Result<(), Error> {
-    let store = Store::open(&settings.store)?;
-    let page = ChangePage::default();
-    let serving = page::show(settings.listen, page.clone()).await?;
-    let (mut terminate, mut interrupt) =
-        (signal(SignalKind::terminate()).map_err(io("SIGTERM"))?, signal(SignalKind::interrupt()).map_err(io("SIGINT"))?);
-    let (stop, stopped) = watch::channel(false);
-    tokio::spawn(async move {
-        tokio::select! { _ = terminate.recv() => (), _ = interrupt.recv() => () }
-        let _ = stop.send(true);
-    });
-    let kept = keep(&store, settings, &page, stopped).await;
-    serving.abort();
-    kept
-}
 
 /// The agent's work proper: follows one member after the other until `stop` says so.
 ///

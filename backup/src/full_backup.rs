@@ -20,7 +20,7 @@ use super::catalog::{self, Catalog, History, Manifest};
 use super::compression::Compressor;
 use super::store::Store;
 use super::{DigestTrailer, Error, client, io, now_ms, told_to_stop, unless_stopped};
-use crate::crd::restore_plan::RestoreWindow;
+use crate::restore_plan::RestoreWindow;
 
 /// How often a backup is begun when compactions come in between.
 const TRIES: usize = 5;

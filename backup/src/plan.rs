@@ -6,7 +6,7 @@ use quorate_client::proto::segment::{has_auth_rows, hides_time};
 use super::catalog::{self, Catalog, Manifest, RestoreTarget, Segment, Selection, format_time};
 use super::store::Store;
 use super::{Error, Source};
-use crate::crd::restore_plan::RestorePlan;
+use crate::restore_plan::RestorePlan;
 
 const UNDATED_AUTH: &str =
     "no incremental backup was running at that point: the keys are exact, but recent changes to users and roles may be missing";
