@@ -2,6 +2,8 @@
 //!
 //! In: flags and, for credentials, the environment that the pod gives. Nothing is asked of a service here.
 
+mod location;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +18,9 @@ use object_store::{ClientOptions, ObjectStore, RetryConfig};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Error;
 use super::store_tls::StoreConnector;
+use super::{Error, io};
+pub use location::resolve_location;
 
 /// Where a bucket's name is in its URL.
 #[derive(JsonSchema, Serialize, Deserialize, ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,9 +47,9 @@ pub struct StoreFlags {
     /// Name of the S3 bucket
     #[arg(long, conflicts_with = "folder", value_name = "NAME")]
     pub bucket: Option<String>,
-    /// The S3 bucket's region
-    #[arg(long, default_value = "us-east-1", value_name = "NAME")]
-    pub region: String,
+    /// The S3 bucket's region; default: AWS_REGION, AWS_DEFAULT_REGION or us-east-1
+    #[arg(long, value_name = "NAME")]
+    pub region: Option<String>,
     /// URL of the S3 service
     #[arg(long, value_name = "URL")]
     pub s3_endpoint: Option<String>,
@@ -66,7 +69,7 @@ pub struct StoreFlags {
     #[arg(long, value_name = "URL")]
     pub gcs_endpoint: Option<String>,
     /// The container of Azure Blob Storage
-    #[arg(long, conflicts_with_all = ["folder", "bucket", "gcs_bucket"], requires = "azure_account", value_name = "NAME")]
+    #[arg(long, conflicts_with_all = ["folder", "bucket", "gcs_bucket"], value_name = "NAME")]
     pub azure_container: Option<String>,
     /// The storage account of the container
     #[arg(long, value_name = "NAME")]
@@ -79,14 +82,28 @@ pub struct StoreFlags {
     pub keys: Option<PathBuf>,
 }
 
+impl StoreFlags {
+    /// Returns the number of stores that the flags name.
+    fn store_count(&self) -> usize {
+        usize::from(self.folder.is_some()) + [&self.bucket, &self.gcs_bucket, &self.azure_container].into_iter().flatten().count()
+    }
+}
+
 /// A service that keeps objects, and takes them in parts.
 pub trait Service: ObjectStore + MultipartStore {}
 impl<T: ObjectStore + MultipartStore> Service for T {}
 
 /// An open store.
 pub enum Place {
-    /// A volume.
-    Folder(Arc<dyn ObjectStore>),
+    /// A local directory.
+    Folder {
+        /// Reads and writes its objects.
+        objects: Arc<dyn ObjectStore>,
+        /// Its canonical path.
+        root: PathBuf,
+    },
+    /// Any other store, such as one in memory.
+    Other(Arc<dyn ObjectStore>),
     /// A service.
     Service {
         /// For small questions, whose asker waits for the answer.
@@ -127,13 +144,14 @@ impl Asked {
 /// # Errors
 /// When the authorities that the environment names are none.
 pub fn s3(flags: &StoreFlags, bucket: &str, asked: Asked) -> Result<AmazonS3Builder, Error> {
+    let region = flags.region.as_deref().unwrap_or("us-east-1");
     let own = flags.s3_endpoint.is_none();
     let mut builder = AmazonS3Builder::from_env()
         .with_retry(asked.retries())
         .with_client_options(asked.speech(flags.s3_endpoint.as_ref()))
         .with_http_connector(StoreConnector::from_env()?)
         .with_bucket_name(bucket)
-        .with_region(&flags.region)
+        .with_region(region)
         // Many services do not know how to delete several objects at once.
         .with_disable_bulk_delete(!own);
     if flags.s3_checksum.unwrap_or(if own { Checksum::SHA256 } else { Checksum::None }) == Checksum::SHA256 {
@@ -142,7 +160,7 @@ pub fn s3(flags: &StoreFlags, bucket: &str, asked: Asked) -> Result<AmazonS3Buil
     if let Some(key) = &flags.s3_kms_key {
         builder = builder.with_sse_kms_encryption(key);
     }
-    let china = flags.region.starts_with("cn-").then(|| format!("{}.amazonaws.com.cn", flags.region));
+    let china = region.starts_with("cn-").then(|| format!("{region}.amazonaws.com.cn"));
     if let Some(place) = china.as_ref().filter(|_| builder.get_config_value(&AmazonS3ConfigKey::StsEndpoint).is_none()) {
         builder = builder.with_config(AmazonS3ConfigKey::StsEndpoint, format!("https://sts.{place}"));
     }
@@ -215,7 +233,10 @@ pub fn open(flags: &StoreFlags) -> Result<Place, Error> {
     match &flags.folder {
         Some(folder) if !folder.is_dir() => Err(Error::Refused(format!("--folder {} is not a directory", folder.display()))),
         // Members forget what is told to be stored: it must survive the end of this machine.
-        Some(folder) => Ok(Place::Folder(Arc::new(LocalFileSystem::new_with_prefix(folder)?.with_fsync(true)))),
+        Some(folder) => {
+            let root = folder.canonicalize().map_err(io(folder.display().to_string()))?;
+            Ok(Place::Folder { objects: Arc::new(LocalFileSystem::new_with_prefix(&root)?.with_fsync(true)), root })
+        }
         None => Ok(Place::Service { small: service(flags, Asked::Small)?, large: service(flags, Asked::Large)? }),
     }
 }
@@ -229,7 +250,7 @@ mod tests {
     fn addresses() {
         assert_eq!(host_of("https://oss-eu-1.example.com", "b"), "https://b.oss-eu-1.example.com");
         assert_eq!(host_of("http://b.example.com:9000/", "b"), "http://b.example.com:9000");
-        let flags = StoreFlags { region: "cn-north-1".into(), ..StoreFlags::default() };
+        let flags = StoreFlags { region: Some("cn-north-1".into()), ..StoreFlags::default() };
         let builder = s3(&flags, "b", Asked::Small).unwrap();
         let value = |key| builder.get_config_value(&key).unwrap_or_default();
         assert_eq!(value(AmazonS3ConfigKey::Endpoint), "https://s3.cn-north-1.amazonaws.com.cn");

@@ -3,6 +3,7 @@
 //! The library for object stores asks again by itself, with the signature of the first try. What carries data is asked again from here,
 //! since it may take longer than a signature lasts.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use object_store::{Error, Result};
@@ -53,7 +54,7 @@ impl Patience {
                 Ok(Err(error)) => error,
                 Err(_) => Error::Generic { store: "store", source: format!("no answer within {} s", limit.as_secs()).into() },
             };
-            if !passes(&error) || began.elapsed() + pause >= self.gives_up {
+            if !is_transient(&error) || began.elapsed() + pause >= self.gives_up {
                 return Err(error);
             }
             tracing::warn!(%error, "retrying the request to the backup store");
@@ -68,22 +69,33 @@ pub fn time_for(bytes: usize) -> Duration {
     ANSWER + Duration::from_secs((bytes / SLOWEST) as u64)
 }
 
-/// Whether the same question may be answered otherwise a little later: a service that is busy or out of reach may, one that refuses
-/// will not.
-fn passes(error: &Error) -> bool {
+impl crate::Error {
+    /// Returns whether the store responded and rejected the request, so that a retry would fail too.
+    pub fn is_rejection(&self) -> bool {
+        matches!(self, Self::Store(error) if !is_transient(error))
+    }
+}
+
+/// Returns whether a retry may succeed, as it may if the service is busy or unreachable.
+pub(crate) fn is_transient(error: &Error) -> bool {
     let text = error.to_string();
     if TRANSIENT_CODES.iter().any(|code| text.contains(&format!("<Code>{code}</Code>"))) {
         return true;
     }
-    let Error::Generic { source, .. } = error else { return false };
+    let Error::Generic { store, source } = error else { return false };
     let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(source.as_ref());
     while let Some(error) = cause {
         if let Some(status) = status(&error.to_string()) {
             return !(400..500).contains(&status) || [408, 429].contains(&status);
         }
+        let kind = error.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
+        if *store == "LocalFileSystem" && matches!(kind, Some(ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem)) {
+            return false;
+        }
         cause = error.source();
     }
-    true
+    // S3 responds with such a redirect if the region is wrong.
+    !text.contains("redirect without LOCATION")
 }
 
 /// The status of a service's answer. The library keeps it in its words alone.

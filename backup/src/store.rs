@@ -4,24 +4,31 @@
 //! what is read here is decrypted and decompressed if necessary; what is written is on the disk of a volume, or accepted by the service, on
 //! return.
 
-use std::cell::RefCell;
+mod folder;
+mod list;
+mod probe;
+mod put;
+
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path as ObjectPath;
-use object_store::{GetOptions, ObjectStore, ObjectStoreExt, PutPayload};
+use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 use quorate_client::proto::{backup, segment};
 
-use super::Error;
 use super::bucket::{self, Place, StoreFlags};
 use super::catalog::{self, Manifest};
 use super::compression::Decompressor;
 use super::encryption::{Decryptor, Encryptor, Keys};
 use super::patience::{Patience, time_for};
 use super::upload::{PART, Parts, Upload};
+use super::{Error, io};
+pub(crate) use folder::remove_staging_files;
+pub use probe::is_probe;
+pub(crate) use put::put_idempotent;
 
 /// Objects that are deleted at the same time.
 const AT_ONCE: usize = 16;
@@ -30,12 +37,10 @@ const SOON: Duration = Duration::from_secs(30);
 /// Parts of one object that are fetched at the same time.
 const AHEAD: usize = 3;
 
-const MAX_LISTING_TIME: Duration = Duration::from_secs(3600);
-
 /// An open store.
 pub struct Store {
     place: Place,
-    keys: Option<Keys>,
+    keys: Option<Arc<Keys>>,
     patience: Patience,
     /// It has answered: from now on it is only busy, or out of reach for a while.
     heard: AtomicBool,
@@ -60,7 +65,7 @@ impl Store {
     pub fn at(place: Place, keys: Option<Keys>) -> Self {
         Self {
             place,
-            keys,
+            keys: keys.map(Arc::new),
             patience: Patience::TRANSFER,
             heard: AtomicBool::new(false),
             listed_objects: 0.into(),
@@ -70,13 +75,13 @@ impl Store {
 
     /// A store over objects that are open already.
     pub fn over(objects: Arc<dyn ObjectStore>, keys: Option<Keys>) -> Self {
-        Self::at(Place::Folder(objects), keys)
+        Self::at(Place::Other(objects), keys)
     }
 
     /// Who is asked small questions.
     fn objects(&self) -> &dyn ObjectStore {
         match &self.place {
-            Place::Folder(objects) => objects.as_ref(),
+            Place::Folder { objects, .. } | Place::Other(objects) => objects.as_ref(),
             Place::Service { small, .. } => small.as_ref(),
         }
     }
@@ -84,7 +89,7 @@ impl Store {
     /// Who is asked for data.
     fn data(&self) -> &dyn ObjectStore {
         match &self.place {
-            Place::Folder(objects) => objects.as_ref(),
+            Place::Folder { objects, .. } | Place::Other(objects) => objects.as_ref(),
             Place::Service { large, .. } => large.as_ref(),
         }
     }
@@ -110,19 +115,41 @@ impl Store {
 
     /// The id of the key that new objects are encrypted with.
     pub fn key_id(&self) -> Option<String> {
-        self.keys.as_ref().map(Keys::current)
+        self.keys.as_deref().map(Keys::current)
     }
 
     /// Begins an object of about this size, which is written piece by piece.
     pub fn create(&self, name: &str, about: u64) -> Result<Upload, Error> {
-        let (name, sealer) = (path(name)?, self.keys.as_ref().map(Encryptor::new));
+        let (name, keys) = (path(name)?, self.keys.clone());
         Ok(match &self.place {
-            Place::Folder(objects) => Upload::written(objects.clone(), name, sealer),
-            Place::Service { large, .. } => Upload::in_parts(large.clone(), name, sealer, Parts::of(about), self.patience()),
+            Place::Folder { objects, .. } | Place::Other(objects) => Upload::written(objects.clone(), self.file(&name), name, keys),
+            Place::Service { large, .. } => Upload::in_parts(large.clone(), name, keys, Parts::of(about), self.patience()),
         })
     }
 
-    /// Writes a whole object. Who keeps deltas tells what is in their way.
+    /// Returns the file of an object, if the store is a folder.
+    fn file(&self, name: &ObjectPath) -> Option<PathBuf> {
+        let Place::Folder { root, .. } = &self.place else { return None };
+        Some(root.join(name.as_ref()))
+    }
+
+    async fn remove_staging_files(&self, name: &ObjectPath) {
+        if let Some(file) = self.file(name) {
+            remove_staging_files(file).await;
+        }
+    }
+
+    /// Deletes the files that uploads left below `directory` at least an hour ago. Does nothing for
+    /// a service, where a lifecycle rule removes incomplete uploads.
+    pub async fn remove_stale_uploads(&self, directory: &str) -> Result<(), Error> {
+        let Place::Folder { root, .. } = &self.place else { return Ok(()) };
+        let prefix = list::name_prefix(directory)?;
+        let what = format!("cannot remove incomplete uploads from {}", root.join(&prefix).display());
+        folder::remove_stale_staging_files(root, &prefix).await.map_err(io(what))
+    }
+
+    /// Writes a whole object. Succeeds in a write-once bucket if the object already has `content`.
+    /// Retries only briefly, so that the caller can report the failure.
     pub async fn put(&self, name: &str, content: Vec<u8>) -> Result<(), Error> {
         let content = match &self.keys {
             None => content,
@@ -133,13 +160,14 @@ impl Store {
                 out
             }
         };
-        self.put_as_it_is(name, content, self.impatience()).await
+        self.put_bytes(name, content, self.keys.as_deref(), self.impatience()).await
     }
 
-    async fn put_as_it_is(&self, name: &str, content: Vec<u8>, patience: Patience) -> Result<(), Error> {
-        let (name, content) = (path(name)?, Bytes::from(content));
-        let put = || self.data().put(&name, PutPayload::from(content.clone()));
-        self.hear(patience.ask(time_for(content.len()), put).await)?;
+    /// Writes `content` unchanged. It is already encrypted if `keys` are given.
+    async fn put_bytes(&self, name: &str, content: Vec<u8>, keys: Option<&Keys>, patience: Patience) -> Result<(), Error> {
+        let name = path(name)?;
+        self.hear(put_idempotent(self.data(), &name, content.into(), keys, patience).await)?;
+        self.remove_staging_files(&name).await;
         Ok(())
     }
 
@@ -171,7 +199,7 @@ impl Store {
     /// Passes the decrypted object to `take` in pieces. Fetches a large object in parts, and retries each part.
     async fn read_decrypted(&self, name: &str, mut take: impl AsyncFnMut(&[u8]) -> Result<(), Error>) -> Result<(), Error> {
         let location = path(name)?;
-        let mut opener = Decryptor::new(self.keys.as_ref());
+        let mut opener = Decryptor::new(self.keys.as_deref());
         let named = |error| Error::Sealed { object: name.to_string(), error };
         let mut open = async |piece: &[u8]| {
             let content = opener.take(piece).map_err(named)?;
@@ -222,9 +250,8 @@ impl Store {
     /// What it means that an object is not there. Only where others of its folder are does that say something of the backup: another
     /// bucket, a proxy and an empty mount answer alike.
     async fn missing(&self, name: &str, error: object_store::Error) -> Error {
-        let folder = ObjectPath::parse(catalog::folder(name).trim_end_matches('/')).ok();
-        match self.objects().list(folder.as_ref()).next().await {
-            Some(Ok(_)) => Error::Refuted(format!("the backup store has no object {name}")),
+        match self.has_object(catalog::folder(name), |other| !is_probe(other)).await {
+            Ok(true) => Error::Refuted(format!("the backup store has no object {name}")),
             _ => Error::Elsewhere { object: name.to_string(), error },
         }
     }
@@ -261,7 +288,9 @@ impl Store {
 
     /// Deletes an object; one that is not there is fine.
     pub async fn delete(&self, name: &str) -> Result<(), Error> {
-        match self.objects().delete(&path(name)?).await {
+        let name = path(name)?;
+        self.remove_staging_files(&name).await;
+        match self.objects().delete(&name).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -274,7 +303,7 @@ impl Store {
 
     /// Writes an unencrypted JSON object.
     pub async fn put_json(&self, name: &str, value: &impl serde::Serialize) -> Result<(), Error> {
-        self.put_as_it_is(name, serde_json::to_vec_pretty(value).expect("plain data"), self.patience()).await
+        self.put_bytes(name, serde_json::to_vec_pretty(value).expect("plain data"), None, self.patience()).await
     }
 
     /// Deletes objects. Returns the first one that could not be deleted, with the error.
@@ -302,30 +331,6 @@ impl Store {
             Ok(content) => Ok(Some(content)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Passes the name of each object below `prefix` to `visit`, skipping those that sort before `offset`.
-    pub(super) async fn list(&self, prefix: &str, offset: Option<&str>, mut visit: impl FnMut(&str)) -> Result<(), Error> {
-        let prefix = path(prefix.trim_end_matches('/'))?;
-        let state = RefCell::new((offset.map(path).transpose()?, &mut visit));
-        let resume = || async {
-            let mut objects = match &state.borrow().0 {
-                Some(offset) => self.objects().list_with_offset(Some(&prefix), offset),
-                None => self.objects().list(Some(&prefix)),
-            };
-            while let Some(object) = self.hear(objects.try_next().await)? {
-                self.listed_objects.fetch_add(1, Ordering::Relaxed);
-                let (offset, visit) = &mut *state.borrow_mut();
-                visit(object.location.as_ref());
-                *offset = Some(object.location);
-            }
-            Ok(())
-        };
-        match resume().await {
-            // A service lists in order, so the listing continues after its last name.
-            Err(_) if !self.retries().gives_up.is_zero() => Ok(self.retries().ask(MAX_LISTING_TIME, resume).await?),
-            result => Ok(result?),
         }
     }
 
@@ -360,7 +365,7 @@ mod tests {
     }
 
     fn flags(endpoint: &str) -> StoreFlags {
-        StoreFlags { region: "us-east-1".into(), s3_endpoint: Some(endpoint.into()), ..StoreFlags::default() }
+        StoreFlags { s3_endpoint: Some(endpoint.into()), ..StoreFlags::default() }
     }
 
     fn content(size: usize) -> Vec<u8> {
@@ -458,8 +463,8 @@ mod tests {
         let Place::Service { large, .. } = &store.place else { panic!() };
         let key = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&key, [7; 32]).unwrap();
-        let (encryptor, parts) = (Encryptor::new(&Keys::read(key.path()).unwrap()), Parts { size: 100, planned: 100 });
-        let mut upload = Upload::in_parts(large.clone(), path("lab/x").unwrap(), Some(encryptor), parts, QUICK);
+        let (keys, parts) = (Keys::read(key.path()).unwrap(), Parts { size: 100, planned: 100 });
+        let mut upload = Upload::in_parts(large.clone(), path("lab/x").unwrap(), Some(keys.into()), parts, QUICK);
         upload.write(&content(5000)).await.unwrap();
         assert!(upload.finish().await.unwrap_err().to_string().contains("InvalidArgument"));
         assert_eq!(standin.open_uploads(), 0);

@@ -3,6 +3,7 @@
 //! Services take it in parts, and not more than 10,000 of them: their size follows that of the object. Each part is sent until it has
 //! arrived; few are under way at once, so that memory stays bounded and a slow line carries them.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,13 +11,14 @@ use bytes::Bytes;
 use object_store::buffered::BufWriter;
 use object_store::multipart::PartId;
 use object_store::path::Path;
-use object_store::{MultipartId, ObjectStore, ObjectStoreExt, PutPayload};
+use object_store::{GetOptions, MultipartId, ObjectStore, ObjectStoreExt, PutPayload};
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 
 use super::bucket::Service;
-use super::encryption::Encryptor;
-use super::patience::{Patience, time_for};
+use super::encryption::{Encryptor, Keys};
+use super::patience::{Patience, is_transient, time_for};
+use super::store::{put_idempotent, remove_staging_files};
 use super::{Error, io};
 
 /// The least that a part holds, bytes; smaller objects are sent whole.
@@ -31,6 +33,9 @@ const UNDER_WAY: (usize, usize) = (96 << 20, 4);
 const JOINING: Duration = Duration::from_secs(600);
 /// Limits one abort request, and the period in which it is retried. Both fit in a pod's grace period.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The final bytes that identify an upload. They cover a snapshot's digest or the last GCM tag.
+const TAIL_BYTES: usize = 64;
+const TAIL_RETRY_PERIOD: Duration = Duration::from_secs(2);
 
 /// How an object is cut.
 #[derive(Clone, Copy, Debug)]
@@ -64,25 +69,30 @@ pub struct Upload {
 }
 
 enum To {
-    /// The library writes it.
-    Writer(BufWriter),
+    /// The library writes it. `file` is its path, if the store is a folder.
+    Writer { writer: BufWriter, file: Option<PathBuf> },
     /// A service that takes parts.
     Parts(InParts),
 }
 
 impl Upload {
     /// To a volume, or whatever takes objects as the library writes them.
-    pub fn written(objects: Arc<dyn ObjectStore>, name: Path, sealer: Option<Encryptor>) -> Self {
-        Self { to: To::Writer(BufWriter::with_capacity(objects, name, PART)), sealer }
+    pub fn written(objects: Arc<dyn ObjectStore>, file: Option<PathBuf>, name: Path, keys: Option<Arc<Keys>>) -> Self {
+        Self {
+            to: To::Writer { writer: BufWriter::with_capacity(objects, name, PART), file },
+            sealer: keys.as_deref().map(Encryptor::new),
+        }
     }
 
     /// To a service.
-    pub fn in_parts(service: Arc<dyn Service>, name: Path, sealer: Option<Encryptor>, parts: Parts, patience: Patience) -> Self {
+    pub fn in_parts(service: Arc<dyn Service>, name: Path, keys: Option<Arc<Keys>>, parts: Parts, patience: Patience) -> Self {
         let to = InParts {
             service,
             name,
             parts,
             patience,
+            keys: keys.clone(),
+            tail: Vec::new(),
             id: None,
             held: Vec::new(),
             next: 0,
@@ -90,7 +100,7 @@ impl Upload {
             under_way: JoinSet::new(),
             arrived: Vec::new(),
         };
-        Self { to: To::Parts(to), sealer }
+        Self { to: To::Parts(to), sealer: keys.as_deref().map(Encryptor::new) }
     }
 
     /// Adds to it.
@@ -101,7 +111,7 @@ impl Upload {
 
     async fn add(&mut self, content: &[u8]) -> Result<(), Error> {
         match &mut self.to {
-            To::Writer(writer) => writer.write_all(content).await.map_err(io("store")),
+            To::Writer { writer, .. } => writer.write_all(content).await.map_err(io("store")),
             To::Parts(parts) => parts.add(content).await,
         }
     }
@@ -115,7 +125,13 @@ impl Upload {
             return Err(error);
         }
         match self.to {
-            To::Writer(mut writer) => writer.shutdown().await.map_err(io("store")),
+            To::Writer { mut writer, file } => {
+                writer.shutdown().await.map_err(io("store"))?;
+                if let Some(file) = file {
+                    remove_staging_files(file).await;
+                }
+                Ok(())
+            }
             To::Parts(parts) => parts.finish().await,
         }
     }
@@ -123,7 +139,7 @@ impl Upload {
     /// Leaves nothing of it.
     pub async fn abort(self) {
         let aborted = match self.to {
-            To::Writer(mut writer) => writer.abort().await,
+            To::Writer { mut writer, .. } => writer.abort().await,
             To::Parts(mut parts) => parts.abort().await,
         };
         tell(aborted);
@@ -142,6 +158,9 @@ struct InParts {
     name: Path,
     parts: Parts,
     patience: Patience,
+    keys: Option<Arc<Keys>>,
+    /// The last [`TAIL_BYTES`] that were sent.
+    tail: Vec<u8>,
     /// None until there is more than one part holds.
     id: Option<MultipartId>,
     held: Vec<u8>,
@@ -180,6 +199,8 @@ impl InParts {
             self.arrive().await?;
         }
         let part = Bytes::from(std::mem::take(&mut self.held));
+        self.tail.extend_from_slice(&part[part.len().saturating_sub(TAIL_BYTES)..]);
+        self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES));
         let at = self.next;
         (self.next, self.sent) = (at + 1, self.sent + part.len() as u64);
         self.under_way.spawn(async move {
@@ -200,9 +221,7 @@ impl InParts {
     async fn finish(mut self) -> Result<(), Error> {
         if self.id.is_none() {
             let whole = Bytes::from(std::mem::take(&mut self.held));
-            let (service, name) = (&self.service, &self.name);
-            self.patience.ask(time_for(whole.len()), || service.put(name, PutPayload::from(whole.clone()))).await?;
-            return Ok(());
+            return Ok(put_idempotent(self.service.as_ref(), &self.name, whole, self.keys.as_deref(), self.patience).await?);
         }
         let done = async {
             self.send().await?;
@@ -222,16 +241,31 @@ impl InParts {
         self.arrived.sort_by_key(|(at, _)| *at);
         let parts: Vec<PartId> = self.arrived.iter().map(|(_, part)| part.clone()).collect();
         let joined = self.patience.ask(JOINING, || service.complete_multipart(name, &id, parts.clone())).await;
-        match joined {
-            Ok(_) => Ok(()),
-            // A try whose answer was lost has joined them, and there is nothing to be joined any more.
-            Err(error @ object_store::Error::NotFound { .. }) => {
-                match self.patience.ask(time_for(0), || service.head(name)).await {
-                    Ok(found) if found.size == self.sent => Ok(()),
-                    _ => Err(error.into()),
-                }
-            }
-            Err(error) => Err(error.into()),
+        let Err(error) = joined else { return Ok(()) };
+        // An attempt whose response was lost may have completed the upload. The next one then fails:
+        // with NoSuchUpload on S3, InvalidBlockList on Azure, or 403 in a write-once bucket.
+        let patience = if is_transient(&error) { Patience { gives_up: Duration::ZERO, ..self.patience } } else { self.patience };
+        if !self.is_stored(patience).await {
+            return Err(error.into());
+        }
+        // The upload is still open if an earlier upload wrote the same object.
+        let _ = self.abort().await;
+        Ok(())
+    }
+
+    /// Returns whether the object has the size of this upload, and no different ending. An earlier
+    /// upload may have left other content of the same size.
+    async fn is_stored(&self, patience: Patience) -> bool {
+        let (service, name) = (&self.service, &self.name);
+        if !patience.ask(time_for(0), || service.head(name)).await.is_ok_and(|found| found.size == self.sent) {
+            return false;
+        }
+        let options = GetOptions { range: Some((self.sent - self.tail.len() as u64..self.sent).into()), ..GetOptions::default() };
+        let read = || async { service.get_opts(name, options.clone()).await?.bytes().await };
+        match (Patience { gives_up: patience.gives_up.min(TAIL_RETRY_PERIOD), ..patience }).ask(time_for(0), read).await {
+            Ok(tail) => tail == self.tail,
+            // The size must suffice for a service that does not serve ranges.
+            Err(_) => true,
         }
     }
 

@@ -1,0 +1,42 @@
+//! Proves that a store shows its own writes, so that an empty listing means an empty directory.
+
+use super::Store;
+use super::list::name_prefix;
+use crate::Error;
+
+const PROBE_PREFIX: &str = ".quorate-probe-";
+
+/// Returns whether `name` is a probe object. Probes remain in a store that rejects deletions.
+pub fn is_probe(name: &str) -> bool {
+    name.rsplit('/').next().is_some_and(|file| file.starts_with(PROBE_PREFIX))
+}
+
+impl Store {
+    /// Writes a probe object into `directory`, finds it in a listing, reads it and deletes it.
+    ///
+    /// # Errors
+    /// If any step except the deletion fails.
+    pub async fn prove_writes_are_visible(&self, directory: &str) -> Result<(), Error> {
+        let name = format!("{}{PROBE_PREFIX}{:032x}", name_prefix(directory)?, rand::random::<u128>());
+        let content = format!("{:032x}", rand::random::<u128>()).into_bytes();
+        self.put_bytes(&name, content.clone(), None, self.impatience()).await?;
+        let proof = self.find_probe(directory, &name, &content).await;
+        if let Err(error) = self.delete(&name).await {
+            tracing::warn!(object = name, %error, "cannot delete a probe object from the backup store");
+        }
+        proof
+    }
+
+    async fn find_probe(&self, directory: &str, name: &str, content: &[u8]) -> Result<(), Error> {
+        let failure = if !self.has_object(directory, |listed| listed == name).await? {
+            "does not list it"
+        } else if self.small(name).await?.as_deref() != Some(content) {
+            "does not return its content"
+        } else {
+            return Ok(());
+        };
+        Err(Error::Refused(format!(
+            "the backup store accepted the object {name}, but {failure}; check the endpoint, the bucket and the addressing style"
+        )))
+    }
+}
