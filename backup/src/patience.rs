@@ -45,6 +45,11 @@ impl Patience {
     pub const TRANSFER: Self =
         Self { first: Duration::from_millis(500), longest: Duration::from_secs(15), gives_up: Duration::from_secs(1200) };
 
+    /// Returns the same pauses, with retries for at most `period`.
+    pub(crate) fn at_most(self, period: Duration) -> Self {
+        Self { gives_up: self.gives_up.min(period), ..self }
+    }
+
     /// Asks until there is an answer, or an error that will not pass. `limit` is for each try.
     pub async fn ask<T, F: Future<Output = Result<T>>>(&self, limit: Duration, ask: impl Fn() -> F) -> Result<T> {
         let (began, mut pause) = (Instant::now(), self.first);
@@ -87,6 +92,9 @@ pub(crate) fn is_transient(error: &Error) -> bool {
     while let Some(error) = cause {
         if let Some(status) = status(&error.to_string()) {
             return !(400..500).contains(&status) || [408, 429].contains(&status);
+        }
+        if error.is::<crate::bucket::InvalidListing>() {
+            return false;
         }
         let kind = error.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
         if *store == "LocalFileSystem" && matches!(kind, Some(ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem)) {

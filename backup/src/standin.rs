@@ -18,6 +18,12 @@ pub(super) struct Habits {
     pub locked: bool,
     /// Who asks for what is not there is told that it is forbidden, as without the right to list.
     pub hides: bool,
+    /// Overwrites and deletions are rejected, as under a retention policy.
+    pub is_write_once: bool,
+    /// The response to every listing request, instead of the objects.
+    pub page: Option<&'static str>,
+    /// The number of further whole objects that are stored without a response.
+    pub lost_puts: AtomicUsize,
     /// It takes so many parts and no more; 0: any number.
     pub most_parts: usize,
     /// Answers that are cut after so many bytes, as by who takes a slow line for a dead one; 0: none.
@@ -55,6 +61,14 @@ const ABOUT: [(&str, &str); 2] = [("etag", "\"1\""), ("last-modified", "Sat, 21 
 /// Takes one off, if there is one.
 fn once(count: &AtomicUsize) -> bool {
     count.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+}
+
+fn parameter(query: &str, name: &str) -> Option<String> {
+    form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name).map(|(_, value)| value.into())
+}
+
+fn percent_decode(path: &str) -> String {
+    parameter(&format!("path={}", path.replace('&', "%26")), "path").unwrap()
 }
 
 fn refuse(status: StatusCode, code: &str, message: &str) -> Response {
@@ -102,7 +116,7 @@ impl Standin {
     async fn answer(&self, request: Request) -> Response {
         let (method, uri, headers) = (request.method().clone(), request.uri().clone(), request.headers().clone());
         let query = uri.query().unwrap_or_default().to_string();
-        let is_part = query.contains("partNumber=");
+        let is_part = query.contains("partNumber=") || parameter(&query, "comp").as_deref() == Some("block");
         if is_part && once(&self.habits.cut_parts) {
             // Whoever serves it ends in the middle of it, and the connection with him.
             std::panic::resume_unwind(Box::new(()));
@@ -120,11 +134,25 @@ impl Standin {
                 "a checksum is required for Put Object requests with Object Lock parameters",
             ),
             Method::PUT if is_part => self.take_part(&query, body),
+            Method::PUT if query.contains("comp=blocklist") => self.join(&place, StatusCode::BAD_REQUEST, "InvalidBlockList"),
+            Method::PUT | Method::POST | Method::DELETE
+                if self.habits.is_write_once
+                    && self.objects().contains_key(&place)
+                    && (query.is_empty() || (method == Method::POST && query.contains("uploadId="))) =>
+            {
+                refuse(StatusCode::FORBIDDEN, "RetentionPolicyNotMet", "the object is retained")
+            }
             Method::PUT => {
                 self.put(&place, body);
+                if once(&self.habits.lost_puts) {
+                    std::panic::resume_unwind(Box::new(()));
+                }
                 (StatusCode::CREATED, ABOUT).into_response()
             }
-            Method::GET if query.contains("list-type=2") => self.list(&place),
+            Method::GET if query.contains("list-type=2") || query.contains("comp=list") => match self.habits.page {
+                Some(page) => page.into_response(),
+                None => self.list(&place, &query),
+            },
             Method::GET | Method::HEAD => match self.objects().get(&place) {
                 Some(object) => self.give(object, &headers),
                 None if self.habits.hides => refuse(StatusCode::FORBIDDEN, "AccessDenied", "Access Denied"),
@@ -134,7 +162,7 @@ impl Standin {
                 self.shelf.lock().unwrap().open_uploads += 1;
                 "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>".into_response()
             }
-            Method::POST if query.contains("uploadId=") => self.join(&place),
+            Method::POST if query.contains("uploadId=") => self.join(&place, StatusCode::NOT_FOUND, "NoSuchUpload"),
             Method::DELETE if query.contains("uploadId=") && once(&self.habits.failed_aborts) => {
                 refuse(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", "try again")
             }
@@ -154,7 +182,9 @@ impl Standin {
     }
 
     fn take_part(&self, query: &str, body: Bytes) -> Response {
-        let number = query.split('&').find_map(|pair| pair.strip_prefix("partNumber=")).unwrap().parse().unwrap();
+        // Azure's blocks have no numbers, so tests send them in order.
+        let next = || self.shelf.lock().unwrap().parts.len() + 1;
+        let number = parameter(query, "partNumber").map_or_else(next, |number| number.parse().unwrap());
         if self.habits.most_parts > 0 && number > self.habits.most_parts {
             return refuse(
                 StatusCode::BAD_REQUEST,
@@ -166,30 +196,53 @@ impl Standin {
         ABOUT.into_response()
     }
 
-    fn join(&self, place: &str) -> Response {
+    /// Completes an upload. Responds with `status` and `code` if there are no parts.
+    fn join(&self, place: &str, status: StatusCode, code: &str) -> Response {
         let parts = std::mem::take(&mut self.shelf.lock().unwrap().parts);
         if parts.is_empty() {
-            return refuse(StatusCode::NOT_FOUND, "NoSuchUpload", "there is none");
+            return refuse(status, code, "there is none");
         }
-        self.shelf.lock().unwrap().open_uploads -= 1;
+        let open = self.open_uploads();
+        self.shelf.lock().unwrap().open_uploads = open.saturating_sub(1);
         self.put(place, parts.into_values().flatten().collect());
         if once(&self.habits.lost_joins) {
             std::panic::resume_unwind(Box::new(()));
         }
-        "<CompleteMultipartUploadResult><ETag>\"1\"</ETag></CompleteMultipartUploadResult>".into_response()
+        (ABOUT, "<CompleteMultipartUploadResult><ETag>\"1\"</ETag></CompleteMultipartUploadResult>").into_response()
     }
 
-    fn list(&self, bucket: &str) -> Response {
-        let objects = self.objects();
-        let keys =
-            objects.iter().filter_map(|(place, object)| Some((place.strip_prefix(bucket)?.trim_start_matches('/'), object.len())));
-        let one = |(key, size)| {
-            format!(
-                "<Contents><Key>{key}</Key><LastModified>2026-11-21T17:00:00Z</LastModified><ETag>\"1\"</ETag><Size>{size}</Size></Contents>"
-            )
-        };
-        let all: String = keys.map(one).collect();
-        format!("<ListBucketResult><IsTruncated>false</IsTruncated>{all}</ListBucketResult>").into_response()
+    /// Lists a bucket in one page, in the format of S3 or Azure.
+    fn list(&self, bucket: &str, query: &str) -> Response {
+        let (is_azure, prefix) = (query.contains("comp=list"), parameter(query, "prefix").unwrap_or_default());
+        let mut entries = BTreeMap::new();
+        for (place, object) in self.objects() {
+            let place = percent_decode(&place);
+            let Some(rest) = place.strip_prefix(&format!("{}/{prefix}", bucket.trim_end_matches('/'))) else { continue };
+            let directory = rest.find('/').filter(|_| query.contains("delimiter=")).map(|slash| &rest[..=slash]);
+            let escape = |c: char| if c.is_control() || "<&".contains(c) { format!("&#{};", u32::from(c)) } else { c.into() };
+            let (name, size) =
+                (prefix.chars().chain(directory.unwrap_or(rest).chars()).map(escape).collect::<String>(), object.len());
+            let entry = match (is_azure, directory) {
+                (false, Some(_)) => format!("<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>"),
+                (true, Some(_)) => format!("<BlobPrefix><Name>{name}</Name></BlobPrefix>"),
+                (false, None) => format!(
+                    "<Contents><Key>{name}</Key><LastModified>2026-11-21T17:00:00Z</LastModified><Size>{size}</Size></Contents>"
+                ),
+                (true, None) => format!(
+                    "<Blob><Name>{name}</Name><Properties><Last-Modified>{}</Last-Modified><Content-Length>{size}</Content-Length>\
+                     <Content-Type>a/b</Content-Type></Properties></Blob>",
+                    ABOUT[1].1
+                ),
+            };
+            entries.insert((directory.is_some(), name), entry);
+        }
+        let all: String = entries.into_values().collect();
+        if is_azure {
+            format!("\u{feff}<?xml version=\"1.0\"?><EnumerationResults><Blobs>{all}</Blobs><NextMarker/></EnumerationResults>")
+                .into_response()
+        } else {
+            format!("<ListBucketResult><IsTruncated>false</IsTruncated>{all}</ListBucketResult>").into_response()
+        }
     }
 
     /// An object or a range of it, cut short where that is its habit.

@@ -4,6 +4,8 @@
 //! what is read here is decrypted and decompressed if necessary; what is written is on the disk of a volume, or accepted by the service, on
 //! return.
 
+#[cfg(test)]
+mod fault_tests;
 mod folder;
 mod list;
 mod probe;
@@ -36,6 +38,8 @@ const AT_ONCE: usize = 16;
 const SOON: Duration = Duration::from_secs(30);
 /// Parts of one object that are fetched at the same time.
 const AHEAD: usize = 3;
+/// No store accepts a longer name, and `object_store` panics on a very long URL.
+const MAX_NAME_BYTES: usize = 4096;
 
 /// An open store.
 pub struct Store {
@@ -49,6 +53,9 @@ pub struct Store {
 }
 
 fn path(name: &str) -> Result<ObjectPath, Error> {
+    if name.len() > MAX_NAME_BYTES {
+        return Err(Error::Refused(format!("an object name is longer than {MAX_NAME_BYTES} bytes")));
+    }
     Ok(ObjectPath::parse(name)?)
 }
 
@@ -101,7 +108,7 @@ impl Store {
 
     /// The same for whoever is to be told soon, and tries again by itself.
     fn impatience(&self) -> Patience {
-        Patience { gives_up: self.patience.gives_up.min(SOON), ..self.patience }
+        self.patience.at_most(SOON)
     }
 
     /// Takes note of an answer.
@@ -337,35 +344,46 @@ impl Store {
     /// Returns the retries for listings and small objects: none for a directory, or a service that has never responded.
     fn retries(&self) -> Patience {
         let is_reachable = matches!(self.place, Place::Service { .. }) && self.heard.load(Ordering::Relaxed);
-        if is_reachable { self.patience } else { Patience { gives_up: Duration::ZERO, ..self.patience } }
+        if is_reachable { self.patience } else { self.patience.at_most(Duration::ZERO) }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::bucket::{Asked, Service, azure, gcs, s3};
+    use object_store::ClientOptions;
+
     use super::super::standin::{Habits, Standin};
     use super::*;
-    use crate::bucket::{Addressing, Checksum};
+    use crate::bucket::{Addressing, Checksum, Settings, open_service};
 
     const QUICK: Patience =
         Patience { first: Duration::from_millis(1), longest: Duration::from_millis(5), gives_up: Duration::from_secs(5) };
 
-    /// A bucket by the S3 protocol at this endpoint, asked for hosts of buckets as through a proxy.
-    fn bucket(flags: &StoreFlags, proxy: Option<&str>) -> Store {
-        let service = |asked| -> Arc<dyn Service> {
-            let mut builder = s3(flags, "b", asked).unwrap().with_access_key_id("key").with_secret_access_key("secret");
-            if let Some(proxy) = proxy {
-                builder = builder.with_proxy_url(proxy);
-            }
-            Arc::new(builder.build().unwrap())
-        };
-        let place = Place::Service { small: service(Asked::Small), large: service(Asked::Large) };
-        Store { patience: QUICK, ..Store::at(place, None) }
+    /// Static credentials. Any metadata lookup would go to a closed local port.
+    const ENVIRONMENT: [(&str, &str); 6] = [
+        ("AWS_ACCESS_KEY_ID", "key"),
+        ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ("AWS_METADATA_ENDPOINT", "http://127.0.0.1:1"),
+        ("GOOGLE_BEARER_TOKEN", "token"),
+        ("AZURE_STORAGE_KEY", "a2V5"),
+        ("AZURE_MSI_ENDPOINT", "http://127.0.0.1:1"),
+    ];
+
+    /// Opens the service that `flags` name, optionally through a proxy.
+    pub(super) fn bucket(flags: &StoreFlags, proxy: Option<&str>) -> Store {
+        let settings = Settings::resolve(flags, &ENVIRONMENT.into_iter().collect()).unwrap();
+        let options = proxy.into_iter().fold(ClientOptions::new(), ClientOptions::with_proxy_url);
+        Store { patience: QUICK, ..Store::at(open_service(&settings, options).unwrap(), None) }
     }
 
-    fn flags(endpoint: &str) -> StoreFlags {
-        StoreFlags { s3_endpoint: Some(endpoint.into()), ..StoreFlags::default() }
+    pub(super) fn flags(endpoint: &str) -> StoreFlags {
+        StoreFlags { bucket: Some("b".into()), s3_endpoint: Some(endpoint.into()), ..StoreFlags::default() }
+    }
+
+    /// Returns the flags of the bucket `b` on S3, Google Cloud Storage and Azure.
+    pub(super) fn flags_of_each_service(endpoint: &str) -> [StoreFlags; 3] {
+        ["s3://b?", "gs://b?", "az://b?account=account&"]
+            .map(|url| bucket::resolve_location(&format!("{url}endpoint={endpoint}"), &StoreFlags::default()).unwrap().0)
     }
 
     fn content(size: usize) -> Vec<u8> {
@@ -378,28 +396,15 @@ mod tests {
     async fn kinds_of_services() {
         let standin = Standin::default();
         let endpoint = standin.serve().await;
-        let flags = StoreFlags {
-            gcs_endpoint: Some(endpoint.clone()),
-            azure_account: Some("account".into()),
-            azure_endpoint: Some(endpoint.clone()),
-            ..flags(&endpoint)
-        };
-        let s3 =
-            s3(&flags, "b1", Asked::Small).unwrap().with_access_key_id("key").with_secret_access_key("secret").build().unwrap();
-        let gcs = gcs(&flags, "b2", Asked::Small).unwrap().with_bearer_token("token").build().unwrap();
-        let azure = azure(&flags, "b3", Asked::Small).unwrap().with_access_key("a2V5").build().unwrap();
-        let kinds: [(Arc<dyn ObjectStore>, &str, &str); 3] = [
-            (Arc::new(s3), "/b1/", "Credential=key/"),
-            (Arc::new(gcs), "/b2/", "Bearer token"),
-            (Arc::new(azure), "/b3/", "SharedKey account:"),
-        ];
-        for (objects, place, credentials) in kinds {
-            let store = Store::over(objects, None);
+        for (flags, credentials) in
+            flags_of_each_service(&endpoint).iter().zip(["Credential=key/", "Bearer token", "SharedKey account:"])
+        {
+            let store = bucket(flags, None);
             store.put("lab/x.segment", b"content".to_vec()).await.unwrap();
-            assert!(standin.objects().keys().any(|name| name.contains(place)), "{:?}", standin.objects());
+            assert!(standin.objects().keys().any(|name| name.starts_with("/b/")), "{:?}", standin.objects());
             assert_eq!(store.get("lab/x.segment").await.unwrap(), b"content");
             // Azure is told in a batch whose answer is a message of many parts, which is beyond this stand-in.
-            if place != "/b3/" {
+            if flags.azure_container.is_none() {
                 store.delete("lab/x.segment").await.unwrap();
                 store.delete("lab/x.segment").await.unwrap();
                 assert!(store.get("lab/x.segment").await.is_err());
@@ -476,7 +481,7 @@ mod tests {
         let standin = Standin::with(Habits { locked: true, ..Habits::default() });
         let plain = flags(&standin.serve().await);
         let refused = bucket(&plain, None).put("lab/x", b"1".to_vec()).await.unwrap_err().to_string();
-        assert!(refused.contains("request rejected with InvalidRequest") && standin.asked().len() == 1, "{refused}");
+        assert!(refused.contains("request rejected with InvalidRequest") && standin.asked().len() == 2, "{refused}");
         let store = bucket(&StoreFlags { s3_checksum: Some(Checksum::SHA256), ..plain }, None);
         store.put("lab/x", b"1".to_vec()).await.unwrap();
         let mut upload = store.create("lab/y", 0).unwrap();

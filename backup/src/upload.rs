@@ -244,7 +244,7 @@ impl InParts {
         let Err(error) = joined else { return Ok(()) };
         // An attempt whose response was lost may have completed the upload. The next one then fails:
         // with NoSuchUpload on S3, InvalidBlockList on Azure, or 403 in a write-once bucket.
-        let patience = if is_transient(&error) { Patience { gives_up: Duration::ZERO, ..self.patience } } else { self.patience };
+        let patience = if is_transient(&error) { self.patience.at_most(Duration::ZERO) } else { self.patience };
         if !self.is_stored(patience).await {
             return Err(error.into());
         }
@@ -262,7 +262,7 @@ impl InParts {
         }
         let options = GetOptions { range: Some((self.sent - self.tail.len() as u64..self.sent).into()), ..GetOptions::default() };
         let read = || async { service.get_opts(name, options.clone()).await?.bytes().await };
-        match (Patience { gives_up: patience.gives_up.min(TAIL_RETRY_PERIOD), ..patience }).ask(time_for(0), read).await {
+        match patience.at_most(TAIL_RETRY_PERIOD).ask(time_for(0), read).await {
             Ok(tail) => tail == self.tail,
             // The size must suffice for a service that does not serve ranges.
             Err(_) => true,
@@ -273,7 +273,7 @@ impl InParts {
         self.under_way.shutdown().await;
         let Some(id) = &self.id else { return Ok(()) };
         // An abort can fail while the service still writes a cancelled part.
-        let patience = Patience { gives_up: self.patience.gives_up.min(ABORT_TIMEOUT), ..self.patience };
+        let patience = self.patience.at_most(ABORT_TIMEOUT);
         match patience.ask(ABORT_TIMEOUT, || self.service.abort_multipart(&self.name, id)).await {
             // An earlier attempt may have succeeded without a response.
             Err(object_store::Error::NotFound { .. }) => Ok(()),

@@ -10,6 +10,7 @@ use object_store::path::Path as ObjectPath;
 
 use super::{Store, folder, is_probe, path};
 use crate::bucket::Place;
+use crate::patience::is_transient;
 use crate::{Error, io};
 
 const MAX_LISTING_TIME: Duration = Duration::from_secs(3600);
@@ -108,7 +109,9 @@ impl Store {
         };
         match resume().await {
             // A service lists in order, so the listing continues after its last name.
-            Err(_) if !self.retries().gives_up.is_zero() => self.retries().ask(MAX_LISTING_TIME, resume).await,
+            Err(error) if is_transient(&error) && !self.retries().gives_up.is_zero() => {
+                self.retries().ask(MAX_LISTING_TIME, resume).await
+            }
             result => result,
         }
     }

@@ -1,11 +1,16 @@
 //! Writes a whole object so that the write can be repeated, also in a write-once bucket.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload, Result};
 
 use crate::encryption::{Decryptor, Keys};
 use crate::patience::{Patience, is_transient, time_for};
+
+/// Keeps a rejected write short, even if the service cannot serve the object.
+const READ_RETRY_PERIOD: Duration = Duration::from_secs(5);
 
 /// Writes `content`, which is encrypted if `keys` are given.
 ///
@@ -27,7 +32,7 @@ pub(crate) async fn put_idempotent(
         let found = objects.get(name).await?;
         if found.meta.size == content.len() as u64 { found.bytes().await.map(Some) } else { Ok(None) }
     };
-    match patience.ask(limit, read).await {
+    match patience.at_most(READ_RETRY_PERIOD).ask(limit, read).await {
         Ok(Some(stored)) if stored == content || keys.is_some_and(|keys| has_same_plaintext(keys, &stored, &content)) => Ok(()),
         // The object may be there, so the caller must not take the rejection as final.
         Err(error) if is_transient(&error) => Err(error),

@@ -1,0 +1,72 @@
+//! Resolves the settings of a service: a flag overrides a variable, which overrides a default.
+//!
+//! Variables for the HTTP client of `object_store`, such as `AWS_TIMEOUT`, are ignored.
+
+use std::sync::Arc;
+
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::{ClientOptions, RetryConfig};
+
+use super::environment::{Environment, Setting};
+use super::listing_guard::GuardedConnector;
+use super::{Service, StoreFlags, azure, gcs, s3};
+use crate::Error;
+use crate::store_tls::StoreConnector;
+
+/// The validated settings of one service.
+pub(crate) struct Settings {
+    pub(super) builder: Builder,
+    /// `None` selects the provider's own service.
+    pub(super) endpoint: Option<String>,
+    /// The credentials and options that `object_store` validates further.
+    pub(super) variables: Vec<Setting>,
+}
+
+pub(super) enum Builder {
+    S3(Box<AmazonS3Builder>),
+    Gcs(Box<GoogleCloudStorageBuilder>),
+    Azure(Box<MicrosoftAzureBuilder>),
+}
+
+impl Settings {
+    /// Resolves the service that `flags` name. Reads nothing but its arguments.
+    pub(crate) fn resolve(flags: &StoreFlags, environment: &Environment) -> Result<Self, Error> {
+        if let Some(bucket) = &flags.bucket {
+            s3::resolve(&Setting::new("the bucket (--bucket)", bucket)?, flags, environment)
+        } else if let Some(bucket) = &flags.gcs_bucket {
+            gcs::resolve(&Setting::new("the bucket (--gcs-bucket)", bucket)?, flags, environment)
+        } else if let Some(container) = &flags.azure_container {
+            azure::resolve(&Setting::new("the container (--azure-container)", container)?, flags, environment)
+        } else {
+            Err(Error::NoStore)
+        }
+    }
+
+    /// Creates a client. Reads credential files, but sends no request.
+    pub(crate) fn connect(&self, options: ClientOptions, retries: RetryConfig) -> Result<Arc<dyn Service>, Error> {
+        fn shared(service: impl Service) -> Arc<dyn Service> {
+            Arc::new(service)
+        }
+        self.variables.iter().try_for_each(|variable| s3::check_token_file(variable).and(gcs::check_service_account(variable)))?;
+        let options = options.with_allow_http(self.endpoint.as_ref().is_some_and(|url| url.starts_with("http://")));
+        let connector = GuardedConnector(StoreConnector::from_env()?);
+        let service = match &self.builder {
+            Builder::S3(s3) => {
+                s3.clone().with_client_options(options).with_retry(retries).with_http_connector(connector).build().map(shared)
+            }
+            Builder::Gcs(gcs) => {
+                gcs.clone().with_client_options(options).with_retry(retries).with_http_connector(connector).build().map(shared)
+            }
+            Builder::Azure(azure) => {
+                azure.clone().with_client_options(options).with_retry(retries).with_http_connector(connector).build().map(shared)
+            }
+        };
+        service.map_err(|error| {
+            let names: Vec<_> = self.variables.iter().map(|variable| variable.source.as_str()).collect();
+            let advice = if names.is_empty() { String::new() } else { format!("; check {}", names.join(", ")) };
+            Error::Refused(format!("cannot open the backup store: {error}{advice}"))
+        })
+    }
+}
