@@ -12,11 +12,12 @@ use std::time::Duration;
 
 use prost::Message;
 use quorate_client::proto::etcdserverpb as pb;
+use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
 use quorate_client::proto::state::SnapshotHeader;
 use quorate_client::{Client, EtcdError};
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{self, Catalog, History, Manifest};
+use super::catalog::{self, Manifest, Position};
 use super::compression::Compressor;
 use super::store::Store;
 use super::{DigestTrailer, Error, client, io, now_ms, told_to_stop, unless_stopped};
@@ -27,11 +28,9 @@ const TRIES: usize = 5;
 /// What comes before the header in a snapshot: eight letters and a version, then a frame's head.
 const PREAMBLE: usize = 12;
 const FRAME_HEAD: usize = 9;
-/// No header is longer.
-const LONGEST_HEADER: usize = 4096;
+/// The epochs in a header take up to 24 KiB.
+const LONGEST_HEADER: usize = 64 << 10;
 
-/// How many older backups are deleted at once.
-const TOLD: usize = 16;
 /// Limits the windows in a backup's result, which must fit into a termination message.
 const MAX_WINDOWS: usize = 8;
 /// The longest that a member may take to hash its history, or to begin a snapshot: it reads everything once.
@@ -77,13 +76,22 @@ pub async fn backup(
         Err(Error::Store(object_store::Error::PermissionDenied { source, .. })) if source.to_string().contains("AccessDenied") => {}
         Err(error) => return Err(error),
     }
+    if let Err(error) = store.remove_stale_uploads(catalog::folder(object)).await {
+        tracing::warn!(%error, "cannot remove the leftovers of interrupted uploads");
+    }
+    let sequence = store.next_sequence(catalog::folder(object)).await;
     // A rollout can interrupt every member in turn, so the first one gets a second attempt.
     let members = endpoints.chunks(1).chain(endpoints.chunks(1).take(usize::from(endpoints.len() > 1)));
     let (mut stop, mut failure) = (pin!(told_to_stop()), Error::Refused("no endpoint was given".into()));
     for member in members {
-        match copy_and_hash(&client(member, tls)?, store, object, &mut stop).await {
+        let copied = match copy_and_hash(&client(member, tls)?, store, object, &mut stop).await {
+            // A write-once bucket keeps the object of an attempt that ended before its manifest.
+            Err(error) if error.is_rejection() => describe_stored(store, object).await.map_err(|_| error),
+            result => result,
+        };
+        match copied {
             Ok(manifest) => {
-                let manifest = Manifest { schedule, safety, key: store.key_id(), ..manifest };
+                let manifest = Manifest { schedule, safety, sequence, key: store.key_id(), ..manifest };
                 store.put_manifest(object, &manifest).await?;
                 return Ok(manifest);
             }
@@ -95,6 +103,48 @@ pub async fn backup(
         }
     }
     Err(failure)
+}
+
+/// Reads and checks the stored snapshot `object`, and returns its manifest.
+async fn describe_stored(store: &Store, object: &str) -> Result<Manifest, Error> {
+    let header = read_header(store, object).await?;
+    let summary = header.summary.ok_or_else(|| Error::Refuted(format!("{object} has no summary")))?;
+    let (mut digest, mut size) = (DigestTrailer::default(), 0);
+    let read = store.read_limited(object, usize::MAX, async |piece| {
+        digest.take(piece);
+        size += i64::try_from(piece.len()).unwrap_or(i64::MAX);
+        Ok(())
+    });
+    read.await?;
+    let (hash, compacted, keys) = (summary.hash, summary.compact_revision, i64::try_from(summary.keys).unwrap_or(i64::MAX));
+    Ok(Manifest { size, sha256: digest.verify()?, hash, compacted, keys, ..describe(&header) })
+}
+
+/// Returns the part of a manifest that a snapshot's header gives.
+pub fn describe(header: &SnapshotHeader) -> Manifest {
+    let applied = header.applied.clone().unwrap_or_default();
+    Manifest {
+        revision: applied.revision,
+        time_ms: applied.time_ms,
+        cluster_id: format!("{:016x}", header.cluster),
+        version: header.made_by.clone(),
+        ancestry: Position::list(&applied.epochs),
+        ..Manifest::default()
+    }
+}
+
+/// Reads the header of the stored snapshot `object`.
+pub(super) async fn read_header(store: &Store, object: &str) -> Result<SnapshotHeader, Error> {
+    let (mut head, mut found) = (Vec::new(), None);
+    let ended = || Error::Damaged("it has no header".into());
+    let read = store.read_limited(object, usize::MAX, async |piece| {
+        head.extend_from_slice(piece);
+        found = header(&head)?;
+        // An error ends the download.
+        if found.is_some() { Err(ended()) } else { Ok(()) }
+    });
+    let error = read.await.err();
+    found.ok_or_else(|| error.unwrap_or_else(ended))
 }
 
 async fn copy_and_hash(
@@ -132,12 +182,18 @@ async fn copy(
     let copied = async {
         let (mut digest, mut size, mut head) = (DigestTrailer::default(), 0i64, Vec::new());
         let mut compressor = Compressor::new().map_err(io("zstd"))?;
-        let mut seen: Option<Option<StoreObservation>> = None;
+        let mut seen: Option<Option<Manifest>> = None;
         while let Some(piece) = pieces.message().await.map_err(quorate_client::Error::from)? {
             if seen.is_none() {
                 head.extend_from_slice(&piece.blob);
                 if let Some(header) = header(&head)? {
-                    seen = Some(look(client, &header).await?);
+                    let max_ms = now_ms() + MAX_CLOCK_SKEW_MS;
+                    // The snapshot is taken after `covered_ms`, so a later entry clock is wrong only if it is in the future.
+                    let confirm = |found: Manifest| Manifest {
+                        covered_ms: if found.time_ms <= max_ms { covered_ms.max(found.time_ms) } else { covered_ms },
+                        ..found
+                    };
+                    seen = Some(look(client, &header).await?.map(confirm));
                 }
             }
             if matches!(seen, Some(None)) {
@@ -160,35 +216,15 @@ async fn copy(
         }
     };
     upload.finish().await?;
-    Ok(Some(Manifest {
-        revision: seen.revision,
-        time_ms: seen.time_ms,
-        covered_ms,
-        cluster_id: format!("{:016x}", seen.cluster),
-        version: status.version,
-        size,
-        sha256,
-        hash: seen.hash,
-        compacted: seen.compacted,
-        keys: seen.keys,
-        schedule: None,
-        safety: false,
-        key: None,
-    }))
-}
-
-struct StoreObservation {
-    revision: i64,
-    time_ms: i64,
-    cluster: u64,
-    hash: u32,
-    compacted: i64,
-    keys: i64,
+    Ok(Some(Manifest { version: status.version, size, sha256, ..seen }))
 }
 
 /// The header of a snapshot, once enough of its beginning is there.
 fn header(head: &[u8]) -> Result<Option<SnapshotHeader>, Error> {
     let Some(frame) = head.get(PREAMBLE..PREAMBLE + FRAME_HEAD) else { return Ok(None) };
+    if !head.starts_with(b"QUORSNAP") {
+        return Err(Error::Damaged("it is not in Quorate's format".into()));
+    }
     let length = u32::from_le_bytes(frame[1..5].try_into().expect("four bytes")) as usize;
     if length > LONGEST_HEADER {
         return Err(Error::Damaged("its header exceeds the limit".into()));
@@ -199,13 +235,10 @@ fn header(head: &[u8]) -> Result<Option<SnapshotHeader>, Error> {
 
 /// Returns what a restore must show. A member that sent no summary is asked for it, and `None` means
 /// that it has compacted the revision already.
-async fn look(client: &Client, header: &SnapshotHeader) -> Result<Option<StoreObservation>, Error> {
+async fn look(client: &Client, header: &SnapshotHeader) -> Result<Option<Manifest>, Error> {
     let client = &client.timeout(Some(READ_ALL));
-    let applied = header.applied.clone().unwrap_or_default();
-    let revision = applied.revision;
-    let observation = |hash, compacted, keys| {
-        Some(StoreObservation { revision, time_ms: applied.time_ms, cluster: header.cluster, hash, compacted, keys })
-    };
+    let revision = describe(header).revision;
+    let observation = |hash, compacted, keys| Some(Manifest { hash, compacted, keys, ..describe(header) });
     if let Some(summary) = header.summary {
         return Ok(observation(summary.hash, summary.compact_revision, i64::try_from(summary.keys).unwrap_or(i64::MAX)));
     }
@@ -266,7 +299,7 @@ pub async fn tidy(
     since_ms: Option<i64>,
 ) -> Tidied {
     let mut tidied = Tidied::default();
-    for old in delete.iter().take(TOLD) {
+    for old in delete {
         // The manifest first: an object without one is not looked at, one with a manifest is relied upon.
         let gone = async {
             store.delete(&catalog::manifest_name(old)).await?;
@@ -287,24 +320,13 @@ pub async fn tidy(
             return tidied;
         }
     };
-    catalog.histories.retain(|history| history.directory == catalog::folder(object));
-    if prunes {
-        delete_expired(store, &mut catalog, schedule, since_ms, &mut tidied).await;
+    let directory = catalog::folder(object);
+    if let Some(name) = catalog.unreachable_manifests.iter().find(|name| prunes && catalog::folder(name) == directory) {
+        tidied.leave(name, &Error::Refused("cannot read this manifest, and its backup may need the expired files".into()));
+    } else if prunes && let Some((name, error)) = store.delete_all(catalog.remove_expired(directory, schedule, since_ms)).await {
+        tidied.leave(&name, &error);
     }
-    tidied.windows = catalog.histories.iter().flat_map(History::windows).collect();
+    tidied.windows = catalog.windows(directory);
     tidied.windows.drain(..tidied.windows.len().saturating_sub(MAX_WINDOWS));
     tidied
-}
-
-/// Deletes the expired incremental files from the store and from `catalog`.
-async fn delete_expired(store: &Store, catalog: &mut Catalog, schedule: &str, since_ms: Option<i64>, tidied: &mut Tidied) {
-    for (count, history) in catalog.expired_files(schedule, since_ms).into_iter().zip(&mut catalog.histories) {
-        let directory = catalog::segment_directory(&history.directory, &history.cluster_id);
-        let coverage = (count > 0 && count == history.graph.files().len())
-            .then(|| catalog::coverage_name(&history.directory, &history.cluster_id));
-        let names = history.remove_expired(count).into_iter().map(|file| format!("{directory}{file}"));
-        if let Some((name, error)) = store.delete_all(names.chain(coverage)).await {
-            tidied.leave(&name, &error);
-        }
-    }
 }

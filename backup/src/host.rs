@@ -1,24 +1,38 @@
-//! `quorate-operator backups`: lists, verifies and restores backups on a host without Kubernetes.
+//! `quorate backups` and `quorate-operator backups`: lists, verifies and restores backups on a host without Kubernetes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::catalog::Summary;
+use super::catalog::{Summary, directory, folder};
 use super::restore::{self, Member};
+use super::restore_plan::RestorePlan;
 use super::store::Store;
-use super::{Error, Source, StoreFlags, private_directory, told_to_stop, unless_stopped, verify};
+use super::{Error, REFUTED, Source, StoreFlags, bucket, private_directory, told_to_stop, unless_stopped, verify};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Lists, verifies and restores continuous backups
+#[derive(Debug, clap::Parser)]
+#[command(name = "quorate backups", bin_name = "quorate backups", no_binary_name = true)]
+struct Arguments {
+    #[command(subcommand)]
+    command: BackupsCommand,
+}
+
+/// Parses the arguments after `quorate backups`. Exits the process after help or a usage error.
+pub fn parse(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> BackupsCommand {
+    <Arguments as clap::Parser>::parse_from(arguments).command
+}
 
 /// The subcommands.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum BackupsCommand {
     /// List the clusters, their backups and the restorable periods
     List {
-        /// Directory in the store; default: the whole store
-        #[arg(default_value = "", hide_default_value = true)]
+        /// s3://BUCKET/PREFIX, gs://…, az://… or a path; with a store flag, a directory in that store
+        #[arg(default_value = "", hide_default_value = true, value_name = "URL")]
         location: String,
         /// The store
         #[command(flatten)]
@@ -33,24 +47,47 @@ pub enum BackupsCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Restore a state into a new data directory, as a cluster of one member
+    /// Restore a state into the data directory of a new cluster's member
     Restore {
         /// The state
         #[command(flatten)]
         state: State,
-        /// The data directory to create
-        #[arg(long, value_name = "DIR")]
-        data_dir: PathBuf,
-        /// The member's name
-        #[arg(long, default_value = "default")]
-        name: String,
-        /// The member's peer URL
-        #[arg(long, default_value = "http://localhost:2380", value_name = "URL")]
-        peer_url: String,
+        /// The member
+        #[command(flatten)]
+        member: MemberFlags,
         /// The store
         #[command(flatten)]
         common: Common,
     },
+}
+
+/// The member flags of `snapshot restore`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct MemberFlags {
+    /// The data directory to create; default: NAME.etcd
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Directory for the write-ahead log, if not in the data directory
+    #[arg(long, value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
+    /// The member's name
+    #[arg(long, default_value = "default")]
+    name: String,
+    /// The member's peer URLs
+    #[arg(long, alias = "peer-url", default_value = "http://localhost:2380", value_name = "URLS")]
+    initial_advertise_peer_urls: String,
+    /// All members, as NAME=URL,...; default: only this member
+    #[arg(long, value_name = "MEMBERS")]
+    initial_cluster: Option<String>,
+    /// Token that distinguishes the new cluster from others; default: a new one, on which the members agree
+    #[arg(long, value_name = "TEXT")]
+    initial_cluster_token: Option<String>,
+    /// Amount to add to the revision; default: a billion more than any backed-up revision needs
+    #[arg(long, value_name = "N")]
+    bump_revision: Option<i64>,
+    /// Accepted for compatibility with `snapshot restore`; the history is always compacted
+    #[arg(long)]
+    mark_compacted: bool,
 }
 
 /// The flags of every subcommand.
@@ -66,7 +103,8 @@ pub struct Common {
 /// The flags that select and load a state.
 #[derive(Clone, Debug, clap::Args)]
 pub struct State {
-    /// The cluster's directory, such as NAMESPACE/NAME, or one .snapshot object
+    /// s3://BUCKET/PREFIX, gs://…, az://… or a path, of a cluster's backups or of one .snapshot object
+    #[arg(value_name = "URL")]
     location: String,
     /// Select the state at this time; default: the newest state
     #[arg(long, value_name = "TIME", value_parser = quorate_cli::point_in_time::parse)]
@@ -74,34 +112,40 @@ pub struct State {
     /// Select the state at this revision
     #[arg(long, conflicts_with = "time", value_name = "N")]
     revision: Option<i64>,
-    /// Path of the server binary; default: quorate, next to this program or in PATH
+    /// After a disk rollback or a clone, select the branch with this ID, as `list` shows it
+    #[arg(long, value_name = "ID", value_parser = |id: &str| u64::from_str_radix(id, 16))]
+    branch: Option<u64>,
+    /// Path of the server binary; default: this program, or quorate next to it or in PATH
     #[arg(long, value_name = "FILE")]
     server: Option<PathBuf>,
 }
 
 impl State {
-    fn source(&self) -> Source {
-        let object = if self.location.ends_with(".snapshot") { self.location.clone() } else { directory(&self.location) };
-        Source { object, revision: self.revision, time: self.time }
-    }
-
-    fn server(&self) -> PathBuf {
-        let sibling = || Some(std::env::current_exe().ok()?.with_file_name("quorate")).filter(|path| path.exists());
-        self.server.clone().or_else(sibling).unwrap_or_else(|| "quorate".into())
+    fn source(&self, location: &str) -> Source {
+        let directory = directory(location);
+        let object = if location.ends_with(".snapshot") { directory.trim_end_matches('/').into() } else { directory };
+        Source { object, revision: self.revision, time: self.time, branch: self.branch }
     }
 }
 
-fn directory(location: &str) -> String {
-    location.split('/').filter(|part| !["", "."].contains(part)).flat_map(|part| [part, "/"]).collect()
-}
-
-/// Runs `command` and returns its output. Prints the progress to standard error.
-pub async fn run(command: &BackupsCommand) -> Result<String, Error> {
+/// Runs `command` and returns its output, or an error and its exit code. Prints the progress to standard error.
+/// `server` is the default of `--server`.
+pub fn main(command: &BackupsCommand, server: &Path) -> Result<String, (String, u8)> {
+    let _ = tracing_subscriber::fmt().with_env_filter("warn").with_ansi(false).with_writer(std::io::stderr).try_init();
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let (BackupsCommand::List { common, .. } | BackupsCommand::Verify { common, .. } | BackupsCommand::Restore { common, .. }) =
-        command;
-    let store = Store::open(&common.store)?;
-    let mut work = Box::pin(unless_stopped(execute(command, &store), told_to_stop()));
+    // The proxy variables are meant for the backup store, not for a temporary server.
+    quorate_client::proxy::disable();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| (error.to_string(), 1))?;
+    runtime.block_on(run(command, server)).map_err(|error| (error.to_string(), if error.refutes() { REFUTED } else { 1 }))
+}
+
+async fn run(command: &BackupsCommand, server: &Path) -> Result<String, Error> {
+    let (BackupsCommand::List { location, common }
+    | BackupsCommand::Verify { state: State { location, .. }, common }
+    | BackupsCommand::Restore { state: State { location, .. }, common, .. }) = command;
+    let (flags, location) = bucket::resolve_location(location, &common.store)?;
+    let store = Store::open(&flags)?;
+    let mut work = Box::pin(unless_stopped(execute(command, &store, &location, server), told_to_stop()));
     loop {
         if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
             return result.map(|(json, text)| if common.output == "json" { format!("{json:#}") } else { text });
@@ -112,32 +156,62 @@ pub async fn run(command: &BackupsCommand) -> Result<String, Error> {
 }
 
 /// Returns the result as JSON and as text.
-async fn execute(command: &BackupsCommand, store: &Store) -> Result<(Value, String), Error> {
+async fn execute(command: &BackupsCommand, store: &Store, location: &str, server: &Path) -> Result<(Value, String), Error> {
+    let warnings = |plan: &RestorePlan| plan.warnings.iter().map(|warning| format!("\nwarning: {warning}")).collect::<String>();
     match command {
-        BackupsCommand::List { location, .. } => {
-            let summary = Summary::from(store.catalog(&directory(location)).await?);
+        BackupsCommand::List { .. } => {
+            let directory = if location.ends_with(".snapshot") { folder(location).into() } else { directory(location) };
+            let summary = Summary::from(store.catalog(&directory).await?);
             Ok((json!(summary), summary.to_string()))
         }
         BackupsCommand::Verify { state, .. } => {
-            let (plan, keys) = verify::state(store, &state.source(), private_directory()?.path(), &state.server()).await?;
-            Ok((json!({"plan": plan, "keys": keys}), format!("verified {keys} keys: {plan}")))
+            let server = state.server.as_deref().unwrap_or(server);
+            let (plan, keys) = verify::state(store, &state.source(location), private_directory()?.path(), server).await?;
+            Ok((json!({"plan": plan, "keys": keys}), format!("verified {keys} keys: {plan}{}", warnings(&plan))))
         }
-        BackupsCommand::Restore { state, data_dir, name, peer_url, .. } => {
-            if data_dir
-                .read_dir()
-                .is_ok_and(|mut entries| entries.any(|entry| !entry.is_ok_and(|entry| entry.file_name() == "lost+found")))
-            {
-                return Err(Error::Refused(format!("{} is not empty: choose a new --data-dir", data_dir.display())));
-            }
-            // A random token gives the cluster an ID that no earlier history has.
-            let (token, server) = (format!("{:016x}", rand::random::<u64>()), state.server());
-            let member = Member { data_dir, name, peer_url, token: &token, server: &server };
-            let plan =
-                restore::on_host(store, &state.source(), &member, private_directory()?.path()).await?.plan.unwrap_or_default();
+        BackupsCommand::Restore { state, member, .. } => {
+            let data_dir = member.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", member.name).into());
+            let plan = member.restore(store, &state.source(location), &data_dir, state.server.as_deref().unwrap_or(server)).await?;
+            let bump = member.bump_revision.unwrap_or_else(|| restore::revision_bump(&plan, 0));
+            let (shown, warnings, next) = (data_dir.display(), warnings(&plan), member.next_step(&data_dir, bump));
             Ok((
-                json!({"plan": plan, "dataDir": data_dir.to_string_lossy()}),
-                format!("restored into {}: {plan}", data_dir.display()),
+                json!({"plan": plan, "dataDir": data_dir.to_string_lossy(), "bumpRevision": bump}),
+                format!("restored into {shown}: {plan}{warnings}\n{next}"),
             ))
         }
+    }
+}
+
+impl MemberFlags {
+    async fn restore(&self, store: &Store, source: &Source, data_dir: &Path, server: &Path) -> Result<RestorePlan, Error> {
+        let is_other = |entry: std::io::Result<std::fs::DirEntry>| !entry.is_ok_and(|entry| entry.file_name() == "lost+found");
+        if data_dir.read_dir().is_ok_and(|mut entries| entries.any(is_other)) {
+            return Err(Error::Refused(format!("{} is not empty: choose a new --data-dir", data_dir.display())));
+        }
+        let (name, peer_url) = (&self.name, &self.initial_advertise_peer_urls);
+        let alone = || peer_url.split(',').map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",");
+        let mut flags = vec![format!("--initial-cluster={}", self.initial_cluster.clone().unwrap_or_else(alone))];
+        flags.extend(self.wal_dir.iter().map(|directory| format!("--wal-dir={}", directory.display())));
+        // A random token gives a single member an ID that no earlier history has.
+        let random = self.initial_cluster.is_none().then(|| format!("{:016x}", rand::random::<u64>()));
+        let token = &self.initial_cluster_token.clone().or(random).unwrap_or_default();
+        let member = Member { data_dir, name, peer_url, token, flags: &flags, server };
+        Ok(restore::on_host(store, source, &member, private_directory()?.path(), self.bump_revision)
+            .await?
+            .plan
+            .unwrap_or_default())
+    }
+
+    fn next_step(&self, data_dir: &Path, bump: i64) -> String {
+        let mut names =
+            self.initial_cluster.iter().flat_map(|members| members.split(',')).filter_map(|member| member.split_once('='));
+        let (name, directory) = (&self.name, data_dir.display());
+        if names.all(|(other, _)| other == name) {
+            return format!("next: start the member with --name {name} --data-dir {directory}, and then add the other members");
+        }
+        format!(
+            "next: before you start any member, run this command on each other member, with its own --name and \
+             --initial-advertise-peer-urls, and with --bump-revision {bump}. Then start all members on the restored directories"
+        )
     }
 }

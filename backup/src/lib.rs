@@ -10,15 +10,18 @@
 pub mod bucket;
 pub mod catalog;
 mod compression;
+pub mod continuous;
 pub mod encryption;
 pub mod full_backup;
 pub mod host;
 pub mod incremental;
 mod listing;
+pub mod loose_files;
 pub mod patience;
 mod plan;
 pub mod restore;
 pub mod restore_plan;
+pub mod retention;
 mod segment_pipes;
 #[cfg(test)]
 mod standin;
@@ -59,6 +62,9 @@ pub struct Source {
     /// Restore the state at this time
     #[arg(long, value_name = "RFC3339")]
     pub time: Option<jiff::Timestamp>,
+    /// The newest epoch of the branch to restore
+    #[arg(skip)]
+    pub branch: Option<u64>,
 }
 
 impl Source {
@@ -263,6 +269,9 @@ pub struct Report {
     /// When the last inventory started, if it found no full backup for these files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_full_backup_ms: Option<i64>,
+    /// When the newest full backup that these files continue was taken; 0 if none is known.
+    #[serde(default)]
+    pub full_backup_ms: i64,
     /// How the leader's clock disagreed with the agent's at the last write. Such writes cannot be restored by time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error: Option<String>,

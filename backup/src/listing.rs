@@ -1,27 +1,64 @@
 //! Reads the catalog of a store.
 
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 
-use super::Error;
-use super::catalog::{Catalog, Listing, Segment, SegmentGraph};
+use super::catalog::{Catalog, FullBackup, Listing, Manifest, Segment, SegmentGraph};
 use super::store::Store;
+use super::{Error, full_backup, now_ms};
 
 const CONCURRENT_READS: usize = 16;
 
 impl Store {
-    /// Reads the catalog of `prefix` and all directories below it.
+    /// Reads the catalog of `prefix` and all directories below it. An object that cannot be read becomes one of its faults.
     pub async fn catalog(&self, prefix: &str) -> Result<Catalog, Error> {
         let mut listing = Listing::default();
-        self.list(prefix, None, |name| listing.add_name(name)).await?;
-        let read = |name: String| async move { Ok::<_, Error>((self.small(&name).await?, name)) };
+        for directory in self.list(prefix, None, |name| listing.add_name(name)).await? {
+            listing.add_unexplained(&format!("{}/", directory.trim_end_matches('/')), "cannot be listed");
+        }
+        let read = |name: String| async move { (self.small(&name).await, name) };
         let mut documents = futures::stream::iter(listing.take_document_names()).map(read).buffered(CONCURRENT_READS);
-        while let Some((content, name)) = documents.try_next().await? {
-            // An object may have been deleted since the listing.
-            if let Some(content) = content {
-                listing.add_document(&name, &content);
+        let mut failures = 0;
+        while let Some((content, name)) = documents.next().await {
+            match content {
+                Ok(Some(content)) => listing.add_document(&name, Ok(&content)),
+                // The object was deleted after the listing.
+                Ok(None) => {}
+                // Each further object would take as long to fail.
+                Err(error) if !error.is_rejection() && failures >= CONCURRENT_READS => return Err(error),
+                Err(error) => {
+                    failures += 1;
+                    listing.add_document(&name, Err(error.to_string()));
+                }
             }
         }
-        Ok(Catalog::new(listing))
+        // The header tells whether a snapshot without a manifest is newer than the requested state.
+        for (name, why) in listing.take_undescribed() {
+            match full_backup::read_header(self, &name).await {
+                Ok(header) => {
+                    let manifest = full_backup::describe(&header);
+                    listing.add_full(FullBackup { name, manifest, is_missing: false, defect: Some(why) });
+                }
+                Err(_) => listing.add_unexplained(&name, &why),
+            }
+        }
+        Ok(listing.finish(now_ms()))
+    }
+
+    /// Returns the sequence number of the next full backup in `directory`, or 0 if a manifest cannot be fetched.
+    pub(super) async fn next_sequence(&self, directory: &str) -> u32 {
+        let mut names = Vec::new();
+        let listed =
+            self.list_directory(directory, |name| names.extend(name.ends_with(".snapshot.json").then(|| name.to_string())));
+        if listed.await.is_err() {
+            return 0;
+        }
+        let (mut manifests, mut highest) =
+            (futures::stream::iter(&names).map(|name| self.small(name)).buffered(CONCURRENT_READS), 0);
+        while let Some(content) = manifests.next().await {
+            let Ok(content) = content else { return 0 };
+            highest = content.and_then(|json| Manifest::parse(&json).ok()).map_or(highest, |found| found.sequence.max(highest));
+        }
+        highest.saturating_add(1)
     }
 
     /// Lists the incremental files in `directory` that start after revision `after` or later.

@@ -3,7 +3,7 @@
 use quorate_client::proto::backup::Delta;
 use quorate_client::proto::segment::{has_auth_rows, hides_time};
 
-use super::catalog::{self, Catalog, Manifest, RestoreTarget, Segment, Selection, format_time};
+use super::catalog::{self, Catalog, Choice, Manifest, RestoreTarget, Segment, Selection, format_time};
 use super::store::Store;
 use super::{Error, Source};
 use crate::restore_plan::RestorePlan;
@@ -38,7 +38,7 @@ impl Planned {
         let mut planned = Self { plan: plan.clone(), manifest: store.manifest(&plan.backup).await?, segments: Vec::new() };
         let [first, last] = [&plan.first_file, &plan.last_file].map(|name| name.as_deref().and_then(Segment::parse));
         let Some((first, last)) = first.zip(last) else { return Ok(planned) };
-        for file in store.segments(&planned.segment_directory(), first.after).await?.ancestors(last) {
+        for &file in store.segments(&planned.segment_directory(), first.after).await?.ancestors(last) {
             planned.segments.push(file);
             if file == first {
                 planned.segments.reverse();
@@ -68,57 +68,65 @@ pub(super) struct Planner<'a> {
     source: &'a Source,
     catalog: Catalog,
     highest_revision: Option<i64>,
+    warnings: Vec<String>,
     /// The first plan, and why it failed.
     failure: Option<(RestorePlan, Error)>,
     pub passed_over: Vec<String>,
 }
 
 impl<'a> Planner<'a> {
-    /// Reads the backups that `source` can select. A plan never starts from a backup that `is_excluded`.
+    /// Reads the backups of the cluster that `source` names. A plan never starts from a backup that `is_excluded`.
     pub async fn new(store: &'a Store, source: &'a Source, is_excluded: impl Fn(&Manifest) -> bool) -> Result<Self, Error> {
-        let mut catalog = Catalog::default();
+        let (scope, directory) = (catalog::scope(&source.object), catalog::folder(&source.object));
+        let mut catalog = store.catalog(scope).await;
+        let mut warnings = Vec::new();
+        // Credentials may cover only one directory, or only the named backup.
+        if let Some(error) = catalog.as_ref().err().filter(|error| error.is_rejection()) {
+            warnings
+                .push(format!("cannot list {scope}, so the restored revision may not exceed those of its other backups: {error}"));
+            catalog = store.catalog(directory).await;
+        }
+        let mut catalog = match catalog {
+            Err(error) if error.is_rejection() && source.target().is_none() => Catalog::default(),
+            result => result?,
+        };
+        let highest_revision = catalog.highest_revision();
         if let Some(target) = source.target() {
-            catalog = store.catalog(catalog::scope(&source.object, target)).await?;
-            let live = source
-                .time
-                .and_then(|_| catalog.resolve(target).ok())
-                .filter(|live| live.ends_early_ms.is_none())
-                .map(|live| live.full.name);
+            let is_named_with_time = source.time.is_some() && directory != source.object;
+            let live = is_named_with_time.then(|| catalog.resolve(target, Choice::None).ok()).flatten();
             catalog.retain_cluster(&source.object).map_err(Error::Refuted)?;
-            if let Some(live) = live.filter(|live| catalog.history_of(live).is_none()) {
-                let directory = catalog::folder(&live);
+            let is_elsewhere = |live: &Selection| live.ends_early_ms.is_none() && catalog.fulls().all(|full| *full != live.full);
+            if let Some(live) = live.filter(is_elsewhere) {
+                let directory = catalog::folder(&live.full.name);
                 return Err(Error::Refuted(format!(
                     "at that time the cluster's backups went to {directory}: give a directory as the location"
                 )));
             }
         }
-        let highest_revision = catalog.highest_revision();
-        // Revisions identify a state only within one history.
-        let named =
-            catalog.history_of(&source.object).filter(|_| source.revision.is_some()).map(|history| history.cluster_id.clone());
-        if let Some(id) = named {
-            catalog.histories.retain(|history| history.cluster_id.eq_ignore_ascii_case(&id));
-        }
         catalog.retain_fulls(|full| !is_excluded(&full.manifest));
-        Ok(Self { store, source, catalog, highest_revision, failure: None, passed_over: Vec::new() })
+        Ok(Self { store, source, catalog, highest_revision, warnings, failure: None, passed_over: Vec::new() })
     }
 
-    /// Returns true if the store has no object at all in the source's directory.
-    pub fn is_store_empty(&self) -> bool {
-        self.source.target().is_some() && self.catalog.objects == 0
+    fn resolve(&self, target: RestoreTarget) -> Result<Selection, String> {
+        self.catalog.resolve(target, self.source.branch.map_or(Choice::Backup(&self.source.object), Choice::Branch))
     }
 
     /// Returns the full backup that a plan would start from, if the source's state can be reached.
     pub fn base(&self) -> Option<String> {
-        Some(self.catalog.resolve(self.source.target()?).ok()?.full.name)
+        Some(self.resolve(self.source.target()?).ok()?.full.name)
     }
 
     pub async fn plan(&self) -> Result<Planned, Error> {
         let Some(target) = self.source.target() else {
-            return Ok(Planned::of_backup(&self.source.object, self.store.manifest(&self.source.object).await?));
+            let mut planned = Planned::of_backup(&self.source.object, self.store.manifest(&self.source.object).await?);
+            (planned.plan.highest_revision, planned.plan.warnings) =
+                (self.highest_revision, catalog::abridge(self.warnings.clone()));
+            return Ok(planned);
         };
-        let Selection { full, segments, ends_early_ms, mut may_lack_auth } =
-            self.catalog.resolve(target).map_err(|why| match &self.failure {
+        let Selection { full, segments, ends_early_ms, mut may_lack_auth, mut shortfalls, warnings } =
+            self.resolve(target).map_err(|why| match &self.failure {
+                // The backups may be intact.
+                _ if !self.catalog.unreachable_manifests.is_empty() => Error::Refused(why),
                 Some((_, first)) => Error::Refuted(format!("{first}; and without it: {why}")),
                 None if self.catalog.histories.is_empty() => {
                     Error::Refuted(format!("{}: {why}; list the backups to find the location", self.source.object))
@@ -134,7 +142,7 @@ impl<'a> Planner<'a> {
         let mut reached = (full.manifest.time_ms, full.manifest.revision);
         let mut planned = Planned { segments, ..Planned::of_backup(&full.name, Some(full.manifest)) };
         if let [earlier @ .., last] = &planned.segments[..] {
-            let start = earlier.last().map_or(reached, |file| (file.time_ms.max(reached.0), file.revision));
+            let start = earlier.last().map_or(reached, |file| later(reached, file.time_ms, file.revision));
             let (file, _) = self.store.segment(&format!("{}{last}", planned.segment_directory())).await?;
             reached = stopping_point(start, &file.deltas, target).map_err(Error::Refuted)?;
             may_lack_auth |= may_lack_auth_changes(&file.deltas, target);
@@ -145,31 +153,23 @@ impl<'a> Planner<'a> {
             [planned.segments.first(), planned.segments.last()].map(|file| file.map(Segment::to_string));
         // A missing key is no reason to settle for older data.
         if let Some((first, failure @ Error::Sealed { error, .. })) = &self.failure
-            && first.revision != plan.revision
+            && (first.revision != plan.revision || !shortfalls.is_empty())
             && !matches!(error, super::encryption::Error::Damaged)
         {
             return Err(Error::Refuted(failure.to_string()));
         }
-        plan.shortfall = self.shortfall(plan, target, ends_early_ms).or(may_lack_auth.then(|| UNDATED_AUTH.into()));
-        Ok(planned)
-    }
-
-    fn shortfall(&self, plan: &RestorePlan, target: RestoreTarget, ends_early_ms: Option<i64>) -> Option<String> {
-        let later_unreadable = self.catalog.unreadable.iter().find(|name| name.rsplit('/').next() > plan.backup.rsplit('/').next());
-        match (&self.failure, target, ends_early_ms) {
-            (Some((first, _)), ..) if first.revision != plan.revision => {
-                Some(format!("the newer backup {} is unusable", first.backup))
-            }
-            (_, RestoreTarget::Time(wanted_ms), Some(end_ms)) => Some(format!(
-                "the backups end at {}, {:.3} s before the requested time: any later writes are missing",
-                format_time(end_ms),
-                (wanted_ms - end_ms) as f64 / 1000.0
-            )),
-            (_, RestoreTarget::Newest, _) => {
-                later_unreadable.map(|name| format!("{name} is unreadable, and may describe a newer backup"))
-            }
-            _ => None,
+        if let (RestoreTarget::Time(wanted_ms), Some(end_ms)) = (target, ends_early_ms) {
+            let (end, seconds) = (format_time(end_ms), (wanted_ms - end_ms) as f64 / 1000.0);
+            shortfalls.insert(
+                0,
+                format!("the backups end at {end}, {seconds:.3} s before the requested time: any later writes are missing"),
+            );
+        } else if may_lack_auth {
+            shortfalls.push(UNDATED_AUTH.into());
         }
+        plan.shortfall = (!shortfalls.is_empty()).then(|| catalog::abridge(shortfalls).join("; "));
+        plan.warnings = catalog::abridge([self.warnings.clone(), warnings].concat());
+        Ok(planned)
     }
 
     /// Excludes the plan's full backup. Returns `error` if that backup was requested itself, or is not at fault.
@@ -178,7 +178,7 @@ impl<'a> Planner<'a> {
             return Err(error);
         }
         tracing::warn!(backup = plan.backup, full = plan.backup, %error, "cannot use a full backup: trying the one before it");
-        self.catalog.retain_fulls(|full| full.name != plan.backup);
+        self.catalog.mark_unusable(&plan.backup, "is unusable");
         self.passed_over.push(plan.backup.clone());
         self.failure.get_or_insert((plan, error));
         Ok(())
@@ -199,6 +199,11 @@ fn may_lack_auth_changes(deltas: &[Delta], target: RestoreTarget) -> bool {
     }
 }
 
+/// Returns the time and revision after a change, which may be older than the state `reached` if it has the same revision.
+fn later(reached: (i64, i64), time_ms: i64, revision: i64) -> (i64, i64) {
+    (if revision > reached.1 { time_ms } else { time_ms.max(reached.0) }, revision)
+}
+
 /// Returns the time and revision at which a replay of `deltas` stops, starting from `reached`.
 pub(super) fn stopping_point(mut reached: (i64, i64), deltas: &[Delta], target: RestoreTarget) -> Result<(i64, i64), String> {
     for delta in deltas {
@@ -212,7 +217,7 @@ pub(super) fn stopping_point(mut reached: (i64, i64), deltas: &[Delta], target: 
             RestoreTarget::Revision(wanted) if delta.revision > wanted => {
                 return Ok(if reached.1 < wanted { (delta.time_ms, wanted) } else { reached });
             }
-            _ if delta.revision >= reached.1 => reached = (reached.0.max(delta.time_ms), delta.revision),
+            _ if delta.revision >= reached.1 => reached = later(reached, delta.time_ms, delta.revision),
             _ => {}
         }
     }

@@ -28,8 +28,10 @@ pub struct Member<'a> {
     pub name: &'a str,
     /// Its peer URL.
     pub peer_url: &'a str,
-    /// The new cluster's token.
+    /// The new cluster's token. On a host, an empty one is derived from the plan.
     pub token: &'a str,
+    /// Further flags of `snapshot restore`. They override the flags that the fields above give.
+    pub flags: &'a [String],
     /// The server's program.
     pub server: &'a Path,
 }
@@ -118,7 +120,11 @@ pub async fn restore(
         DownloadDir::beside(member.data_dir).clear().await;
         return Ok(Restored::default());
     }
-    let run = async |planned: &Planned| execute(store, planned, source, (member, member.data_dir), Some(bump)).await;
+    let run = async |planned: &Planned| {
+        // A caller without a plan cannot know how far the other backups reach.
+        let least = (revision_bump(&planned.plan, 0) - REVISION_BUMP).saturating_add(bump / 2);
+        execute(store, planned, source, (member, member.data_dir), Some(bump.max(least))).await
+    };
     let Some(plan) = plan else { return with_fallback(Planner::new(store, source, |_| false).await?, run).await };
     let planned = Planned::load(store, plan).await?;
     run(&planned).await.map_err(|(Failed::Full(error) | Failed::Else(error))| error)?;
@@ -126,10 +132,29 @@ pub async fn restore(
 }
 
 /// Restores outside a pod, where files next to the data directory belong to the user. Downloads to `scratch`.
-pub(super) async fn on_host(store: &Store, source: &Source, member: &Member<'_>, scratch: &Path) -> Result<Restored, Error> {
+pub(super) async fn on_host(
+    store: &Store,
+    source: &Source,
+    member: &Member<'_>,
+    scratch: &Path,
+    bump: Option<i64>,
+) -> Result<Restored, Error> {
     with_fallback(Planner::new(store, source, |_| false).await?, async |planned: &Planned| {
-        eprintln!("restoring {}", planned.plan);
-        execute(store, planned, source, (member, &scratch.join("download")), Some(revision_bump(&planned.plan, 0))).await
+        let (plan, safe) = (&planned.plan, revision_bump(&planned.plan, 0));
+        if let Some(bump) = bump.filter(|bump| *bump <= safe - REVISION_BUMP) {
+            return Err(Failed::Else(Error::Refused(format!(
+                "--bump-revision {bump} does not exceed revision {}, which the backups reach: omit the flag. If the other members \
+                 have started since their restore, add this one to them as a new member instead",
+                plan.highest_revision.unwrap_or(0)
+            ))));
+        }
+        eprintln!("restoring {plan}");
+        eprintln!("replaying {} incremental files, and raising the revision by {}", planned.segments.len(), bump.unwrap_or(safe));
+        // Members with different tokens would not form one cluster, so the default depends only on the plan.
+        let token = format!("--initial-cluster-token={}-{}", plan.sha256.as_deref().unwrap_or_default(), bump.unwrap_or(safe));
+        let flags: Vec<String> = member.token.is_empty().then_some(token).into_iter().chain(member.flags.iter().cloned()).collect();
+        let member = Member { flags: &flags, ..*member };
+        execute(store, planned, source, (&member, &scratch.join("download")), Some(bump.unwrap_or(safe))).await
     })
     .await
 }
@@ -150,16 +175,26 @@ pub(super) async fn fetch_and_make(
 /// # Errors
 /// What is not there or damaged.
 pub async fn look(store: &Store, source: &Source, allows_empty: bool) -> Result<Restored, Error> {
-    let planner = Planner::new(store, source, |_| false).await?;
-    if allows_empty && planner.is_store_empty() {
+    if allows_empty && source.target().is_some() && is_empty(store, &source.object).await? {
         return Ok(Restored { is_empty: true, ..Restored::default() });
     }
-    with_fallback(planner, async |planned: &Planned| {
+    with_fallback(Planner::new(store, source, |_| false).await?, async |planned: &Planned| {
         read_full(store, planned, async |_: &[u8]| Ok(())).await.map_err(Failed::Full)?;
         let reads = planned.segment_names().map(|name| async move { store.segment(&name).await.map(drop) });
         futures::stream::iter(reads).buffered(CONCURRENT_DOWNLOADS).try_collect::<()>().await.map_err(Failed::Else)
     })
     .await
+}
+
+/// Returns true if `directory` holds no object. Fails unless the store then shows an object that is written there,
+/// because any web server can return an empty listing.
+async fn is_empty(store: &Store, directory: &str) -> Result<bool, Error> {
+    let mut has_objects = false;
+    let unreadable = store.list(directory, None, |_| has_objects = true).await?;
+    if has_objects || !unreadable.is_empty() {
+        return Ok(false);
+    }
+    store.prove_writes_are_visible(directory).await.map(|()| true)
 }
 
 /// What failed: the full backup, or anything else.
@@ -206,7 +241,7 @@ async fn execute(
     let pipes = SegmentPipes::create(planned.segment_names()).map_err(Failed::Else)?;
     flags.extend(planned.segments.first().map(|_| format!("--delta={}", pipes.directory().display())));
     flags.extend(source.revision.map(|revision| format!("--to-revision={revision}")));
-    flags.extend(source.time.map(|time| format!("--to-time={time}")));
+    flags.extend(source.time.filter(|_| !planned.segments.is_empty()).map(|time| format!("--to-time={time}")));
     let made = async {
         // An agent's backup has a manifest. Anything else may be a database of etcd, which is no stream.
         if planned.manifest.is_some() {
@@ -295,7 +330,7 @@ pub(super) async fn run_restore(
 }
 
 fn restore_command(member: &Member<'_>, source: &Path, flags: &[impl AsRef<std::ffi::OsStr>]) -> tokio::process::Command {
-    let Member { data_dir, name, peer_url, token, server } = member;
+    let Member { data_dir, name, peer_url, token, server, .. } = member;
     let mut command = tokio::process::Command::new(server);
     command
         .args(["snapshot", "restore"])
@@ -303,6 +338,7 @@ fn restore_command(member: &Member<'_>, source: &Path, flags: &[impl AsRef<std::
         .arg(format!("--data-dir={}", data_dir.display()))
         .args([format!("--name={name}"), format!("--initial-cluster={name}={peer_url}")])
         .args([format!("--initial-cluster-token={token}"), format!("--initial-advertise-peer-urls={peer_url}")])
+        .args(member.flags)
         .args(flags)
         .kill_on_drop(true);
     command

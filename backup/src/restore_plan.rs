@@ -33,9 +33,12 @@ pub struct RestorePlan {
     /// Highest revision in the cluster's backups. The restored cluster starts far above it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub highest_revision: Option<i64>,
-    /// Why the restored state may be older than the requested one.
+    /// Why the restored state may differ from the requested one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shortfall: Option<String>,
+    /// Faults of the backup store that do not affect the restored state, and limits of older backups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl std::fmt::Display for RestorePlan {

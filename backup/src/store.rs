@@ -547,7 +547,8 @@ mod tests {
         assert_eq!(store.catalog("a/").await.unwrap().histories.len(), 1);
         store.put("a/y.snapshot.json", b"{".to_vec()).await.unwrap();
         assert!(
-            store.manifest("a/y.snapshot").await.is_err() && store.catalog("a/").await.unwrap().unreadable == ["a/y.snapshot.json"]
+            store.manifest("a/y.snapshot").await.is_err()
+                && store.catalog("a/").await.unwrap().unreadable_manifests == ["a/y.snapshot.json"]
         );
         let names = ["a/b", "a/x.snapshot.json", "a/never"].map(String::from);
         assert!(store.delete_all(names.into_iter()).await.is_none() && store.catalog("a/").await.unwrap().histories.is_empty());

@@ -91,7 +91,7 @@ pub async fn verify(
     let find_lineage = async || store.catalog(super::catalog::folder(object)).await?.lineage(object).map_err(Error::Refuted);
     let Some(lineage) = find_lineage().await? else { return Ok(verified) };
     let is_unrelated = |manifest: &Manifest| !lineage.manifests.contains(manifest);
-    let newest = Source { object: object.to_string(), revision: Some(lineage.last_revision), ..Source::default() };
+    let newest = Source { revision: Some(lineage.last_revision), branch: lineage.branch, ..alone };
     let result = show(store, &newest, is_unrelated, &scratch.join("newest"), server, -1).await;
     // Retention may have deleted the incremental files meanwhile.
     if result.is_err() && find_lineage().await?.is_none() {
@@ -106,7 +106,7 @@ pub async fn verify(
     }
     verified.chain_revision = Some(restored.revision);
     let is_excluded = |manifest: &Manifest| manifest.revision >= expected.revision || is_unrelated(manifest);
-    let here = Source { object: object.to_string(), revision: Some(expected.revision), ..Source::default() };
+    let here = Source { revision: Some(expected.revision), ..newest.clone() };
     // The first of a run of deltas has none before it, and the newest may not be in the store yet.
     let base = async || Ok::<_, Error>(Planner::new(store, &here, is_excluded).await?.base());
     if let Some(planned) = base().await? {
@@ -178,7 +178,7 @@ async fn show(
 ) -> Result<(Restored, Measured), Error> {
     tokio::fs::create_dir_all(folder).await.map_err(io(folder.display().to_string()))?;
     let data_dir = folder.join("data");
-    let member = Member { data_dir: &data_dir, name: "verify", peer_url: PEER_URL, token: "verify", server };
+    let member = Member { data_dir: &data_dir, name: "verify", peer_url: PEER_URL, token: "verify", flags: &[], server };
     let restored = fetch_and_make(store, source, is_excluded, &member).await?;
     let asked = TemporaryServer::run(&member, folder, async |copy| copy.measure(compacted).await).await;
     let _ = tokio::fs::remove_dir_all(folder).await;

@@ -64,7 +64,7 @@ async fn remove(folder: &Path) -> Result<(), Error> {
 /// # Errors
 /// What is wrong, or why it could not be found out.
 pub async fn verify(data_dir: &Path, least: i64, (endpoint, tls): (&str, Option<&Path>), server: &Path) -> Result<Verified, Error> {
-    let member = Member { data_dir, name: "verify", peer_url: PEER_URL, token: "verify", server };
+    let member = Member { data_dir, name: "verify", peer_url: PEER_URL, token: "verify", flags: &[], server };
     make_over(&member, &[]).await?;
     let folder = data_dir.parent().unwrap_or(data_dir);
     let (found, not_compared) = TemporaryServer::run(&member, folder, async |copy| {
@@ -144,7 +144,8 @@ mkdir -p "$to/member" && cat "$3/member/rows" > "$to/member/rows" && echo new >>
         let (data, server) = (at("data"), at("server"));
         std::fs::write(&server, PROGRAM).unwrap();
         std::fs::set_permissions(&server, std::fs::Permissions::from_mode(0o755)).unwrap();
-        let member = |token| Member { data_dir: &data, name: "m", peer_url: "http://127.0.0.1:1", token, server: &server };
+        let member =
+            |token| Member { data_dir: &data, name: "m", peer_url: "http://127.0.0.1:1", token, flags: &[], server: &server };
 
         let refused = restore(&member("a"), 1).await.unwrap_err();
         assert!(refused.refutes(), "{refused}");

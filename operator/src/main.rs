@@ -48,15 +48,13 @@ fn main() -> ExitCode {
 
 fn backups(command: &quorate_backup::host::BackupsCommand) -> ExitCode {
     use std::io::Write;
-    tracing_subscriber::fmt().with_env_filter("warn").with_ansi(false).with_writer(std::io::stderr).init();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let (error, code) = match runtime.map(|runtime| runtime.block_on(quorate_backup::host::run(command))) {
-        Ok(Ok(output)) => match writeln!(std::io::stdout(), "{output}") {
+    let sibling = std::env::current_exe().ok().map(|own| own.with_file_name("quorate")).filter(|path| path.exists());
+    let (error, code) = match quorate_backup::host::main(command, &sibling.unwrap_or_else(|| "quorate".into())) {
+        Ok(output) => match writeln!(std::io::stdout(), "{output}") {
             Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => (error.to_string(), 1),
             _ => return ExitCode::SUCCESS,
         },
-        Ok(Err(error)) => (error.to_string(), if error.refutes() { quorate_backup::REFUTED } else { 1 }),
-        Err(error) => (error.to_string(), 1),
+        Err(failure) => failure,
     };
     eprintln!("error: {error}");
     ExitCode::from(code)

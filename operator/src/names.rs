@@ -97,6 +97,9 @@ names! {
         /// The agent for incremental backups reports an error.
         /// Remedy: Fix the error in the message. The agent keeps retrying.
         AgentFails,
+        /// The leader's clock disagreed with the backup agent's at the newest write.
+        /// Remedy: Synchronize the nodes' clocks. The condition clears with the next write.
+        ClockSkew,
         /// All voters are healthy.
         /// Remedy: None.
         AllHealthy,

@@ -1,9 +1,8 @@
 //! Finds the backups and incremental files that a verification can compare with one full backup.
 
-use super::history::Span;
-use super::resolve::check_later_chains;
-use super::segment::RESTART;
-use super::{Catalog, Manifest};
+use super::line::Line;
+use super::resolve::gap;
+use super::{Catalog, Manifest, RESTART, folder};
 
 /// One chain of incremental files, and the full backups that it continues.
 #[derive(Debug, PartialEq)]
@@ -12,6 +11,8 @@ pub struct Lineage {
     pub manifests: Vec<Manifest>,
     /// The chain's last revision.
     pub last_revision: i64,
+    /// The chain's newest epoch, if it is recorded.
+    pub branch: Option<u64>,
 }
 
 impl Catalog {
@@ -20,18 +21,24 @@ impl Catalog {
     /// A new chain after a gap is no damage: the members had discarded the revisions before it.
     ///
     /// # Errors
-    /// If a file after the history's newest full backup names a predecessor that is lost.
+    /// If a file after the branch's newest full backup names a predecessor that is lost.
     pub fn lineage(&self, object: &str) -> Result<Option<Lineage>, String> {
-        let Some(history) = self.history_of(object) else { return Ok(None) };
-        let spans: Vec<Span<'_>> = history.spans().collect();
-        if let Some(newest) = spans.iter().max_by_key(|span| (span.last_write_ms, span.last_revision)) {
-            let orphans = history.graph.chains().filter(|chain| !matches!(chain.first.previous, 0 | RESTART));
-            check_later_chains(newest, history, orphans)?;
+        let timeline = self.timeline_of(folder(object));
+        let own = timeline.lines.iter().filter(|line| line.fulls().any(|(_, full)| full.name == object));
+        let Some(own) = own.reduce(|own, line| if timeline.is_later(line, own) { line } else { own }) else { return Ok(None) };
+        let mut later = timeline.lines.iter().filter(|line| timeline.is_on(own, line));
+        let newest = later.clone().find(|line| line.fulls().next().is_some()).unwrap_or(own);
+        let is_orphan = |line: &&Line<'_>| {
+            line.chain.is_some_and(|chain| !matches!(chain.first.previous, 0 | RESTART))
+                && line.head.revision > newest.head.revision
+        };
+        if let Some(orphan) = later.rfind(is_orphan) {
+            return Err(gap(&timeline, newest, orphan));
         }
-        let last_file = spans.iter().find(|span| span.full.name == object).and_then(|span| span.last_file);
-        Ok(last_file.map(|last| Lineage {
-            manifests: spans.iter().filter(|span| span.last_file == last_file).map(|span| span.full.manifest.clone()).collect(),
-            last_revision: last.revision,
+        Ok(own.chain.map(|chain| Lineage {
+            manifests: own.fulls().map(|(_, full)| full.manifest.clone()).collect(),
+            last_revision: chain.last.revision,
+            branch: Some(chain.last.position.epoch).filter(|epoch| *epoch != 0),
         }))
     }
 }

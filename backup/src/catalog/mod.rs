@@ -1,29 +1,39 @@
 //! The catalog of a backup store: its histories and the states that they can restore. This module performs no I/O.
+//! `../DESIGN.md` has the rules.
 //!
 //! ```text
-//! DIR/TIME-NAME-UID.snapshot                                 a full backup
-//! DIR/TIME-NAME-UID.snapshot.json                            its manifest, written last
-//! DIR/deltas/ID/AFTER-REVISION-TIME-PREVIOUS-OWN.segment     an incremental file
-//! DIR/deltas/ID.json                                         the incremental agent's coverage record
+//! DIR/TIME-NAME-UID.snapshot                                      a full backup
+//! DIR/TIME-NAME-UID.snapshot.json                                 its manifest, written last
+//! DIR/deltas/ID/AFTER-REVISION-TIME-PREVIOUS-OWN-POSITION.segment an incremental file
+//! DIR/deltas/ID/TERM-EPOCH.epoch                                  the ancestry of an epoch's files
+//! DIR/deltas/ID.json                                              the incremental agent's coverage record
 //! ```
 //! No object refers to `DIR`, so a directory can be copied anywhere. Other objects are neither read nor deleted.
 
-mod history;
+mod ancestry;
+mod clock;
+mod faults;
+mod line;
 mod lineage;
+mod listing;
 mod prune;
 mod resolve;
 mod segment;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod timeline;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
 use serde::{Deserialize, Serialize};
 
-pub use history::History;
+pub use ancestry::{Ancestries, EpochRecord, Position};
+pub use faults::{Unexplained, abridge};
 pub use lineage::Lineage;
-pub use resolve::{RestoreTarget, Selection, not_covered};
+pub use listing::Listing;
+pub use resolve::{Choice, RestoreTarget, Selection, not_covered};
 pub use segment::{Chain, RESTART, Segment, SegmentGraph};
 pub use summary::Summary;
 
@@ -69,12 +79,39 @@ pub struct Manifest {
     /// The id of the key it is encrypted with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
+    /// The ends of the state's epochs, oldest first. Releases up to 0.3.0 omit it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ancestry: Vec<Position>,
+    /// Exceeds that of every manifest that was in the directory before. 0 if unknown.
+    #[serde(default)]
+    pub sequence: u32,
 }
 
 impl Manifest {
     /// Parses a manifest, which an editor may have saved with a byte order mark.
     pub fn parse(json: &[u8]) -> serde_json::Result<Self> {
         serde_json::from_slice(json.strip_prefix(b"\xef\xbb\xbf").unwrap_or(json))
+    }
+
+    /// Returns the log position of the state.
+    pub fn position(&self) -> Position {
+        self.ancestry.last().copied().unwrap_or_default()
+    }
+
+    /// Drops the earlier epochs, which can take 30 KiB.
+    pub fn keep_only_position(&mut self) {
+        self.ancestry = self.ancestry.pop().into_iter().collect();
+    }
+
+    /// Returns the entry clock, or 0 if it was ahead of the agent's clock.
+    fn confirmed_time_ms(&self) -> i64 {
+        let is_ahead = self.covered_ms > 0 && self.time_ms > self.covered_ms.saturating_add(MAX_CLOCK_SKEW_MS);
+        if is_ahead { 0 } else { self.time_ms.max(0) }
+    }
+
+    /// Returns when the backup was taken, by the agent's clock if that is recorded.
+    pub fn seen_ms(&self) -> i64 {
+        if self.covered_ms > 0 { self.covered_ms } else { self.time_ms }
     }
 }
 
@@ -89,6 +126,16 @@ pub struct FullBackup {
     /// Only the manifest was listed.
     #[serde(rename = "missing")]
     pub is_missing: bool,
+    /// Why no restore can start from it, as the rest of a sentence whose subject is its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub defect: Option<String>,
+}
+
+impl FullBackup {
+    /// Returns true unless the backup is known to be missing or damaged.
+    pub fn is_usable(&self) -> bool {
+        !self.is_missing && self.defect.is_none()
+    }
 }
 
 /// The incremental agent's record of its progress. It proves that a cluster was idle after its last file.
@@ -103,53 +150,19 @@ pub struct Coverage {
     pub covered_ms: i64,
 }
 
-/// Collects the contents of a store, without keeping the names of incremental files.
-#[derive(Default)]
-pub struct Listing {
-    catalog: Catalog,
-    document_names: Vec<String>,
-    snapshots: BTreeSet<String>,
-    /// By directory and cluster ID.
-    histories: BTreeMap<(String, String), (History, Vec<Segment>)>,
-}
-
-impl Listing {
-    /// Adds an object's name.
-    pub fn add_name(&mut self, name: &str) {
-        self.catalog.objects += 1;
-        let (parent, file) = name.rsplit_once('/').unwrap_or(("", name));
-        if let Some((segment, key)) = Segment::parse(file).zip(history_key(parent)) {
-            self.histories.entry(key).or_default().1.push(segment);
-        } else if name.ends_with(".snapshot") {
-            self.snapshots.insert(name.into());
-        } else if name.strip_suffix(".json").is_some_and(|stem| stem.ends_with(".snapshot") || history_key(stem).is_some()) {
-            self.document_names.push(name.into());
-        }
-    }
-
-    /// Returns the objects whose content [`Self::add_document`] needs, once all names are added.
-    pub fn take_document_names(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.document_names)
-    }
-
-    /// Adds a manifest or a coverage record.
-    pub fn add_document(&mut self, name: &str, content: &[u8]) {
-        let stem = name.trim_end_matches(".json");
-        if let Some(key) = history_key(stem) {
-            self.histories.entry(key).and_modify(|(history, _)| history.coverage = serde_json::from_slice(content).ok());
-        } else if let Ok(manifest) = Manifest::parse(content) {
-            let (history, _) = self.histories.entry((folder(name).into(), manifest.cluster_id.clone())).or_default();
-            history.fulls.push(FullBackup { name: stem.into(), manifest, is_missing: !self.snapshots.contains(stem) });
-        } else {
-            self.catalog.unreadable.push(name.into());
-        }
-    }
-}
-
-/// Splits `DIR/deltas/ID` into the directory and the cluster ID.
-fn history_key(path: &str) -> Option<(String, String)> {
-    let (directory, id) = path.rsplit_once("deltas/")?;
-    (folder(directory) == directory && u64::from_str_radix(id, 16).is_ok()).then(|| (directory.into(), id.into()))
+/// The backups of one cluster ID in one directory. A disk rollback or a clone gives it several branches.
+#[derive(Debug, Default)]
+pub struct History {
+    /// The directory, ending in a slash.
+    pub directory: String,
+    /// The cluster ID, in hexadecimal.
+    pub cluster_id: String,
+    /// The full backups, oldest first.
+    pub fulls: Vec<FullBackup>,
+    /// The incremental files.
+    pub graph: SegmentGraph,
+    /// The incremental agent's last record.
+    pub coverage: Option<Coverage>,
 }
 
 /// The backups under one prefix of a store.
@@ -157,24 +170,18 @@ fn history_key(path: &str) -> Option<(String, String)> {
 pub struct Catalog {
     /// The histories, by cluster name and then oldest first.
     pub histories: Vec<History>,
-    /// The manifests that cannot be parsed.
-    pub unreadable: Vec<String>,
-    /// The number of objects of any kind.
-    pub objects: usize,
+    /// The epochs of all histories.
+    pub ancestries: Ancestries,
+    /// The objects that belong to no history.
+    pub unexplained: Vec<Unexplained>,
+    /// The manifests that cannot be read or parsed.
+    pub unreadable_manifests: Vec<String>,
+    /// Those of them that the store failed to return. They may be intact.
+    pub unreachable_manifests: Vec<String>,
+    now_ms: i64,
 }
 
 impl Catalog {
-    /// Builds the catalog.
-    pub fn new(Listing { mut catalog, histories, .. }: Listing) -> Self {
-        for ((directory, cluster_id), (mut history, files)) in histories {
-            history.fulls.sort_by_key(|full| (full.manifest.time_ms, full.manifest.revision, full.name.clone()));
-            catalog.histories.push(History { directory, cluster_id, graph: SegmentGraph::new(files), ..history });
-        }
-        let start_ms = |history: &History| history.points().map(|(_, time_ms)| time_ms).min();
-        catalog.histories.sort_by_cached_key(|history| (parent(&history.directory).to_string(), start_ms(history)));
-        catalog
-    }
-
     /// Keeps the histories of the cluster that `location` names: a backup, its directory, or the parent
     /// of the directories of one cluster name.
     ///
@@ -186,7 +193,8 @@ impl Catalog {
         };
         let own: Vec<_> = self.histories.iter().filter(|history| history.directory == folder(location)).collect();
         let kept = if folder(location) != location {
-            self.history_of(location)
+            self.fulls()
+                .find(|full| full.name == location && full.defect.is_none())
                 .ok_or_else(|| format!("{location} has no manifest: it is incomplete, or too old to continue from"))?;
             // A cluster that adopted the volumes continues with the same ID in another directory.
             directories(&|history| own.iter().any(|own| own.cluster_id == history.cluster_id))
@@ -195,6 +203,11 @@ impl Catalog {
                 if own.is_empty() { parent(&history.directory) == location } else { history.directory == location }
             })
         };
+        self.unexplained.retain(|object| {
+            object.name.starts_with(folder(location)) && own.is_empty()
+                || kept.iter().any(|kept| object.name.strip_prefix(kept).is_some_and(is_in_cluster_directory))
+        });
+        self.unreachable_manifests.retain(|name| kept.is_empty() || kept.contains(folder(name)));
         if kept.is_empty() && !self.histories.is_empty() {
             let candidates: Vec<_> = directories(&|_| true).into_iter().take(MAX_CANDIDATES).collect();
             return Err(format!("the directory holds no full backup; directories with backups: {}", candidates.join(", ")));
@@ -208,24 +221,42 @@ impl Catalog {
         self.histories.iter_mut().for_each(|history| history.fulls.retain(&matches));
     }
 
-    /// Returns the history of the full backup `object`.
-    pub fn history_of(&self, object: &str) -> Option<&History> {
-        self.histories.iter().find(|history| history.fulls.iter().any(|full| full.name == object))
+    /// Returns the full backups of all histories.
+    pub fn fulls(&self) -> impl Iterator<Item = &FullBackup> {
+        self.histories.iter().flat_map(|history| &history.fulls)
     }
 
-    /// Returns the highest revision in any file.
+    /// Records that no restore can start from the full backup `object`.
+    pub fn mark_unusable(&mut self, object: &str, why: &str) {
+        let fulls = self.histories.iter_mut().flat_map(|history| &mut history.fulls);
+        fulls.filter(|full| full.name == object).for_each(|full| full.defect = Some(why.into()));
+    }
+
+    /// Returns the highest revision of which the store has any evidence.
     pub fn highest_revision(&self) -> Option<i64> {
-        self.histories.iter().flat_map(History::points).map(|(revision, _)| revision).max()
+        let files = self.histories.iter().flat_map(|history| {
+            let recorded = history.coverage.as_ref().and_then(|record| Segment::parse(&record.file));
+            history.graph.files().last().copied().into_iter().chain(recorded)
+        });
+        self.fulls().map(|full| full.manifest.revision).chain(files.map(|file| file.revision)).max()
     }
 }
 
-/// Returns the prefix to list for a restore. A time may select another `UID/` directory than that of a named backup.
-pub fn scope(location: &str, target: RestoreTarget) -> &str {
+/// Returns true if `name`, relative to a cluster's directory, is not in the directory of another cluster.
+fn is_in_cluster_directory(name: &str) -> bool {
+    !name.contains('/') || name.starts_with("deltas/")
+}
+
+/// Returns the prefix that holds all backups of the cluster at `location`, including those in its other `UID/` directories.
+pub fn scope(location: &str) -> &str {
     let directory = folder(location);
     let is_uid = directory[parent(directory).len()..].split('-').map(str::len).eq([8, 4, 4, 4, 13]);
-    let is_widened =
-        matches!(target, RestoreTarget::Time(_)) && directory != location && is_uid && directory.matches('/').count() >= 3;
-    if is_widened { parent(directory) } else { directory }
+    if is_uid && directory.matches('/').count() >= 3 { parent(directory) } else { directory }
+}
+
+/// Returns `location` as a directory: without empty parts, and with a slash at its end.
+pub fn directory(location: &str) -> String {
+    location.split('/').filter(|part| !["", "."].contains(part)).flat_map(|part| [part, "/"]).collect()
 }
 
 /// The folder of an object's name, with a slash at its end; a folder's name is its own.
@@ -245,6 +276,11 @@ pub fn manifest_name(object: &str) -> String {
 /// Returns the directory of a history's incremental files.
 pub fn segment_directory(directory: &str, cluster_id: &str) -> String {
     format!("{directory}deltas/{cluster_id}/")
+}
+
+/// Returns the name of the record of `position`'s epoch, in the directory of the incremental files.
+pub fn epoch_record_name(segment_directory: &str, position: Position) -> String {
+    format!("{segment_directory}{}-{:016x}.epoch", position.term, position.epoch)
 }
 
 /// Returns the name of a history's coverage record.

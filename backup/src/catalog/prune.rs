@@ -1,41 +1,71 @@
 //! Decides which incremental files a schedule no longer needs.
 
-use super::history::marks_rollback;
-use super::{Catalog, FullBackup, History, Segment, SegmentGraph};
+use std::collections::HashSet;
 
-impl History {
-    /// Removes and returns the first `count` files, except those that separate a full backup from the files after a rollback.
-    pub fn remove_expired(&mut self, count: usize) -> Vec<Segment> {
-        let mut expired = std::mem::take(&mut self.graph).into_files();
-        let mut kept = expired.split_off(count);
-        kept.extend(expired.extract_if(.., |file| self.fulls.iter().any(|full| marks_rollback(file, full))));
-        self.graph = SegmentGraph::new(kept);
-        expired
-    }
-}
+use super::line::Line;
+use super::{Catalog, FullBackup, Segment, SegmentGraph, coverage_name, epoch_record_name, segment_directory};
 
 impl Catalog {
-    /// Returns, for each history, how many of its first files have expired for `schedule`.
+    /// Removes the files and records of `directory` that have expired for `schedule`, and returns their names.
     ///
-    /// Every time from `since_ms` on stays restorable. The default is the time of the oldest full
-    /// backup of any schedule. Nothing is deleted while the schedule has no full backup.
-    pub fn expired_files(&self, schedule: &str, since_ms: Option<i64>) -> Vec<usize> {
-        let fulls = || self.histories.iter().flat_map(|history| &history.fulls).filter(|full| !full.is_missing);
-        let own = || fulls().filter(|full| full.manifest.schedule.as_deref() == Some(schedule)).map(|full| full.manifest.time_ms);
-        let scheduled = fulls().filter(|full| full.manifest.schedule.is_some()).map(|full| full.manifest.time_ms);
-        let Some((oldest_ms, newest_ms)) = scheduled.min().zip(own().max()) else { return vec![0; self.histories.len()] };
-        let since_ms = since_ms.unwrap_or(oldest_ms);
-        let count = |history: &History| {
-            let (files, end_ms) = (history.graph.files(), history.points().map(|(_, time_ms)| time_ms).max());
-            let bases: Vec<&FullBackup> = history.fulls.iter().filter(|full| !full.is_missing).collect();
-            let is_superseded = end_ms < Some(newest_ms);
-            if is_superseded && history.spans().all(|span| span.until_ms < since_ms) {
-                return files.len();
+    /// Every time from `since_ms` on stays restorable. The default is the time of the oldest full backup of any
+    /// schedule. Nothing expires while the schedule has no full backup.
+    pub fn remove_expired(
+        &mut self,
+        directory: &str,
+        schedule: &str,
+        since_ms: Option<i64>,
+    ) -> impl Iterator<Item = String> + use<> {
+        let needed = self.needed_files(directory, schedule, since_ms);
+        let mut expired = Vec::new();
+        for history in self.histories.iter_mut().filter(|history| history.directory == directory) {
+            let Some(needed) = &needed else { break };
+            let files = std::mem::take(&mut history.graph).into_files().into_iter();
+            let (kept, files): (Vec<Segment>, Vec<Segment>) = files.partition(|file| needed.contains(&(file.revision, file.own)));
+            let mut epochs: HashSet<u64> = kept.iter().map(|file| file.position.epoch).chain([0]).collect();
+            let place = segment_directory(directory, &history.cluster_id);
+            let ended = files.iter().filter(|file| epochs.insert(file.position.epoch));
+            let mut records: Vec<String> = ended.map(|file| epoch_record_name(&place, file.position)).collect();
+            if history.coverage.take_if(|record| Segment::parse(&record.file).is_some_and(|file| files.contains(&file))).is_some() {
+                records.push(coverage_name(directory, &history.cluster_id));
             }
-            let first = bases.iter().rposition(|full| full.manifest.time_ms <= since_ms).unwrap_or(0);
-            let needed = bases[first..].iter().map(|full| full.manifest.revision).min().unwrap_or(0);
-            files.partition_point(|file| file.revision < needed)
+            history.graph = SegmentGraph::new(kept);
+            expired.push(files.into_iter().map(move |file| format!("{place}{file}")).chain(records));
+        }
+        expired.into_iter().flatten()
+    }
+
+    /// Returns the revision and the hash of each file to keep, or `None` to keep all.
+    fn needed_files(&self, directory: &str, schedule: &str, since_ms: Option<i64>) -> Option<HashSet<(i64, u64)>> {
+        let timeline = self.timeline_of(directory);
+        let usable = || {
+            timeline
+                .lines
+                .iter()
+                .flat_map(|line| line.fulls().map(move |(_, full)| (line, full)))
+                .filter(|(_, full)| full.is_usable())
         };
-        self.histories.iter().map(count).collect()
+        let own = usable().filter(|(_, full)| full.manifest.schedule.as_deref() == Some(schedule));
+        let (current, newest) = own.max_by_key(|(line, full)| (full.manifest.sequence, full.manifest.seen_ms(), line.end_ms()))?;
+        let scheduled = usable().filter(|(_, full)| full.manifest.schedule.is_some()).map(|(_, full)| full.manifest.seen_ms());
+        let since_ms = since_ms.or(scheduled.min())?;
+        let first_needed = |line: &Line<'_>| {
+            let is_superseded = match timeline.is_on(line, current) {
+                true => line.head.revision < newest.manifest.revision,
+                false => !timeline.is_on(current, line) && timeline.is_later(current, line),
+            };
+            if is_superseded && line.end_ms() < since_ms {
+                return i64::MAX;
+            }
+            let bases: Vec<&FullBackup> = line.fulls().map(|(_, full)| full).filter(|full| full.is_usable()).collect();
+            // A later backup may be dated earlier by a wrong clock.
+            let old = bases.iter().take_while(|full| full.manifest.seen_ms() <= since_ms).count();
+            bases.get(old.saturating_sub(1)).map_or(0, |full| full.manifest.revision)
+        };
+        let needed = timeline.lines.iter().flat_map(|line| {
+            let first = first_needed(line);
+            line.points.iter().filter_map(|point| point.file()).filter(move |file| file.revision >= first)
+        });
+        Some(needed.map(|file| (file.revision, file.own)).collect())
     }
 }

@@ -1,8 +1,8 @@
 //! Selects the files that restore a requested state, or explains why none do.
 
-use super::history::{History, Span};
-use super::segment::{Chain, RESTART, Segment};
-use super::{Catalog, FullBackup, format_time};
+use super::line::{Line, Period, Point, State};
+use super::timeline::Timeline;
+use super::{Catalog, FullBackup, RESTART, Segment, format_time};
 
 /// The requested state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,148 +15,294 @@ pub enum RestoreTarget {
     Time(i64),
 }
 
+/// The user's choice among the branches of a history.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Choice<'a> {
+    #[default]
+    None,
+    /// The branches that pass through this full backup. A time may still select another branch, if only that one ran.
+    Backup(&'a str),
+    /// The branch whose newest epoch has this ID.
+    Branch(u64),
+}
+
 /// The files that lead to a state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Selection {
     /// The full backup to load.
     pub full: FullBackup,
-    /// The incremental files to replay, in order. The last one may extend past the target.
+    /// The incremental files to replay, in order. Only the last one may extend past the target.
     pub segments: Vec<Segment>,
     /// Set if the target is later than all backups: the time at which they end.
     pub ends_early_ms: Option<i64>,
     /// Users and roles may have changed between the last file and the target.
     pub may_lack_auth: bool,
+    /// The reasons why the state may differ from the requested one.
+    pub shortfalls: Vec<String>,
+    /// The faults of the store that do not affect the state.
+    pub warnings: Vec<String>,
 }
+
+/// A line, the last point that the target includes, and the last point that is needed to reach the target.
+#[derive(Clone, Copy)]
+struct Route<'a> {
+    line: &'a Line<'a>,
+    reached: usize,
+    end: usize,
+}
+
+enum Failure {
+    Ambiguous(String),
+    Unreachable(String),
+}
+
+const NO_ANCESTRY: &str = "these backups are of Quorate 0.3.0 or earlier, which recorded no ancestry";
 
 impl Catalog {
-    /// Selects the files for `target`, from the history that was live at that point.
+    /// Selects the files for `target`, from the branch that was live at that point.
     ///
     /// # Errors
-    /// If the backups do not hold that state. The message names the nearest restorable points.
-    pub fn resolve(&self, target: RestoreTarget) -> Result<Selection, String> {
-        let mut spans: Vec<Span<'_>> = self.histories.iter().flat_map(History::spans).collect();
-        spans.sort_by_key(|span| (span.full.manifest.time_ms, span.full.manifest.revision, span.until_ms));
-        let newest = spans.iter().max_by_key(|span| (span.last_write_ms, span.last_revision));
-        let newest = newest.ok_or("the directory holds no full backup")?;
-        let (span, ends_early_ms) = match target {
-            RestoreTarget::Newest => (self.check_newest(newest)?, None),
-            RestoreTarget::Revision(revision) => (at_revision(&spans, revision)?, None),
-            RestoreTarget::Time(time_ms) if spans.iter().all(|span| span.until_ms < time_ms) => {
-                let unreachable = |why| format!("cannot restore the state at {}: {why}", format_time(time_ms));
-                (self.check_newest(newest).map_err(unreachable)?, Some(newest.until_ms))
+    /// If the backups do not hold that state, or hold two such states. The message names the alternatives.
+    pub fn resolve(&self, target: RestoreTarget, choice: Choice<'_>) -> Result<Selection, String> {
+        let mut timeline = Timeline::new(self, &self.histories);
+        let unchosen = match (choice, target) {
+            (Choice::Backup(_), RestoreTarget::Time(_)) => Some(self.select(&timeline, target)),
+            _ => None,
+        };
+        let result = match unchosen {
+            Some(result @ (Ok(_) | Err(Failure::Unreachable(_)))) => result,
+            _ => {
+                self.chosen_state(choice)?.into_iter().for_each(|state| timeline.choose(state));
+                self.select(&timeline, target)
             }
-            RestoreTarget::Time(time_ms) => (at_time(&spans, time_ms)?, None),
         };
-        self.check_unique(span, if ends_early_ms.is_some() { RestoreTarget::Newest } else { target })?;
-        let may_lack_auth = matches!(target, RestoreTarget::Time(time_ms) if time_ms > span.auth_until_ms);
-        Ok(Selection { full: span.full.clone(), segments: files_until(span, target), ends_early_ms, may_lack_auth })
+        result.map_err(|(Failure::Ambiguous(why) | Failure::Unreachable(why))| {
+            let faults = self.faults().into_iter().map(|fault| fault.text).collect();
+            [why].into_iter().chain(super::abridge(faults)).collect::<Vec<_>>().join("; ")
+        })
     }
 
-    /// Fails if the store has later writes that no full backup leads to.
-    fn check_newest<'a>(&self, span: &'a Span<'a>) -> Result<&'a Span<'a>, String> {
-        for history in &self.histories {
-            check_later_chains(span, history, history.graph.chains())?;
+    fn chosen_state(&self, choice: Choice<'_>) -> Result<Option<State<'_>>, String> {
+        let points = self.histories.iter().flat_map(|history| {
+            let files = history.graph.files().iter().map(Point::File);
+            history.fulls.iter().map(Point::Full).chain(files).map(move |point| (point, point.state(history)))
+        });
+        let mut points = points.filter(|(point, state)| match choice {
+            Choice::None => false,
+            Choice::Backup(name) => point.full().is_some_and(|full| full.name == name),
+            Choice::Branch(epoch) => state.position.is_known() && state.position.epoch == epoch,
+        });
+        match (points.by_ref().map(|(_, state)| state).max_by_key(|state| (state.revision, state.position)), choice) {
+            (None, Choice::Branch(epoch)) => Err(format!("the backups have no branch {epoch:016x}")),
+            (state, _) => Ok(state),
         }
-        Ok(span)
     }
 
-    /// Fails if a cluster in another directory matches `target` too.
-    fn check_unique(&self, span: &Span<'_>, target: RestoreTarget) -> Result<(), String> {
-        let own = span.history;
-        let period = |history: &History| {
-            let times = || history.points().map(|(_, time_ms)| time_ms).chain(history.spans().map(|span| span.until_ms));
-            times().min()..=times().max()
-        };
-        let matches = |other: &&History| match target {
-            RestoreTarget::Revision(_) => false,
-            RestoreTarget::Time(wanted) => period(other).contains(&Some(wanted)),
-            // Of two clusters that ran side by side, the one that lasted longer need not be the wanted one.
-            RestoreTarget::Newest => period(other).end() > period(own).start(),
-        };
-        match self
-            .histories
-            .iter()
-            .filter(|other| other.directory != own.directory && other.cluster_id != own.cluster_id)
-            .find(matches)
-        {
-            Some(other) => Err(format!(
-                "two different clusters match, in {} and {}: give one of them as the location",
-                own.directory, other.directory
-            )),
-            None => Ok(()),
+    fn select(&self, timeline: &Timeline<'_>, target: RestoreTarget) -> Result<Selection, Failure> {
+        if timeline.lines.iter().all(|line| line.base(usize::MAX).is_none()) {
+            return Err(Failure::Unreachable("the directory holds no full backup".into()));
         }
+        let (route, ends_early_ms) = match target {
+            RestoreTarget::Newest => (newest(timeline)?, None),
+            RestoreTarget::Revision(revision) => (at_revision(timeline, revision)?, None),
+            RestoreTarget::Time(time_ms) if timeline.lines.iter().all(|line| line.end_ms() < time_ms) => {
+                let route = newest(timeline).map_err(|failure| failure.at(time_ms))?;
+                if route.line.times[route.end] == 0 {
+                    return Err(uncovered(timeline, time_ms));
+                }
+                (route, Some(route.line.end_ms()))
+            }
+            RestoreTarget::Time(time_ms) => (at_time(timeline, time_ms)?, None),
+        };
+        let Route { line, reached, end } = route;
+        let (base, full) = line.base(reached).expect("every route has a full backup");
+        let files = line.points[..=end].iter().filter_map(|point| point.file());
+        let segments: Vec<Segment> = files.filter(|file| file.revision >= full.manifest.revision).copied().collect();
+        let is_recorded = |time_ms: i64| {
+            let covered = line.fulls().filter(|(at, _)| *at <= reached).map(|(_, full)| full.manifest.covered_ms);
+            end > reached || time_ms <= covered.fold(line.times[reached].max(line.idle_until_ms), i64::max)
+        };
+        let may_lack_auth = matches!(target, RestoreTarget::Time(time_ms) if !is_recorded(time_ms));
+        let (mut shortfalls, mut warnings) = (Vec::new(), Vec::new());
+        if !segments.is_empty() && (!full.manifest.position().is_known() || segments.iter().any(|file| !file.position.is_known())) {
+            match has_signs_of_rollback(timeline, line) {
+                true => shortfalls.push(format!("{NO_ANCESTRY}, and they show a disk rollback: the state may mix two histories")),
+                false => warnings.push(format!("{NO_ANCESTRY}: a disk rollback during them may have gone unnoticed")),
+            }
+        }
+        let loaded = line.state(line.points[..=end].iter().rposition(|point| point.file().is_some()).unwrap_or(0).max(base));
+        let wants_newest = target == RestoreTarget::Newest || ends_early_ms.is_some();
+        for fault in self.faults() {
+            let matters = match fault.state {
+                Some(state) if timeline.ancestries.precedes(state, loaded) => false,
+                Some(state) if wants_newest => {
+                    timeline.ancestries.precedes(loaded, state) || !(1..line.end_ms()).contains(&fault.seen_ms)
+                }
+                Some(state) => line.fulls().any(|(at, _)| at <= reached && line.state(at) == state),
+                None => wants_newest && fault.may_hold_data && !is_named_earlier(fault.name, &full.name),
+            };
+            match matters {
+                true => shortfalls.push(format!("{}, and may hold a newer state", fault.text)),
+                false => warnings.push(fault.text),
+            }
+        }
+        Ok(Selection { full: full.clone(), segments, ends_early_ms, may_lack_auth, shortfalls, warnings })
     }
 }
 
-/// Fails if one of the `chains` of `history` holds writes that are later than `span`.
-pub(super) fn check_later_chains(span: &Span<'_>, history: &History, chains: impl Iterator<Item = Chain>) -> Result<(), String> {
-    let is_same = history.cluster_id == span.history.cluster_id;
-    let later = chains.filter(|chain| {
-        let is_rolled_back = chain.first.previous == RESTART && chain.last.revision < span.last_revision;
-        let has_other_data = !is_same || is_rolled_back || chain.last.revision > span.last_revision;
-        has_other_data && chain.last.time_ms >= span.last_write_ms
-    });
-    let Some(after) = later.map(|chain| chain.first.after).min() else { return Ok(()) };
-    let cause = match is_same {
-        true if after > span.last_revision => missing(span, after),
-        true => format!("the incremental file before revision {after} is missing"),
-        false => format!("the cluster continued with ID {}", history.cluster_id),
+/// Returns true if the names of both full backups start with a time, and that of `name` is earlier.
+fn is_named_earlier(name: &str, other: &str) -> bool {
+    let time = |name: &str| jiff::civil::DateTime::strptime("%Y%m%dT%H%M%S", name.rsplit('/').next()?.get(..15)?).ok();
+    time(name).zip(time(other)).is_some_and(|(time, other)| time < other)
+}
+
+fn has_signs_of_rollback(timeline: &Timeline<'_>, own: &Line<'_>) -> bool {
+    let is_sign = |line: &Line<'_>| {
+        line.chain.is_some_and(|chain| chain.first.previous == RESTART)
+            || !(line.head.position.is_known() || timeline.is_on(line, own) || timeline.is_on(own, line))
     };
-    let (revision, time) = (span.last_revision, format_time(span.until_ms));
-    Err(format!("{cause}, and there is no newer full backup; revision {revision} can be restored, at {time}"))
+    timeline.lines.iter().filter(|line| line.head.cluster_id == own.head.cluster_id).any(is_sign)
 }
 
-fn at_time<'a>(spans: &'a [Span<'a>], time_ms: i64) -> Result<&'a Span<'a>, String> {
-    let (earlier, later) = spans.split_at(spans.partition_point(|span| span.full.manifest.time_ms <= time_ms));
-    earlier.iter().rfind(|span| span.until_ms >= time_ms).ok_or_else(|| {
-        let before = earlier.iter().map(|span| (span.until_ms, span.last_revision)).max();
-        let after = later.first().map(|span| (span.full.manifest.time_ms, span.full.manifest.revision));
-        not_covered(time_ms, before.into_iter().chain(after))
-    })
+impl Failure {
+    fn at(self, time_ms: i64) -> Self {
+        let prefix = |why| format!("cannot restore the state at {}: {why}", format_time(time_ms));
+        match self {
+            Self::Ambiguous(why) => Self::Ambiguous(prefix(why)),
+            Self::Unreachable(why) => Self::Unreachable(prefix(why)),
+        }
+    }
+}
+
+/// Returns the error for two lines between which only the user can decide.
+fn ambiguous(timeline: &Timeline<'_>, what: &str, lines: [&Line<'_>; 2]) -> Failure {
+    let [one, other] = lines.map(|line| {
+        let mut branches = timeline.branches.iter().map(|at| &timeline.lines[*at]);
+        let last = branches.find(|last| timeline.is_on(line, last)).unwrap_or(line);
+        let place = last.fulls().next_back().map_or(&last.history.directory, |(_, full)| &full.name);
+        let epoch = last.head.position.epoch;
+        let branch = if epoch == 0 { String::new() } else { format!("branch {epoch:016x}, ") };
+        format!("{place} ({branch}up to revision {} at {})", last.head.revision, format_time(last.end_ms()))
+    });
+    let advice = "give a directory or a backup that only one of them has as the location, or use --branch";
+    Failure::Ambiguous(format!("{what}: {one} and {other}; {advice}"))
+}
+
+fn newest<'a>(timeline: &'a Timeline<'a>) -> Result<Route<'a>, Failure> {
+    let branches = || timeline.branches.iter().map(|at| &timeline.lines[*at]);
+    let last = branches().reduce(|last, line| if timeline.is_later(line, last) { line } else { last });
+    let last = last.expect("there is a line");
+    if let Some(rival) = branches().find(|line| !std::ptr::eq(*line, last) && !timeline.is_later(last, line)) {
+        return Err(ambiguous(timeline, "two different clusters match, because they ran at the same time", [last, rival]));
+    }
+    let end = last.points.len() - 1;
+    if last.base(end).is_some() {
+        return Ok(Route { line: last, reached: end, end });
+    }
+    let restorable = timeline.lines.iter().filter(|line| line.base(usize::MAX).is_some());
+    let before = restorable.max_by_key(|line| (timeline.is_on(line, last).then_some(line.head.revision), line.end_ms()));
+    Err(Failure::Unreachable(gap(timeline, before.expect("there is a full backup"), last)))
+}
+
+/// Explains why the line `after`, which has no usable full backup, cannot be reached from `before`.
+pub(super) fn gap(timeline: &Timeline<'_>, before: &Line<'_>, after: &Line<'_>) -> String {
+    let start = after.chain.map_or(after.head.revision, |chain| chain.first.after);
+    let cause = if after.head.cluster_id != before.head.cluster_id {
+        format!("the cluster continued with ID {}", after.head.cluster_id)
+    } else if !timeline.is_on(before, after) {
+        format!("the cluster continued from another state at revision {start}, as after a disk rollback")
+    } else if start > before.head.revision {
+        missing(before, start)
+    } else {
+        format!("the incremental file before revision {start} is missing")
+    };
+    let (revision, time) = (before.head.revision, format_time(before.end_ms()));
+    format!("{cause}, and there is no newer full backup; revision {revision} can be restored, at {time}")
+}
+
+fn missing(line: &Line<'_>, last_missing: i64) -> String {
+    format!("the incremental files for revisions {} to {last_missing} are missing", line.head.revision + 1)
+}
+
+/// Returns the restorable one of `routes` that comes closest to the target, if all of them lead to the same state.
+fn agreed<'a>(timeline: &Timeline<'_>, routes: &[Route<'a>], what: &str) -> Result<Option<Route<'a>>, Failure> {
+    let rank = |route: &&Route<'a>| {
+        let (_, base) = route.line.base(route.reached)?;
+        let state = route.line.state(route.reached);
+        Some((state.revision, state.position, state.time_ms, base.manifest.revision, route.line.end_ms()))
+    };
+    let Some(best) = routes.iter().filter(|route| rank(route).is_some()).max_by_key(rank) else { return Ok(None) };
+    let is_shared = |one: &Route<'_>, other: &Route<'_>| timeline.ancestries.precedes(one.line.state(one.end), other.line.head);
+    let overlaps =
+        |one: &Route<'_>, other: &Route<'_>| one.line.state(one.reached).revision <= other.line.state(other.end).revision;
+    let agrees = |other| (is_shared(best, other) || is_shared(other, best)) && overlaps(best, other) && overlaps(other, best);
+    match routes.iter().find(|other| !agrees(other)) {
+        Some(other) => Err(ambiguous(timeline, what, [best.line, other.line])),
+        None => Ok(Some(*best)),
+    }
+}
+
+fn at_time<'a>(timeline: &'a Timeline<'a>, time_ms: i64) -> Result<Route<'a>, Failure> {
+    let route = |line: &'a Line<'a>| {
+        let period = line.periods.iter().rfind(|period| (period.from_ms..=period.until_ms).contains(&time_ms))?;
+        let reached = line.point_at(period, time_ms);
+        // The first file that ends later may begin earlier.
+        let next_file = (reached + 1..=period.last).find(|at| line.points[*at].file().is_some());
+        Some(Route { line, reached, end: next_file.unwrap_or(reached) })
+    };
+    let routes: Vec<_> = timeline.lines.iter().filter_map(route).collect();
+    let what = format!("two different clusters match {}", format_time(time_ms));
+    agreed(timeline, &routes, &what)?.ok_or_else(|| uncovered(timeline, time_ms))
+}
+
+fn uncovered(timeline: &Timeline<'_>, time_ms: i64) -> Failure {
+    let (mut edges, mut is_undated) = (Vec::new(), false);
+    for line in &timeline.lines {
+        let Some((base, _)) = line.fulls().find(|(_, full)| full.defect.is_none()) else { continue };
+        for period in line.periods.iter().filter(|period| period.last >= base) {
+            let from_ms = period.from_ms.max(if base > period.first { line.times[base] } else { 0 });
+            edges.extend([from_ms, period.until_ms].map(|edge| (edge, line.state(line.point_at(period, edge)).revision)));
+        }
+        let last_before = line.periods.iter().rfind(|period: &&Period| period.until_ms < time_ms);
+        is_undated |= line.times.get(last_before.map_or(0, |period| period.last + 1)) == Some(&0);
+    }
+    let (before, after) = (edges.iter().filter(|edge| edge.0 < time_ms).max(), edges.iter().filter(|edge| edge.0 > time_ms).min());
+    let mut why = not_covered(time_ms, before.into_iter().chain(after).copied());
+    if is_undated {
+        why += ". A clock of the cluster, of the backup agent or of this host was wrong, so some writes can be restored only by revision";
+    }
+    Failure::Unreachable(why)
 }
 
 /// Returns the error for a time that no backup covers. `nearest` holds times and revisions.
 pub fn not_covered(time_ms: i64, nearest: impl IntoIterator<Item = (i64, i64)>) -> String {
     let points: Vec<_> =
         nearest.into_iter().map(|(time_ms, revision)| format!("{} (revision {revision})", format_time(time_ms))).collect();
-    format!("no backup holds the state at {}; nearest restorable points: {}", format_time(time_ms), points.join(" and "))
+    let points = if points.is_empty() { "none".into() } else { points.join(" and ") };
+    format!("no backup holds the state at {}; nearest restorable points: {points}", format_time(time_ms))
 }
 
-fn at_revision<'a>(spans: &'a [Span<'a>], wanted: i64) -> Result<&'a Span<'a>, String> {
-    let mut holders = spans.iter().rev().filter(|span| (span.full.manifest.revision..=span.last_revision).contains(&wanted));
-    if let Some(span) = holders.next() {
-        return holders.find(|other| other.history.cluster_id != span.history.cluster_id).map_or(Ok(span), |other| {
-            Err(format!(
-                "the histories of {} and {} both have revision {wanted}: name one of these backups",
-                other.full.name, span.full.name
-            ))
-        });
+fn at_revision<'a>(timeline: &'a Timeline<'a>, wanted: i64) -> Result<Route<'a>, Failure> {
+    let route = |line: &'a Line<'a>| {
+        let reached = line.points.partition_point(|point| point.state(line.history).revision <= wanted).checked_sub(1)?;
+        let next_file = (reached + 1..line.points.len()).find(|at| line.points[*at].file().is_some());
+        let end = if line.state(reached).revision == wanted { reached } else { next_file? };
+        Some(Route { line, reached, end })
+    };
+    let routes: Vec<_> = timeline.lines.iter().filter_map(route).collect();
+    if let Some(route) = agreed(timeline, &routes, &format!("two histories both have revision {wanted}"))? {
+        return Ok(route);
     }
-    let Some(span) = spans.iter().rfind(|span| span.full.manifest.revision <= wanted) else {
-        let oldest = spans[0].full.manifest.revision;
-        return Err(format!("the oldest full backup is at revision {oldest}, after the wanted revision {wanted}"));
+    let first_base = |line: &Line<'_>| line.fulls().find(|(_, full)| full.defect.is_none()).map(|(_, full)| full.manifest.revision);
+    let Some(before) = timeline.lines.iter().find(|line| first_base(line).is_some_and(|revision| revision <= wanted)) else {
+        let oldest = timeline.lines.iter().filter_map(first_base).min().unwrap_or_default();
+        return Err(Failure::Unreachable(format!(
+            "the oldest full backup is at revision {oldest}, after the wanted revision {wanted}"
+        )));
     };
-    Err(match span.history.graph.chains().map(|chain| chain.first.after).filter(|after| *after > span.last_revision).min() {
-        Some(after) => missing(span, after),
-        None => format!("the incremental files end at revision {}, before the wanted revision {wanted}", span.last_revision),
-    })
-}
-
-fn missing(span: &Span<'_>, last_missing: i64) -> String {
-    format!("the incremental files for revisions {} to {last_missing} are missing", span.last_revision + 1)
-}
-
-fn files_until(span: &Span<'_>, target: RestoreTarget) -> Vec<Segment> {
-    let start = span.full.manifest.revision;
-    let files = span.last_file.into_iter().flat_map(|last| span.history.graph.ancestors(last));
-    let mut files: Vec<Segment> = files.take_while(|file| file.revision >= start).collect();
-    files.reverse();
-    let needed = match target {
-        RestoreTarget::Newest => None,
-        RestoreTarget::Revision(wanted) => files.iter().position(|file| file.after.max(start) >= wanted && file.revision > wanted),
-        // The first file that ends later may begin earlier.
-        RestoreTarget::Time(wanted) => files.iter().position(|file| file.time_ms > wanted).map(|index| index + 1),
-    };
-    files.truncate(needed.unwrap_or(usize::MAX));
-    files
+    let later = timeline.lines.iter().filter(|line| line.head.cluster_id == before.head.cluster_id).filter_map(|line| line.chain);
+    Err(Failure::Unreachable(match later.map(|chain| chain.first.after).filter(|after| *after > before.head.revision).min() {
+        Some(after) => missing(before, after),
+        None => format!("the incremental files end at revision {}, before the wanted revision {wanted}", before.head.revision),
+    }))
 }

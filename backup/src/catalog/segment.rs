@@ -1,22 +1,29 @@
 //! The names of incremental files, and the chains that they form.
 
-/// The `previous` of a file that continues no other file, because the earlier files are of another history or unreadable.
+use quorate_client::proto::backup;
+
+use super::Position;
+
+/// The `previous` of a file without a position, if the earlier files are of another history or unreadable.
 pub const RESTART: u64 = u64::MAX;
 const NO_PARENT: u32 = u32::MAX;
 
-/// An incremental file, as described by its name. A million of them take 40 MB.
+/// An incremental file, as described by its name. A million of them take 64 MB.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Segment {
-    /// The file's last revision.
+    /// The file's last complete revision. The file may end with a part of the next one.
     pub revision: i64,
     /// The first 8 bytes of the file's hash.
     pub own: u64,
     /// The revision before the file's first one.
     pub after: i64,
-    /// The entry clock at the file's end, in Unix milliseconds.
+    /// The entry clock at the file's end, in Unix milliseconds. 0 if it disagreed with the agent's clock.
     pub time_ms: i64,
-    /// The `own` of the preceding file, [`RESTART`], or 0 if any file that reaches `after` may precede it.
+    /// The `own` of the preceding file, [`RESTART`], or 0 for none. Any file that reaches `after` may
+    /// precede a file that has neither a predecessor nor a position.
     pub previous: u64,
+    /// The member's position when it sent the file's last delta.
+    pub position: Position,
 }
 
 impl Segment {
@@ -25,23 +32,34 @@ impl Segment {
         hash.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
     }
 
+    /// Returns the name of `file`, whose content has `hash`.
+    pub fn describe(file: &backup::Segment, hash: &[u8]) -> Self {
+        let position = file.deltas.last().and_then(|delta| delta.position.as_ref()).map(Position::of).unwrap_or_default();
+        let (previous, own) = (Self::short_hash(&file.previous), Self::short_hash(hash));
+        Self { revision: file.revision, own, after: file.after, time_ms: file.time_ms, previous, position }
+    }
+
     /// Parses a file name without its directory.
     pub fn parse(name: &str) -> Option<Self> {
-        let mut parts = name.strip_suffix(".segment")?.split('-');
+        let mut parts = name.strip_suffix(".segment")?.splitn(6, '-');
         let mut next = |digits: usize, radix: u32| {
             let is_valid = |part: &&str| part.len() == digits && part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
             u64::from_str_radix(parts.next().filter(is_valid)?, radix).ok()
         };
         let [after, revision, time_ms] = [19, 19, 15].map(|digits| i64::try_from(next(digits, 10)?).ok());
-        let segment = Self { after: after?, revision: revision?, time_ms: time_ms?, previous: next(16, 16)?, own: next(16, 16)? };
-        parts.next().is_none().then_some(segment)
+        let (previous, own) = (next(16, 16)?, next(16, 16)?);
+        // The name must be the one that `Display` gives, or the file could not be read.
+        let parse = |text: &str| Position::try_from(text.to_string()).ok().filter(|it| it.is_known() && it.to_string() == text);
+        let position = parts.next().map_or(Some(Position::default()), parse)?;
+        Some(Self { after: after?, revision: revision?, time_ms: time_ms?, previous, own, position })
     }
 }
 
 impl std::fmt::Display for Segment {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { after, revision, time_ms, previous, own } = self;
-        write!(out, "{after:019}-{revision:019}-{time_ms:015}-{previous:016x}-{own:016x}.segment")
+        let Self { after, revision, time_ms, previous, own, position } = self;
+        write!(out, "{after:019}-{revision:019}-{time_ms:015}-{previous:016x}-{own:016x}")?;
+        if position.is_known() { write!(out, "-{position}.segment") } else { write!(out, ".segment") }
     }
 }
 
@@ -108,19 +126,14 @@ impl SegmentGraph {
         })
     }
 
-    /// Returns the chain that was extended last.
-    pub fn newest(&self) -> Option<Chain> {
-        self.chains().max_by_key(|chain| (chain.last.time_ms, chain.last.revision, chain.length))
-    }
-
     /// Returns `last` and the files before it, newest first. Returns nothing if `last` is missing.
-    pub fn ancestors(&self, last: Segment) -> impl Iterator<Item = Segment> {
-        self.walk(self.files.binary_search(&last).ok()).map(|index| self.files[index])
+    pub fn ancestors(&self, last: Segment) -> impl Iterator<Item = &Segment> {
+        self.walk(self.files.binary_search(&last).ok()).map(|index| &self.files[index])
     }
 }
 
 fn parent(files: &[Segment], file: &Segment) -> Option<usize> {
-    if file.previous != 0 {
+    if file.previous != 0 || file.position.is_known() {
         return files.binary_search_by_key(&(file.after, file.previous), |other| (other.revision, other.own)).ok();
     }
     let order = |file: &Segment| (file.after, file.revision, file.time_ms);

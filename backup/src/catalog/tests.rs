@@ -1,4 +1,8 @@
+//! The files of these tests have no positions, as up to release 0.3.0. `tests/system/tests/system/backup/model.rs` covers the current format.
+
 mod model;
+
+use std::collections::BTreeMap;
 
 use super::RestoreTarget::{Newest, Revision, Time};
 use super::*;
@@ -28,7 +32,10 @@ impl Bucket {
     }
 
     fn file(mut self, id: &str, (after, revision, time_ms): (i64, i64, i64), previous: u64, own: u64) -> Self {
-        self.0.insert(format!("{}{}", segment_directory(DIR, id), Segment { after, revision, time_ms, previous, own }), Vec::new());
+        self.0.insert(
+            format!("{}{}", segment_directory(DIR, id), Segment { after, revision, time_ms, previous, own, ..Segment::default() }),
+            Vec::new(),
+        );
         self
     }
 
@@ -48,18 +55,19 @@ impl Bucket {
     fn catalog(&self) -> Catalog {
         let mut listing = Listing::default();
         self.0.keys().rev().for_each(|name| listing.add_name(name));
-        listing.take_document_names().iter().for_each(|name| listing.add_document(name, &self.0[name]));
-        Catalog::new(listing)
+        listing.take_document_names().iter().for_each(|name| listing.add_document(name, Ok(&self.0[name])));
+        listing.take_undescribed().iter().for_each(|(name, why)| listing.add_unexplained(name, why));
+        listing.finish(i64::MAX)
     }
 
     /// Asserts that the error, or the backup's name with the files' revisions, contains `expected`.
     #[track_caller]
     fn check(&self, location: &str, target: RestoreTarget, expected: &str) {
         let mut catalog = self.catalog();
-        let found = match catalog.retain_cluster(location).and_then(|()| catalog.resolve(target)) {
-            Ok(Selection { full, segments, ends_early_ms, .. }) => {
+        let found = match catalog.retain_cluster(location).and_then(|()| catalog.resolve(target, Choice::Backup(location))) {
+            Ok(Selection { full, segments, ends_early_ms, shortfalls, .. }) => {
                 let revisions: Vec<_> = segments.iter().map(|file| file.revision).collect();
-                format!("{} {revisions:?} {ends_early_ms:?}", full.name.trim_end_matches(".snapshot"))
+                format!("{} {revisions:?} {ends_early_ms:?} {shortfalls:?}", full.name.trim_end_matches(".snapshot"))
             }
             Err(why) => why,
         };
@@ -138,8 +146,9 @@ fn rolled_back_cluster_does_not_mix_with_its_earlier_history() {
     let bucket = bucket.file("a", (50, 50, 1020), RESTART, 7).file("a", (50, 70, 1200), 7, 8);
     bucket.check(DIR, Newest, "no newer full backup");
     let bucket = bucket.full("n3", "a", 52, 1050);
-    bucket.check(DIR, Newest, "n3 [70]");
-    bucket.check(DIR, Revision(65), "n3 [70]");
+    bucket.check(DIR, Newest, "n3 [70] None [\"these backups are of Quorate 0.3.0 or earlier");
+    bucket.check(DIR, Revision(65), "both have revision 65");
+    bucket.check(&format!("{DIR}n3.snapshot"), Revision(65), "n3 [70]");
     bucket.file("a", (70, 150, 1300), 8, 9).check(DIR, Time(900), "n2 [100]");
 }
 
@@ -153,14 +162,15 @@ fn files_after_a_rollback_never_continue_an_abandoned_backup() {
 
     let bucket = rolled_back().file("a", (49, 51, 1010), 7, 8).file("a", (51, 60, 1100), 8, 9).full("n1", "a", 52, 1020);
     let mut catalog = bucket.catalog();
-    let count = catalog.expired_files("n", None)[0];
-    let removed: Vec<_> = catalog.histories[0].remove_expired(count).iter().map(|file| file.revision).collect();
-    assert_eq!((count, removed), (2, vec![51]));
-    assert!(!continued(&catalog, "manual") && continued(&catalog, "n1"));
-    assert_eq!(catalog.resolve(Newest).unwrap().segments.len(), 1);
+    assert_eq!(expired(&mut catalog, "n", None), [49, 51]);
+    assert!(continued(&catalog, "n1"));
+    assert_eq!(catalog.resolve(Newest, Choice::None).unwrap().full.manifest.revision, 52);
+}
 
-    catalog.retain_fulls(|full| full.manifest.schedule.is_some());
-    assert_eq!(catalog.histories[0].remove_expired(1)[0].previous, RESTART, "the mark expires with the abandoned backup");
+/// Returns the revisions of the files that expire.
+fn expired(catalog: &mut Catalog, schedule: &str, since_ms: Option<i64>) -> Vec<i64> {
+    let names = catalog.remove_expired(DIR, schedule, since_ms);
+    names.map(|name| Segment::parse(&name[folder(&name).len()..]).unwrap().revision).collect()
 }
 
 #[test]
@@ -178,7 +188,7 @@ fn cluster_name_covers_its_directories_unless_they_overlap() {
     recreated(1).check("ns/kv/", Revision(15), "n1 [20]");
     recreated(15).check("ns/kv/", Revision(15), "both have revision 15");
     let named = format!("{DIR}n1.snapshot");
-    assert_eq!([scope(&named, Time(0)), scope(&named, Revision(1)), scope(DIR, Time(0))], ["ns/kv/", DIR, DIR]);
+    assert_eq!([scope(&named), scope(DIR), scope("a/b/c/")], ["ns/kv/", "ns/kv/", "a/b/c/"]);
     with("a", 300).check(&named, Time(300), "second/n2 []");
     with("b", 300).check(&named, Time(300), "n1 [20] Some(200)");
     for directory in ["", "copy/", "deltas/"] {
@@ -187,20 +197,32 @@ fn cluster_name_covers_its_directories_unless_they_overlap() {
 }
 
 #[test]
-fn foreign_objects_are_ignored() {
-    let names = ["deltas/a/1-2-3-4-5.segment", "deltas/x.segment", "x.json", "deltas/notes.json", "deltas/a.json"];
-    let catalog = Bucket(names.map(|name| (format!("{DIR}{name}"), Vec::new())).into()).catalog();
-    assert_eq!((catalog.histories.len(), catalog.unreadable.len(), catalog.objects), (0, 0, 5));
+fn unexplained_object_causes_a_shortfall_only_if_it_may_hold_the_requested_state() {
+    let select = |name: &str, target| {
+        let mut bucket = Bucket::default().full("20270102T000000Z", "a", 10, 100).chain("a", &[10, 20]);
+        bucket.0.insert(format!("{DIR}{name}"), Vec::new());
+        let Selection { shortfalls, warnings, .. } = bucket.catalog().resolve(target, Choice::None).unwrap();
+        [shortfalls, warnings].map(|texts| texts.iter().any(|text| text.contains(name)))
+    };
+    for name in ["deltas/x.segment", "x.json", "deltas/notes.json", "deltas/a/notes.txt"] {
+        assert_eq!(select(name, Newest), [false, false], "{name}");
+    }
+    for name in ["deltas/a/1-2-3-4-5.segment", "x.snapshot", "x.snapshot.json", "20270103T000000Z.snapshot"] {
+        assert_eq!([select(name, Newest), select(name, Time(150))], [[true, false], [false, true]], "{name}");
+    }
+    for name in ["deltas/a.json", "deltas/a/1-1.epoch", "20270101T000000Z.snapshot"] {
+        assert_eq!(select(name, Newest), [false, true], "{name}");
+    }
 }
 
 #[test]
 fn files_expire_with_the_scheduled_backups_or_the_period() {
     let bucket = Bucket::default().full("manual", "b", 10, 100).full("n1", "b", 20, 200).full("n2", "b", 36, 360);
-    let catalog = bucket.chain("a", &[1, 2]).chain("b", &[5, 12, 20, 35, 40]).chain("c", &[90, 91]).catalog();
-    assert_eq!(catalog.expired_files("n", None), [1, 1, 0]);
-    assert_eq!(catalog.expired_files("n", Some(150)), [1, 0, 0]);
-    assert_eq!(catalog.expired_files("n", Some(5000)), [1, 3, 0]);
-    assert_eq!(catalog.expired_files("x", None), [0, 0, 0]);
+    let bucket = bucket.chain("a", &[1, 2]).chain("b", &[5, 12, 20, 35, 40]).chain("c", &[90, 91]);
+    assert_eq!(expired(&mut bucket.catalog(), "n", None), [2, 12]);
+    assert_eq!(expired(&mut bucket.catalog(), "n", Some(150)), [2]);
+    assert_eq!(expired(&mut bucket.catalog(), "n", Some(5000)), [2, 12, 20, 35]);
+    assert!(expired(&mut bucket.catalog(), "x", None).is_empty());
 }
 
 #[test]

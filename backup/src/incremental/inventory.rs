@@ -1,15 +1,16 @@
-//! Checks hourly that the files of the running chain still exist. Uploads continue meanwhile.
+//! Checks that the running chain's files still exist and continue a full backup. Uploads go on meanwhile.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 
-use crate::catalog::Segment;
+use crate::catalog::{FullBackup, History, Segment};
 use crate::store::Store;
 use crate::{Error, now_ms};
 
 const INTERVAL: Duration = Duration::from_secs(3600);
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The last file that the agent wrote.
 #[derive(Clone, Copy, Debug)]
@@ -26,35 +27,49 @@ pub(super) struct Inventory {
     pub tip: Tip,
     /// The revision at which the chain starts. `None` if its last file is missing.
     pub since: Option<i64>,
-    /// The start of the listing, if it found no full backup for the chain.
-    pub no_full_backup_ms: Option<i64>,
+    pub started_ms: i64,
+    /// When the newest full backup that the chain continues was taken.
+    pub full_backup_ms: Option<i64>,
 }
 
 pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inventory, Error> {
     let (started_ms, id) = (now_ms(), format!("{:016x}", tip.cluster));
-    let mut histories = store.catalog(directory).await?.histories.into_iter();
-    let history = histories.find(|history| history.directory == directory && history.cluster_id == id).unwrap_or_default();
-    let since = history.graph.ancestors(tip.file).last().map(|first| first.after);
-    let mut usable = history.fulls.iter().filter(|full| !full.is_missing && history.abandoned_ms(full).is_none());
-    let has_base = usable.any(|full| full.manifest.revision >= since.unwrap_or(tip.file.revision));
-    Ok(Inventory { tip, since, no_full_backup_ms: (!has_base).then_some(started_ms) })
+    let catalog = store.catalog(directory).await?;
+    let none = History::default();
+    let history =
+        catalog.histories.iter().find(|history| history.directory == directory && history.cluster_id == id).unwrap_or(&none);
+    let first = history.graph.ancestors(tip.file).last();
+    let is_base =
+        |full: &&FullBackup| full.is_usable() && first.is_some_and(|first| catalog.will_continue(history, full, first, &tip.file));
+    let bases = history.fulls.iter().filter(is_base).map(|full| &full.manifest);
+    let newest = bases.max_by_key(|manifest| (manifest.sequence, manifest.revision));
+    Ok(Inventory { tip, since: first.map(|first| first.after), started_ms, full_backup_ms: newest.map(|full| full.seen_ms()) })
 }
 
-/// Sends an inventory after the first upload, and then every hour. Runs until it is dropped.
+/// Sends an inventory after the first upload of each chain and epoch, on `refresh`, and every hour. Runs until it is dropped.
 pub(super) async fn run(
     store: &Store,
     directory: &str,
     mut tips: watch::Receiver<Option<Tip>>,
+    refresh: &Notify,
     results: mpsc::Sender<Inventory>,
 ) -> Infallible {
+    let chain = |tip: &Option<Tip>| tip.map(|tip| (tip.cluster, tip.since, tip.file.position.epoch));
     loop {
-        let tip = tips.wait_for(Option::is_some).await.ok().and_then(|tip| *tip);
+        let (tip, mut pause) = (*tips.borrow(), INTERVAL);
         if let Some(tip) = tip {
             match take(store, directory, tip).await {
                 Ok(inventory) => drop(results.send(inventory).await),
-                Err(error) => tracing::warn!(%error, "cannot list the files in the backup store"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot list the files in the backup store");
+                    pause = RETRY_INTERVAL;
+                }
             }
         }
-        tokio::time::sleep(INTERVAL).await;
+        tokio::select! {
+            () = tokio::time::sleep(pause) => {}
+            () = refresh.notified() => {}
+            true = async { tips.wait_for(|newest| chain(newest) != chain(&tip)).await.is_ok() } => {}
+        }
     }
 }

@@ -1,9 +1,6 @@
-use super::*;
+use quorate_client::proto::state::Epoch;
 
-fn delta(revision: i64, rows: &[i64], compacted: i64) -> bp::Delta {
-    let rows = rows.iter().map(|main| bp::Row { main: *main, kv: vec![0; 10].into(), ..bp::Row::default() }).collect();
-    bp::Delta { revision, rows, compacted, ..bp::Delta::default() }
-}
+use super::*;
 
 /// A writer that knows of no file yet.
 fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: watch::Receiver<bool>) -> IncrementalWriter<'a> {
@@ -20,75 +17,89 @@ fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: wat
         tips: watch::channel(None).0,
         inventories: mpsc::channel(1).1,
         recorded: None,
+        new_epoch: None,
     }
 }
 
 const DIRECTORY: &str = "f/deltas/0000000000000005/";
 
-/// Writes one file, and returns its name.
-async fn append(keeper: &mut IncrementalWriter<'_>, revision: i64, rows: &[i64]) -> Segment {
-    keeper.last.get_or_insert(LastSegment { cluster: 5, since: 3, revision: 3, hash: Vec::new(), newest: None });
+/// Returns a member whose epochs have these IDs and last indexes, and terms from 1 on.
+fn member(revision: i64, epochs: &[(u64, u64)]) -> MemberState {
+    let ancestry = epochs.iter().zip(1..).map(|(&(epoch, index), term)| Position { index, term, epoch }).collect();
+    MemberState { cluster: 5, revision, ancestry }
+}
+
+/// Writes one file at `revision`, which is also its index in epoch 0xa, and returns its name.
+async fn append(keeper: &mut IncrementalWriter<'_>, revision: i64) -> Segment {
+    let start = Segment { revision: 3, ..Segment::default() };
+    keeper.last.get_or_insert(ChainEnd { cluster: 5, since: 3, file: start, hash: Vec::new() });
+    let position = Some(Epoch { term: 1, id: 0xa, last_index: revision.unsigned_abs() });
     let mut pending = Pending::default();
-    pending.take(bp::Delta { cluster: 5, side_whole: true, time_ms: 1000, ..delta(revision, rows, 0) }, None);
-    keeper.write(None, &mut pending).await.unwrap();
+    let delta = bp::Delta { cluster: 5, revision, side_whole: true, time_ms: 1000, position, ..bp::Delta::default() };
+    pending.add(delta, None, Instant::now());
+    keeper.write(&mut pending).await.unwrap();
     keeper.tips.borrow().unwrap().file
 }
 
-/// Adds a full backup, and returns the files that a restore of the newest state replays.
-async fn replayed_from(store: &Store, revision: i64) -> Vec<Segment> {
-    let manifest = catalog::Manifest { revision, cluster_id: "0000000000000005".into(), ..catalog::Manifest::default() };
+async fn add_full_backup(store: &Store, state: MemberState) {
+    let (revision, ancestry, cluster_id) = (state.revision, state.ancestry, "0000000000000005".into());
+    let manifest = catalog::Manifest { revision, cluster_id, ancestry, time_ms: 1000, ..catalog::Manifest::default() };
     store.put("f/full.snapshot", Vec::new()).await.unwrap();
     store.put_manifest("f/full.snapshot", &manifest).await.unwrap();
-    store.catalog("f/").await.unwrap().resolve(catalog::RestoreTarget::Newest).unwrap().segments
 }
 
-/// Agents that begin anew on a quiet history each write a file of the same range. All of them stay, each names the one before it as
-/// the replay wants it, and the plan leads through all of them.
+async fn resume(store: &Store, member: MemberState) -> Option<Segment> {
+    match resume::find(store, "f/", &member).await.unwrap() {
+        Found::End(end) => Some(end.file),
+        Found::Nothing | Found::Unusable => None,
+    }
+}
+
+fn memory() -> Store {
+    Store::over(Arc::new(object_store::memory::InMemory::new()), None)
+}
+
 #[tokio::test]
-async fn restarts_on_a_quiet_history() {
-    let store = Store::over(Arc::new(object_store::memory::InMemory::new()), None);
-    let (page, (_stop, stopped)) = (ChangePage::default(), watch::channel(false));
+async fn agent_resumes_at_the_newest_readable_file_in_the_members_ancestry() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
     let mut keeper = keeper(&store, "f/", &page, stopped);
     let mut files = Vec::new();
-    for (revision, rows) in [(9, &[4, 9][..]), (9, &[]), (9, &[]), (10, &[10])] {
-        files.push(append(&mut keeper, revision, rows).await);
-        let found = keeper.find(5).await.unwrap().unwrap();
-        assert_eq!((found.since, found.revision, &found.hash), (3, revision, &keeper.last.as_ref().unwrap().hash));
+    for revision in [9, 9, 9, 10] {
+        files.push(append(&mut keeper, revision).await);
+        assert_eq!(resume(&store, member(20, &[(0xa, 20)])).await, files.last().copied());
     }
-    assert_eq!(replayed_from(&store, 4).await, files);
-
-    // A file that cannot be read is not gone on from, though it ends where the next one begins.
+    keeper.record_coverage().await;
+    for (last_index, expected) in [(10, Some(files[3])), (9, Some(files[2])), (8, None)] {
+        assert_eq!(resume(&store, member(20, &[(0xa, last_index), (0xb, 20)])).await, expected, "rolled back to {last_index}");
+    }
+    assert_eq!(resume(&store, member(20, &[(0xc, 20)])).await, None);
+    assert_eq!([resume(&store, member(10, &[])).await, resume(&store, member(9, &[])).await], [Some(files[3]), None]);
     store.put(&format!("{DIRECTORY}{}", files[3]), b"cut".to_vec()).await.unwrap();
-    assert!(keeper.find(5).await.unwrap().is_none() && keeper.distrusts);
-    keeper.last.as_mut().unwrap().hash = FOLLOWS_NONE.to_vec();
-    let restart = append(&mut keeper, 12, &[12]).await;
-    assert_eq!(replayed_from(&store, 10).await, [restart]);
+    assert_eq!(resume(&store, member(20, &[(0xa, 20)])).await, None);
 }
 
 #[tokio::test]
 async fn restarted_agent_lists_only_the_files_since_its_coverage_record() {
-    let store = Store::over(Arc::new(object_store::memory::InMemory::new()), None);
-    let (page, (_stop, stopped)) = (ChangePage::default(), watch::channel(false));
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
     let mut keeper = keeper(&store, "f/", &page, stopped);
     for revision in 4..=50 {
         keeper.record_coverage().await;
-        append(&mut keeper, revision, &[revision]).await;
+        append(&mut keeper, revision).await;
     }
-    let found = keeper.find(5).await.unwrap().unwrap();
-    assert_eq!((found.since, found.revision, store.progress().0), (3, 50, 2));
+    let found = resume(&store, member(50, &[(0xa, 50)])).await.unwrap();
+    assert_eq!((found.revision, store.progress().0), (50, 2));
 }
 
-/// Files that somebody deletes are missed: a hole is shown, and without the newest file the agent goes on from what is there.
 #[tokio::test]
-async fn deleted_files() {
-    let store = Store::over(Arc::new(object_store::memory::InMemory::new()), None);
-    let (page, (_stop, stopped)) = (ChangePage::default(), watch::channel(false));
+async fn inventory_finds_a_hole_and_a_lost_last_file() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
     let mut keeper = keeper(&store, "f/", &page, stopped);
+    let mut files = Vec::new();
     for revision in 4..8 {
-        append(&mut keeper, revision, &[revision]).await;
+        files.push(append(&mut keeper, revision).await);
     }
     keeper.record_coverage().await;
-    let files = replayed_from(&store, 3).await;
+    add_full_backup(&store, member(3, &[(0xa, 3)])).await;
     for (deleted, expected) in [(Segment::default(), Some((3, false))), (files[1], Some((5, true))), (files[3], None)] {
         store.delete(&format!("{DIRECTORY}{deleted}")).await.unwrap();
         let tip = keeper.tips.borrow().unwrap();
@@ -96,51 +107,19 @@ async fn deleted_files() {
         let report = page.lock().unwrap();
         assert_eq!(result.ok().map(|()| (report.since, report.no_full_backup_ms.is_some())), expected);
     }
-    assert_eq!(keeper.find(5).await.unwrap().unwrap().revision, 6);
+    assert_eq!(resume(&store, member(9, &[(0xa, 9)])).await, Some(files[2]));
 }
 
 #[tokio::test]
-async fn backup_that_a_rollback_abandoned_is_no_base_for_the_new_chain() {
-    let store = Store::over(Arc::new(object_store::memory::InMemory::new()), None);
-    let (page, (_stop, stopped)) = (ChangePage::default(), watch::channel(false));
+async fn backup_of_another_branch_is_no_base_for_the_chain() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
     let mut keeper = keeper(&store, "f/", &page, stopped);
-    assert_eq!(replayed_from(&store, 9).await, []);
-    keeper.last = Some(LastSegment { cluster: 5, since: 3, revision: 3, hash: FOLLOWS_NONE.to_vec(), newest: None });
-    append(&mut keeper, 4, &[4]).await;
+    append(&mut keeper, 6).await;
     let tip = keeper.tips.borrow().unwrap();
-    assert!(inventory::take(&store, "f/", tip).await.unwrap().no_full_backup_ms.is_some());
-}
-
-/// News cover the time that they are of; that there are none covers the time since when that was waited for, and nothing at all
-/// when it had lain there: news may lie behind it.
-#[test]
-fn what_is_covered() {
-    let mut pending = Pending::default();
-    pending.take(bp::Delta { time_ms: 5000, ..delta(9, &[9], 0) }, Some(70_000));
-    assert_eq!(pending.heard_ms, 5000);
-    pending.take(bp::Delta { time_ms: 5000, ..delta(9, &[], 0) }, None);
-    assert_eq!(pending.heard_ms, 5000, "who was held up by the store reads what is old");
-    pending.take(bp::Delta { time_ms: 5000, ..delta(9, &[], 0) }, Some(60_000));
-    assert_eq!(pending.heard_ms, 60_000);
-    pending.take(bp::Delta { time_ms: 6000, ..delta(10, &[10], 0) }, None);
-    assert_eq!(pending.heard_ms, 60_000, "what was covered stays so");
-}
-
-/// A file is due after its interval, at once for a compaction that waits or when it is large, and never in the middle of a revision.
-#[test]
-fn when_a_file_is_due() {
-    let (interval, mut pending) = (Duration::from_secs(5), Pending::default());
-    pending.take(delta(9, &[], 0), None);
-    assert_eq!(pending.due(interval, 9), None);
-    pending.take(delta(9, &[10], 0), None);
-    assert_eq!(pending.due(interval, 9), None);
-    pending.take(delta(10, &[10], 0), None);
-    assert_eq!(pending.due(interval, 9), pending.since.map(|since| since + interval));
-    pending.take(delta(10, &[], 10), None);
-    assert_eq!(pending.due(interval, 9), pending.since);
-    let mut pending = Pending::default();
-    let mut large = delta(11, &[11], 0);
-    large.rows[0].kv = vec![0; LARGE].into();
-    pending.take(large, None);
-    assert_eq!(pending.due(interval, 9), pending.since);
+    for (revision, epochs, is_base) in
+        [(5, &[(0xa, 5)][..], true), (9, &[(0xa, 6), (0xb, 9)], true), (9, &[(0xa, 4), (0xb, 9)], false), (2, &[(0xa, 2)], false)]
+    {
+        add_full_backup(&store, member(revision, epochs)).await;
+        assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms.is_some(), is_base, "{epochs:?}");
+    }
 }

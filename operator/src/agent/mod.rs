@@ -16,9 +16,13 @@ use quorate_backup::{
 };
 use quorate_backup::{io, stop_signal, told_to_stop, unless_stopped};
 use serde::Serialize;
+use tokio::sync::Notify;
 
 /// Bytes of a pod's last words that Kubernetes keeps.
 const KEPT_WORDS: usize = 4096;
+
+/// Limits the older backups that one backup deletes, so that its result can name them.
+const MAX_DELETED: usize = 16;
 
 /// The operator sets `--fallback-endpoints` through this variable, because an older agent would reject the flag.
 pub const FALLBACK_ENDPOINTS: &str = "QUORATE_FALLBACK_ENDPOINTS";
@@ -187,7 +191,7 @@ pub struct NewMember {
 impl NewMember {
     fn member(&self) -> restore::Member<'_> {
         let Self { data_dir, name, peer_url, token, server, .. } = self;
-        restore::Member { data_dir, name, peer_url, token, server }
+        restore::Member { data_dir, name, peer_url, token, flags: &[], server }
     }
 }
 
@@ -198,6 +202,7 @@ fn words(value: &impl Serialize) -> String {
 /// The words of a backup. Of deleted objects only so many are named as there is room for: who reads half of it understands nothing, and
 /// what is not named is deleted once more by the next backup.
 fn words_of_taken(mut taken: BackupResult) -> String {
+    taken.manifest.keep_only_position();
     loop {
         let words = words(&taken);
         if words.len() <= KEPT_WORDS || taken.deleted.pop().is_none() {
@@ -237,6 +242,7 @@ async fn carry_out(work: &AgentCommand) -> Result<String, Error> {
             let endpoints = [std::slice::from_ref(endpoint), fallback_endpoints].concat();
             let manifest = full_backup::backup(&store, object, &endpoints, tls.as_deref(), schedule.clone(), *safety).await?;
             let since_ms = keep_incremental_seconds.map(|seconds| crate::now().0.as_millisecond() - i64::from(seconds) * 1000);
+            let delete = &delete[..delete.len().min(MAX_DELETED)];
             let tidy = full_backup::tidy(&store, object, delete, schedule.as_deref(), *prune_deltas, since_ms);
             // The backup is safe; what is left is for the next one to delete.
             let Tidied { deleted, left, windows } =
@@ -264,7 +270,7 @@ async fn carry_out(work: &AgentCommand) -> Result<String, Error> {
         AgentCommand::Incremental { settings, listen } => {
             let (store, report) = (store::Store::open(&settings.store)?, Arc::default());
             let serving = page::show(*listen, Arc::clone(&report)).await?;
-            let result = incremental::keep(&store, settings, &report, stop_signal()?).await;
+            let result = incremental::keep(&store, settings, &report, &Notify::new(), stop_signal()?).await;
             serving.abort();
             result.map(|()| "stopped".to_string())
         }

@@ -238,6 +238,9 @@ fn judge(report: &Report, deltas: &IncrementalSpec, now: Timestamp) -> (bool, Re
     if let Some(error) = &report.error {
         return (false, Reason::AgentFails, error.clone());
     }
+    if let Some(error) = &report.clock_error {
+        return (false, Reason::ClockSkew, format!("{error}: the newest writes can be restored only by revision"));
+    }
     if report.covered_ms == 0 {
         return (false, Reason::Starting, "the store has no backup yet".into());
     }
@@ -428,6 +431,7 @@ mod tests {
         assert!(judge(&report, &deltas, now).0);
         assert_eq!(judge(&Report { covered_ms: 900_000, ..report.clone() }, &deltas, now).1, Reason::Behind);
         assert_eq!(judge(&Report { covered_ms: 0, ..report.clone() }, &deltas, now).1, Reason::Starting);
+        assert_eq!(judge(&Report { clock_error: Some("x".into()), ..report.clone() }, &deltas, now).1, Reason::ClockSkew);
         assert_eq!(judge(&Report { error: Some("x".into()), ..report }, &deltas, now).1, Reason::AgentFails);
         assert_eq!(IncrementalSpec { interval: "2m".into(), keep_for: None }.seconds(), 120);
     }

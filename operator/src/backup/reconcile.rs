@@ -11,7 +11,7 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::SCHEDULE_LABEL;
-use super::retention::Keep;
+use super::retention::keep_of;
 use super::{Outcome, folder, retention, verify, volume_snapshot};
 use crate::cluster::admission::in_effect;
 use crate::cluster::agent_job::pod::AgentJob;
@@ -339,7 +339,7 @@ async fn outdated(
     schedule: Option<&QuorateBackupSchedule>,
     namespace: &str,
 ) -> Result<Vec<String>, Error> {
-    let Some((schedule, keep)) = schedule.and_then(|known| Some((known.name_any(), Keep::of(&known.spec, now().0)?))) else {
+    let Some((schedule, keep)) = schedule.and_then(|known| Some((known.name_any(), keep_of(&known.spec, now().0)?))) else {
         return Ok(Vec::new());
     };
     let clusters: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);

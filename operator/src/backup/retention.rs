@@ -1,10 +1,9 @@
 //! Which backups of a schedule are superseded, which are to be proved, and whether one is missing. Pure.
 
-use std::collections::BTreeSet;
-
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
+use quorate_backup::retention::{Candidate, Keep};
 
 use super::verify;
 use crate::cluster::maintenance::duration;
@@ -21,74 +20,22 @@ const AGAIN_REFUTED: i64 = 3600;
 /// How many backups that failed are kept, so that somebody can see why.
 const FAILURES: usize = 5;
 
-/// Which successful backups stay: the newest so many, those that are younger than that, and the newest one of each of so many days, weeks and
-/// months that have one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Keep {
-    last: usize,
-    since: Option<Timestamp>,
-    thinned: [(Period, usize); 3],
-    zone: TimeZone,
-}
-
-/// Of a calendar.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Period {
-    Day,
-    Week,
-    Month,
-}
-
-impl Period {
-    /// The same for all moments within one.
-    fn of(self, moment: Timestamp, zone: &TimeZone) -> (i16, i16) {
-        let date = zone.to_datetime(moment).date();
-        match self {
-            Self::Day => (date.year(), date.day_of_year()),
-            Self::Week => (date.iso_week_date().year(), date.iso_week_date().week().into()),
-            Self::Month => (date.year(), date.month().into()),
-        }
-    }
-}
-
-impl Keep {
-    /// As a schedule says; none where all stay.
-    pub fn of(spec: &QuorateBackupScheduleSpec, now: Timestamp) -> Option<Self> {
-        let age = spec.keep_for.as_deref().and_then(duration);
-        let periods = [(Period::Day, spec.keep_daily), (Period::Week, spec.keep_weekly), (Period::Month, spec.keep_monthly)];
-        let has_more = age.is_some() || periods.iter().any(|(_, count)| count.is_some());
-        let count = |count: i32| usize::try_from(count).unwrap_or(usize::MAX);
-        Some(Self {
-            // However old it is, there is always one.
-            last: count(spec.keep_last.or(has_more.then_some(1))?),
-            since: age.and_then(|age| Timestamp::from_second(now.as_second() - age).ok()),
-            thinned: periods.map(|(period, kept)| (period, kept.map_or(0, count))),
-            zone: spec.time_zone.as_deref().and_then(|zone| TimeZone::get(zone).ok()).unwrap_or(TimeZone::UTC),
-        })
-    }
-
-    /// The same for the others, while a newer one is about to be there.
-    pub fn beside_one(self) -> Self {
-        Self { last: self.last.saturating_sub(1), ..self }
-    }
-
-    /// Names of those that stay for their day, week or month, of these, newest first.
-    fn thinned(&self, backups: &[&QuorateBackup]) -> BTreeSet<String> {
-        let mut kept = BTreeSet::new();
-        for (period, count) in self.thinned {
-            let mut last = None;
-            let newest = backups.iter().filter(|backup| {
-                let of = backup.creation_timestamp().map(|made| period.of(made.0, &self.zone));
-                std::mem::replace(&mut last, of) != of
-            });
-            kept.extend(newest.take(count).map(|backup| backup.name_any()));
-        }
-        kept
-    }
-
-    fn is_young(&self, backup: &QuorateBackup) -> bool {
-        self.since.is_some_and(|since| backup.creation_timestamp().is_none_or(|made| made.0 >= since))
-    }
+/// Returns the retention rules of a schedule, or `None` if it keeps all backups.
+pub fn keep_of(spec: &QuorateBackupScheduleSpec, now: Timestamp) -> Option<Keep> {
+    let age = spec.keep_for.as_deref().and_then(duration);
+    let periods = [spec.keep_daily, spec.keep_weekly, spec.keep_monthly];
+    let has_more = age.is_some() || periods.iter().any(Option::is_some);
+    let count = |count: i32| usize::try_from(count).unwrap_or(usize::MAX);
+    let [daily, weekly, monthly] = periods.map(|kept| kept.map_or(0, count));
+    Some(Keep {
+        // However old it is, there is always one.
+        last: count(spec.keep_last.or(has_more.then_some(1))?),
+        since: age.and_then(|age| Timestamp::from_second(now.as_second() - age).ok()),
+        daily,
+        weekly,
+        monthly,
+        zone: spec.time_zone.as_deref().and_then(|zone| TimeZone::get(zone).ok()),
+    })
 }
 
 fn phase(backup: &QuorateBackup) -> Option<Phase> {
@@ -152,19 +99,12 @@ pub fn superseded<'a>(backups: &'a [QuorateBackup], keep: &Keep, store: &str, cl
     let is_candidate = |backup: &&QuorateBackup| succeeded(backup) && backup.spec.store_ref.name == store && is_of(backup, cluster);
     let good = newest_first(backups.iter().filter(is_candidate));
     let proved = good.iter().find(|backup| verdict(backup) == Some(true)).map(|backup| backup.name_any());
-    let sound: Vec<_> = good.iter().copied().filter(|backup| verdict(backup) != Some(false)).collect();
-    let thinned = keep.thinned(&sound);
-    let mut kept = 0;
-    let mut out = Vec::new();
-    for backup in good {
-        if kept >= keep.last && !keep.is_young(backup) {
-            out.push(backup);
-        } else if verdict(backup) != Some(false) {
-            kept += 1;
-        }
-    }
-    out.retain(|backup| Some(backup.name_any()) != proved && !thinned.contains(&backup.name_any()) && !verify::is_running(backup));
-    out
+    let describe = |backup: &QuorateBackup| Candidate {
+        taken: backup.creation_timestamp().map(|made| made.0),
+        is_sound: verdict(backup) != Some(false),
+        is_pinned: Some(backup.name_any()) == proved || verify::is_running(backup),
+    };
+    keep.superseded(&good, describe)
 }
 
 /// Whether the next backup is to be proved, when every so many-th is. It is not while another one is being
@@ -266,7 +206,7 @@ mod tests {
 
     /// Returns the names of the backups of `cluster` that `keepLast: 1` supersedes.
     fn superseded_by_the_last(backups: &[QuorateBackup], cluster: &QuorateCluster) -> String {
-        let keep = Keep { last: 1, since: None, thinned: [(Period::Day, 0); 3], zone: TimeZone::UTC };
+        let keep = Keep { last: 1, ..Keep::default() };
         superseded(backups, &keep, "here", cluster).iter().map(|backup| backup.name_any()).collect()
     }
 
@@ -295,7 +235,7 @@ mod tests {
     #[track_caller]
     fn check(kinds: &str, keep: usize, gone: &str) {
         let backups = backups(kinds);
-        let keep = Keep { last: keep, since: None, thinned: [(Period::Day, 0); 3], zone: TimeZone::UTC };
+        let keep = Keep { last: keep, ..Keep::default() };
         let found: String =
             superseded(&backups, &keep, "here", &cluster("uid", 0)).iter().map(|backup| backup.name_any()).collect();
         assert_eq!(found, gone, "{kinds}, {keep:?}");
@@ -324,7 +264,7 @@ mod tests {
             spec.as_object_mut().unwrap().extend(keep.as_object().cloned().unwrap());
             // A backup each thousand seconds, the last one a moment ago.
             let now = Timestamp::from_second((kinds.len() as i64 - 1) * 1000 + 1).unwrap();
-            let keep = Keep::of(&serde_json::from_value(spec).unwrap(), now)?;
+            let keep = keep_of(&serde_json::from_value(spec).unwrap(), now)?;
             Some(
                 superseded(&backups(kinds), &keep, "here", &cluster("uid", 0))
                     .iter()
@@ -349,7 +289,7 @@ mod tests {
             for (backup, time) in all.iter_mut().zip(times) {
                 backup.metadata.creation_timestamp = Some(Time(format!("{time}:00Z").parse().unwrap()));
             }
-            let keep = Keep::of(&serde_json::from_value(spec).unwrap(), Timestamp::UNIX_EPOCH).unwrap();
+            let keep = keep_of(&serde_json::from_value(spec).unwrap(), Timestamp::UNIX_EPOCH).unwrap();
             let gone: Vec<_> = superseded(&all, &keep, "here", &cluster("uid", 0)).iter().map(|backup| backup.name_any()).collect();
             (0..times.len()).map(|at| at.to_string()).filter(|name| !gone.contains(name)).collect::<Vec<_>>().join(" ")
         };
@@ -407,8 +347,7 @@ mod tests {
         all[0].spec.verify = true;
         let mut cluster = QuorateCluster::new("kv", serde_json::from_value(json!({})).unwrap());
         cluster.metadata.uid = Some("uid".into());
-        let keep =
-            Keep::of(&QuorateBackupScheduleSpec { keep_last: Some(1), ..Default::default() }, Timestamp::UNIX_EPOCH).unwrap();
+        let keep = keep_of(&QuorateBackupScheduleSpec { keep_last: Some(1), ..Default::default() }, Timestamp::UNIX_EPOCH).unwrap();
         assert_eq!(superseded(&all, &keep, "here", &cluster), [&all[1]]);
         assert!(!proves_next(&all, 1) && proves_next(&all[1..], 1));
     }

@@ -11,7 +11,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::SCHEDULE_LABEL;
-use super::retention::{Keep, failures, is_of, postpones_next, proves_next, succeeded, superseded, under_way};
+use super::retention::{failures, is_of, keep_of, postpones_next, proves_next, succeeded, superseded, under_way};
 use crate::conditions::{set_condition, set_condition_to};
 use crate::crd::backup::{QuorateBackupSpec, ScheduleStatus, Verify};
 use crate::crd::restore_plan::RestoreWindow;
@@ -84,7 +84,7 @@ pub(super) fn plan<'a>(observed: &Observed<'a>, status: &mut ScheduleStatus) -> 
     };
     summarize(status, missing.as_deref(), generation, now);
     plan.backup_due = wanting(schedule, newest).filter(|_| cluster.is_none_or(|cluster| cluster.spec.replicas > 0));
-    if let Some((keep, cluster)) = Keep::of(spec, now).zip(cluster) {
+    if let Some((keep, cluster)) = keep_of(spec, now).zip(cluster) {
         // A backup whose object could not be deleted is still usable.
         let gone: BTreeSet<&String> =
             backups.iter().filter_map(|backup| backup.status.as_ref()).flat_map(|status| &status.deleted).collect();
@@ -271,7 +271,7 @@ fn tell_pruned(
     status: &mut ScheduleStatus,
     now: Timestamp,
 ) -> Option<String> {
-    let Some(newest) = newest.filter(|_| Keep::of(&schedule.spec, now).is_some() || schedule.spec.incremental().is_some()) else {
+    let Some(newest) = newest.filter(|_| keep_of(&schedule.spec, now).is_some() || schedule.spec.incremental().is_some()) else {
         status.conditions.retain(|condition| condition.type_ != "Pruned");
         return None;
     };

@@ -75,6 +75,9 @@ static ROOT: Command<Run> = group("", "Offline commands", &[FORMAT], COMMANDS);
 /// Exit code 2 for a wrong command line, 3 for a directory in use, 4 for damaged or foreign data, and
 /// 5 for a failing disk.
 pub fn run(args: Vec<OsString>) -> Option<Result<String, ExitError>> {
+    if args.first()? == "backups" {
+        return Some(backups(args));
+    }
     let name_at = match args.first()?.to_str()? {
         "-w" | "--write-out" => 2,
         word if word.starts_with("--write-out=") => 1,
@@ -82,6 +85,13 @@ pub fn run(args: Vec<OsString>) -> Option<Result<String, ExitError>> {
     };
     let name = args.get(name_at)?;
     COMMANDS.iter().any(|command| name == command.name).then(|| dispatch(args))
+}
+
+/// Runs `quorate backups`, which has its own parser, and exits with 10 if the backups lack the requested state.
+fn backups(args: Vec<OsString>) -> Result<String, ExitError> {
+    let command = quorate_backup::host::parse(args.into_iter().skip(1));
+    let server = std::env::current_exe().unwrap_or_else(|_| PROGRAM.into());
+    quorate_backup::host::main(&command, &server).map_err(|(text, code)| ExitError { text, code: code.into() })
 }
 
 fn dispatch(args: Vec<OsString>) -> Result<String, ExitError> {

@@ -1,4 +1,5 @@
-//! Compares restores with a model, over random histories of writes, outages, pruning, restores and recoveries.
+//! Compares restores of files without positions with a model, over random histories of writes, outages, pruning,
+//! restores and recoveries.
 
 use quorate_client::proto::backup::Delta;
 use rand::rngs::StdRng;
@@ -6,6 +7,7 @@ use rand::{Rng, SeedableRng};
 
 use super::*;
 use crate::plan::stopping_point;
+use crate::restore_plan::RestoreWindow;
 
 #[derive(Default)]
 struct Model {
@@ -47,7 +49,14 @@ impl Model {
             self.contents.push(deltas.to_vec());
             let (after, previous) = self.last_file.map_or((self.revision, 0), |last| (last.revision, last.own));
             let Delta { revision, time_ms, .. } = *deltas.last().unwrap();
-            let file = self.last_file.insert(Segment { after, revision, time_ms, previous, own: self.contents.len() as u64 });
+            let file = self.last_file.insert(Segment {
+                after,
+                revision,
+                time_ms,
+                previous,
+                own: self.contents.len() as u64,
+                ..Segment::default()
+            });
             self.bucket.0.insert(format!("{}{file}", segment_directory(&directory, &id)), Vec::new());
         }
         let coverage = Coverage { file: self.last_file.unwrap().to_string(), since: 0, covered_ms: self.now_ms };
@@ -70,12 +79,11 @@ impl Model {
     /// Prunes, and asserts that every later time stays restorable.
     fn prune(&mut self, since_ms: i64) {
         let before = self.bucket.catalog();
-        for (count, mut history) in before.expired_files("s", Some(since_ms)).into_iter().zip(self.bucket.catalog().histories) {
-            for file in history.remove_expired(count) {
-                self.bucket.0.remove(&format!("{}{file}", segment_directory(&history.directory, &history.cluster_id)));
-            }
+        for name in self.bucket.catalog().remove_expired(&self.place().0, "s", Some(since_ms)) {
+            self.bucket.0.remove(&name);
         }
         let after = self.bucket.catalog();
+        let (before, after) = (windows(&before), windows(&after));
         for time_ms in since_ms..self.now_ms {
             assert_eq!(is_advertised(&after, time_ms), is_advertised(&before, time_ms), "pruned {time_ms}");
         }
@@ -119,9 +127,14 @@ impl Model {
     }
 }
 
-fn is_advertised(catalog: &Catalog, time_ms: i64) -> bool {
+fn windows(catalog: &Catalog) -> Vec<RestoreWindow> {
+    let timeline = timeline::Timeline::new(catalog, &catalog.histories);
+    catalog.histories.iter().flat_map(|history| timeline.windows(history)).collect()
+}
+
+fn is_advertised(windows: &[RestoreWindow], time_ms: i64) -> bool {
     let time = format_time(time_ms);
-    catalog.histories.iter().flat_map(History::windows).any(|window| (window.from..=window.until).contains(&time))
+    windows.iter().any(|window| (&window.from..=&window.until).contains(&&time))
 }
 
 #[test]
@@ -129,14 +142,16 @@ fn restore_equals_the_model_or_is_rejected_outside_the_windows() {
     let (mut exact, mut short, mut rejected) = (0, 0, 0);
     for seed in 0..150 {
         let (mut random, mut model) = (StdRng::seed_from_u64(seed), Model { is_agent_running: true, ..Model::default() });
+        model.now_ms = 1;
         model.write();
         (0..120).for_each(|_| model.step(&mut random));
         let catalog = model.bucket.catalog();
+        let windows = windows(&catalog);
         let truth = |time_ms: i64| *model.truth.range(..=time_ms).next_back().unwrap().1;
-        for time_ms in 0..model.now_ms + 3 {
-            let result = catalog.resolve(Time(time_ms));
+        for time_ms in 1..model.now_ms + 3 {
+            let result = catalog.resolve(Time(time_ms), Choice::None);
             let is_exact = result.as_ref().is_ok_and(|selection| selection.ends_early_ms.is_none());
-            assert_eq!(is_exact, is_advertised(&catalog, time_ms), "seed {seed} at {time_ms}: {result:?}");
+            assert_eq!(is_exact, is_advertised(&windows, time_ms), "seed {seed} at {time_ms}: {result:?}");
             let Ok(selection) = result else {
                 rejected += 1;
                 continue;
@@ -146,7 +161,7 @@ fn restore_equals_the_model_or_is_rejected_outside_the_windows() {
                 truth(selection.ends_early_ms.unwrap_or(time_ms)),
                 "seed {seed} at {time_ms}"
             );
-            let is_after_all = || catalog.histories.iter().flat_map(History::points).all(|(_, at_ms)| at_ms < time_ms);
+            let is_after_all = || catalog.fulls().all(|full| full.manifest.time_ms < time_ms);
             assert!(is_exact || is_after_all(), "seed {seed} at {time_ms}");
             *(if is_exact { &mut exact } else { &mut short }) += 1;
         }

@@ -1,0 +1,172 @@
+//! The backups of `quorate --backup-url`: incremental files, full backups and retention in one loop.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::sync::{Notify, watch};
+
+use crate::catalog::{self, Catalog, FullBackup};
+use crate::retention::{Candidate, Keep};
+use crate::store::Store;
+use crate::{Error, Report, StoreFlags, bucket, full_backup, incremental, now_ms};
+
+/// The `schedule` in the manifests, and the end of the backups' names. Retention deletes no other full backup.
+const SCHEDULE: &str = "continuous";
+/// The seconds between two incremental files.
+const INTERVAL_SECONDS: u64 = 5;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The pause after a full backup doubles between these limits, until the store shows a usable one.
+const MIN_PAUSE: Duration = Duration::from_secs(5);
+const MAX_PAUSE: Duration = Duration::from_secs(3600);
+
+/// The member's settings.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The store and the directory in it.
+    pub url: String,
+    /// An encryption key file, or a directory of them.
+    pub keys: Option<PathBuf>,
+    /// Every time in this period stays restorable.
+    pub retention: Duration,
+    /// The time between two full backups.
+    pub full_interval: Duration,
+}
+
+fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
+}
+
+impl Settings {
+    /// Checks the URL, the store's variables and the keys, without contacting the store.
+    pub fn check(&self) -> Result<(), Error> {
+        self.open().map(drop)
+    }
+
+    /// Returns the store and the cluster's directory.
+    fn open(&self) -> Result<(Store, String), Error> {
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+        let (flags, location) =
+            bucket::resolve_location(&self.url, &StoreFlags { keys: self.keys.clone(), ..StoreFlags::default() })?;
+        Ok((Store::open(&flags)?, catalog::directory(&location)))
+    }
+
+    /// Returns the full backups in `directory` that have expired at `now_ms`, and the time from which on the
+    /// incremental files are needed.
+    ///
+    /// A backup stays while it is among the newest by sequence, so a clock that jumps ahead expires at most one. The
+    /// newest backup of each branch always stays, because it may be the last copy of a cluster that was replaced.
+    fn expired(&self, catalog: &Catalog, directory: &str, now_ms: i64) -> (Vec<String>, i64) {
+        let is_own =
+            |full: &&FullBackup| catalog::folder(&full.name) == directory && full.name.ends_with(&format!("-{SCHEDULE}.snapshot"));
+        let mut fulls: Vec<&FullBackup> = catalog.fulls().filter(is_own).collect();
+        fulls.sort_by_key(|full| std::cmp::Reverse((full.manifest.sequence, full.manifest.seen_ms())));
+        let (retention_ms, interval_ms) = (millis(self.retention), millis(self.full_interval).max(1));
+        let keep = Keep {
+            last: usize::try_from(retention_ms / interval_ms).unwrap_or(usize::MAX).saturating_add(2),
+            since: Some(Timestamp::from_millisecond(now_ms.saturating_sub(retention_ms)).unwrap_or(Timestamp::MIN)),
+            ..Keep::default()
+        };
+        let start_ms = now_ms.saturating_sub(retention_ms);
+        let base = fulls.iter().find(|full| full.is_usable() && full.manifest.seen_ms() <= start_ms).map(|full| &full.name);
+        let last_copies = catalog.newest_of_branches(directory);
+        let expired = keep.superseded(&fulls, |full| Candidate {
+            taken: Timestamp::from_millisecond(full.manifest.seen_ms()).ok(),
+            is_sound: full.is_usable(),
+            is_pinned: Some(&full.name) == base || last_copies.contains(&full),
+        });
+        let regular = fulls.iter().filter(|full| full.is_usable()).take(keep.last).map(|full| full.manifest.seen_ms());
+        (expired.into_iter().map(|full| full.name.clone()).collect(), regular.fold(start_ms, i64::min))
+    }
+
+    async fn take_full_backup(&self, store: &Store, directory: &str, endpoint: &str) -> Result<String, Error> {
+        let time = Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
+        let object = format!("{directory}{time}-{:08x}-{SCHEDULE}.snapshot", rand::random::<u32>());
+        let manifest = full_backup::backup(store, &object, &[endpoint.into()], None, Some(SCHEDULE.into()), false).await?;
+        tracing::info!(object, revision = manifest.revision, bytes = manifest.size, "took a full backup");
+        Ok(object)
+    }
+
+    /// Deletes the expired objects. A failure is logged, and the next full backup tries again.
+    async fn apply_retention(&self, store: &Store, newest: &str) {
+        let directory = catalog::folder(newest);
+        let (expired, since_ms) = match store.catalog(directory).await {
+            Ok(catalog) if catalog.unreachable_manifests.is_empty() => self.expired(&catalog, directory, now_ms()),
+            Ok(catalog) => return tracing::warn!(unreadable = ?catalog.unreachable_manifests, "cannot delete old backups"),
+            Err(error) => return tracing::warn!(%error, "cannot delete old backups"),
+        };
+        full_backup::tidy(store, newest, &expired, Some(SCHEDULE), true, Some(since_ms)).await;
+    }
+
+    /// Returns true if the chain has no full backup, or the newest one is too old. A clock that went back makes it so too.
+    fn needs_full_backup(&self, chain: &Report) -> bool {
+        let age_ms = now_ms().saturating_sub(chain.full_backup_ms).saturating_abs();
+        chain.no_full_backup_ms.is_some() || (chain.full_backup_ms > 0 && age_ms >= millis(self.full_interval))
+    }
+}
+
+/// Backs up the member at `endpoint` until `stop` is set, and updates `report` meanwhile. The report shows no coverage
+/// while the incremental files continue no full backup.
+///
+/// # Errors
+/// If the settings cannot be used. Failures of the member or of the store are reported and retried.
+pub async fn run(
+    settings: &Settings,
+    endpoint: &str,
+    report: &Arc<Mutex<Report>>,
+    stop: watch::Receiver<bool>,
+) -> Result<(), Error> {
+    let (store, directory) = settings.open()?;
+    let agent = incremental::Settings {
+        store: StoreFlags::default(),
+        object_folder: directory.clone(),
+        holder: "backup-url".into(),
+        endpoints: vec![endpoint.into()],
+        tls: None,
+        interval: INTERVAL_SECONDS,
+    };
+    let (chain, refresh, failure) = (Arc::<Mutex<Report>>::default(), Notify::new(), RefCell::new(None));
+    let read_chain = || chain.lock().expect("no holder panics").clone();
+    let publish = async {
+        loop {
+            let chain = read_chain();
+            let covered_ms = if chain.full_backup_ms > 0 { chain.covered_ms } else { 0 };
+            let error = chain.error.clone().or_else(|| failure.borrow().clone());
+            *report.lock().expect("no holder panics") = Report { covered_ms, error, ..chain };
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let take_full_backups = async {
+        let mut pause = MIN_PAUSE;
+        loop {
+            while !settings.needs_full_backup(&read_chain()) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            let before = read_chain();
+            let taken = settings.take_full_backup(&store, &directory, endpoint).await;
+            failure.replace(taken.as_ref().err().map(|error| format!("cannot take a full backup: {error}")));
+            match taken {
+                Ok(object) => settings.apply_retention(&store, &object).await,
+                Err(error) => tracing::warn!(%error, "cannot take a full backup"),
+            }
+            refresh.notify_one();
+            let is_seen = async {
+                while [0, before.full_backup_ms].contains(&read_chain().full_backup_ms) {
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
+            };
+            // A listing of many files is slow, so a success always gets the longest wait.
+            let limit = if failure.borrow().is_some() { pause } else { MAX_PAUSE };
+            pause = if tokio::time::timeout(limit, is_seen).await.is_ok() { MIN_PAUSE } else { MAX_PAUSE.min(pause * 2) };
+        }
+    };
+    let never: Infallible = tokio::select! {
+        result = incremental::keep(&store, &agent, &chain, &refresh, stop) => return result,
+        never = publish => never,
+        never = take_full_backups => never,
+    };
+    match never {}
+}

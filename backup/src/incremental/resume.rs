@@ -1,0 +1,97 @@
+//! Finds the stored file that a member's history continues.
+
+use crate::Error;
+use crate::catalog::{self, Coverage, Position, Segment, SegmentGraph};
+use crate::store::Store;
+
+/// The end of the chain that the agent is writing.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ChainEnd {
+    pub cluster: u64,
+    /// The revision at which the chain starts.
+    pub since: i64,
+    /// The last file. Before the first one, only its revision is set.
+    pub file: Segment,
+    pub hash: Vec<u8>,
+}
+
+/// A member's state after a linearizable read.
+pub(super) struct MemberState {
+    pub cluster: u64,
+    pub revision: i64,
+    /// Empty for a member of 0.3.0 or earlier.
+    pub ancestry: Vec<Position>,
+}
+
+impl MemberState {
+    pub fn position(&self) -> Position {
+        self.ancestry.last().copied().unwrap_or_default()
+    }
+
+    /// Returns true if the member's history contains `file`, or, without recorded ancestry, may contain it.
+    pub fn continues(&self, file: &Segment) -> bool {
+        let Position { term, epoch, index } = file.position;
+        let is_ancestor = || self.ancestry.iter().any(|end| (end.term, end.epoch) == (term, epoch) && end.index >= index);
+        file.revision <= self.revision && (!file.position.is_known() || !self.position().is_known() || is_ancestor())
+    }
+
+    /// Returns the newest file that the member continues, and the start of its chain.
+    fn newest_ancestor(&self, graph: &SegmentGraph) -> Option<(i64, Segment)> {
+        let is_recorded = |file: &Segment| file.position.is_known() && self.position().is_known();
+        let proved = graph.chains().filter_map(|chain| {
+            let mut files = graph.ancestors(chain.last).take_while(|file| is_recorded(file)).enumerate();
+            let (skipped, file) = files.find(|(_, file)| self.continues(file))?;
+            Some(((file.revision, file.position, chain.length as usize - skipped), chain.first.after, *file))
+        });
+        if let Some((_, since, file)) = proved.max() {
+            return Some((since, file));
+        }
+        let last = graph.chains().max_by_key(|chain| (chain.last.time_ms, chain.last.revision, chain.length))?;
+        self.continues(&last.last).then_some((last.first.after, last.last))
+    }
+}
+
+/// The result of [`find`].
+pub(super) enum Found {
+    End(ChainEnd),
+    /// The store has no file of this cluster.
+    Nothing,
+    /// The store's files are of another branch, or the one to continue is damaged.
+    Unusable,
+}
+
+/// Finds the file in `directory` after which `member` can continue.
+pub(super) async fn find(store: &Store, directory: &str, member: &MemberState) -> Result<Found, Error> {
+    let id = format!("{:016x}", member.cluster);
+    let place = catalog::segment_directory(directory, &id);
+    // The coverage record saves listing the files before it.
+    let record = store.small(&catalog::coverage_name(directory, &id)).await.ok().flatten();
+    let record = record.and_then(|json| serde_json::from_slice::<Coverage>(&json).ok());
+    let mut found = None;
+    if let Some((since, known)) = record.and_then(|record| Some((record.since, Segment::parse(&record.file)?))) {
+        let graph = store.segments(&place, known.after).await?;
+        let newest = member.newest_ancestor(&graph).filter(|(_, file)| graph.ancestors(*file).any(|file| *file == known));
+        found = newest.map(|(_, file)| (since, file));
+    }
+    let (since, file) = match found {
+        Some(found) => found,
+        None => match store.segments(&place, 0).await? {
+            graph if graph.files().is_empty() => return Ok(Found::Nothing),
+            graph => match member.newest_ancestor(&graph) {
+                Some(found) => found,
+                None => {
+                    tracing::warn!("the cluster does not continue the incremental files: it was restored to an earlier state");
+                    return Ok(Found::Unusable);
+                }
+            },
+        },
+    };
+    match store.segment(&format!("{place}{file}")).await {
+        Ok((_, hash)) => Ok(Found::End(ChainEnd { cluster: member.cluster, since, file, hash: hash.to_vec() })),
+        Err(error) if error.refutes() => {
+            tracing::warn!(%error, "cannot read the newest incremental file: starting a new chain, which needs a full backup");
+            Ok(Found::Unusable)
+        }
+        Err(error) => Err(error),
+    }
+}

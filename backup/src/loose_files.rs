@@ -1,0 +1,81 @@
+//! Plans `quorate snapshot restore --incremental`, whose files were downloaded from a store and may have any names.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use quorate_client::proto::backup;
+use quorate_client::proto::segment;
+use quorate_client::proto::state::SnapshotHeader;
+
+use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment};
+use crate::compression::Decompressor;
+use crate::{full_backup, now_ms};
+
+/// The files to replay, in order, and what the user should know about them.
+pub struct LoosePlan {
+    pub files: Vec<PathBuf>,
+    pub warnings: Vec<String>,
+}
+
+/// Selects those of `paths` that lead from the snapshot with `header` to `target`.
+///
+/// # Errors
+/// If the files do not hold that state, or might give another one.
+pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -> Result<LoosePlan, String> {
+    let (mut listing, mut found, manifest) = (Listing::default(), BTreeMap::new(), full_backup::describe(header));
+    for path in paths {
+        let shown = path.display().to_string();
+        if shown.ends_with(".epoch") {
+            listing.add_document(&shown, std::fs::read(path).as_deref().map_err(ToString::to_string));
+            continue;
+        }
+        let file = match read(path) {
+            Ok((body, _)) if body.cluster != header.cluster => {
+                return Err(format!(
+                    "{shown} belongs to cluster {:016x}, the snapshot to cluster {:016x}",
+                    body.cluster, header.cluster
+                ));
+            }
+            Ok((body, hash)) => {
+                for delta in &body.deltas {
+                    listing.add_epoch(&EpochRecord { ancestry: Position::list(&delta.ancestry), seen_ms: 0 });
+                }
+                Segment::describe(&body, &hash)
+            }
+            // The replay reports the damage if it needs the file.
+            Err(why) => match path.file_name().and_then(|name| Segment::parse(name.to_str()?)) {
+                Some(file) => file,
+                None => {
+                    listing.add_unexplained(&shown, &why);
+                    continue;
+                }
+            },
+        };
+        listing.add_file("", &manifest.cluster_id, file);
+        found.insert(file, path);
+    }
+    listing.add_full(FullBackup { name: "the snapshot".into(), manifest, is_missing: false, defect: None });
+    let selection = listing.finish(now_ms()).resolve(target, Choice::None)?;
+    // This command's result has no field for a shortfall.
+    if !selection.shortfalls.is_empty() {
+        return Err(selection.shortfalls.join("; "));
+    }
+    Ok(LoosePlan { files: selection.segments.iter().map(|file| found[file].clone()).collect(), warnings: selection.warnings })
+}
+
+fn read(path: &Path) -> Result<(backup::Segment, [u8; 32]), String> {
+    let decompress = || {
+        let (mut decompressor, mut content) = (Decompressor::default(), Vec::new());
+        decompressor.push(&std::fs::read(path)?);
+        while let Some(piece) = decompressor.next()? {
+            content.extend_from_slice(&piece);
+            if decompressor.is_compressed() && content.len() > segment::MAX_COMPRESSED_CONTENT_BYTES {
+                return Err(std::io::Error::other("its content is too large"));
+            }
+        }
+        content.extend_from_slice(&decompressor.finish()?);
+        Ok(content)
+    };
+    let content = decompress().map_err(|error: std::io::Error| format!("cannot be read: {error}"))?;
+    segment::decode(&content).map_err(|error| error.to_string())
+}
