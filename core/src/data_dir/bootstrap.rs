@@ -70,7 +70,7 @@ pub(super) fn first_group(conf: &ConfState, term: u64, index: u64) -> Group {
 
 /// Writes the rows that a founding member begins with, durably.
 pub(super) fn found_rows(store: &Arc<Store>, founding: &BootstrapPlan, conf: &ConfState, index: u64) -> Result<(), StartError> {
-    let mut machine = StateMachine::open(store.clone())?;
+    let mut machine = StateMachine::open_without_leases(store.clone())?;
     let origin = if index > EMPTY_INDEX { hash_content(&machine, founding.cluster_id)? } else { 0 };
     machine.put_configuration(&configuration(conf));
     // The members of a cluster that is joined are written down as well: this one must be able to answer them before it has their rows.

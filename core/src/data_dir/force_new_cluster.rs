@@ -74,8 +74,8 @@ pub(super) fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(
 pub(super) fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<Vec<ConfChangeSingle>, EngineError> {
     let entry = from_log(entry);
     if entry.get_entry_type() == EntryType::EntryNormal {
+        machine.begin_entry(entry.index, entry.term, &entry.context);
         machine.apply(entry.index, entry.term, entry.data, &())?;
-        machine.name_epoch(&entry.context);
         return Ok(Vec::new());
     }
     let corrupt = |e: prost::DecodeError| EngineError::Corrupt(format!("a configuration change: {e}"));

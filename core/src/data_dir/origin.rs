@@ -35,14 +35,18 @@ pub(super) fn hash_content(machine: &StateMachine, cluster: u64) -> Result<u64, 
         add(&log::key(revision, is_deletion), kv);
         Ok(())
     });
-    for (key, row) in versions.and_then(|()| store.side_rows()).map_err(unreadable)? {
-        if key[0] == sys::LEASE {
-            // The other fields are times, which a snapshot in etcd's format lacks.
-            let lease = LeaseRow::decode(row).map_err(|error| EngineError::Corrupt(format!("a lease row: {error}")))?;
-            add(&key, &lease.ttl.to_be_bytes());
-        } else {
-            add(&key, &row);
-        }
+    versions.map_err(unreadable)?;
+    for tag in sys::SIDE {
+        store.for_each_sys(sys::tag_range(tag), |key, row| {
+            if tag == sys::LEASE {
+                // The other fields are times, which a snapshot in etcd's format lacks.
+                let lease = LeaseRow::decode(row).map_err(|error| EngineError::Corrupt(format!("a lease row: {error}")))?;
+                add(&key, &lease.ttl.to_be_bytes());
+            } else {
+                add(&key, &row);
+            }
+            Ok(())
+        })?;
     }
     for key in [sys::LEASE_HOLD, sys::IMPORT].map(sys::single) {
         add(&key, &store.sys_get(&key)?.unwrap_or_default());

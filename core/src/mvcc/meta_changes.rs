@@ -68,6 +68,12 @@ impl MetaChangeCursor {
         Self { journal: journal.clone(), id }
     }
 
+    /// Returns whether a row of `tag` has changed since the last fetch, or `None` if any row may have.
+    pub fn has_changes(&self, tag: u8) -> Option<bool> {
+        let (inner, (lower, upper)) = (self.journal.inner.lock(), sys::tag_range(tag));
+        Some(inner.by_copier.get(&self.id)?.as_ref()?.range(lower..upper).next().is_some())
+    }
+
     /// The keys touched since it was asked last; `None`: everything.
     pub(super) fn fetch(&self) -> Option<BTreeSet<Bytes>> {
         let mut inner = self.journal.inner.lock();

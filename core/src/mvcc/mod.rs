@@ -149,7 +149,7 @@ struct Memtables {
 
 impl Memtables {
     /// Returns all memtables, oldest first.
-    fn deltas(&self) -> impl Iterator<Item = &Memtable> {
+    fn deltas(&self) -> impl DoubleEndedIterator<Item = &Memtable> {
         self.frozen.iter().map(|delta| delta.as_ref()).chain([&self.active])
     }
 }

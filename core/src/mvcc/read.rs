@@ -188,8 +188,15 @@ impl StoreVersion {
         // Deltas are read before the durable rows: one that is dropped in between has its rows there already.
         {
             let layers = self.layers.read();
-            for delta in layers.deltas() {
-                changed.extend(delta.sys().range(lower.clone()..upper.clone()).map(|(k, v)| (k.clone(), v.clone())));
+            for delta in layers.deltas().rev() {
+                // Once a delta has given `max` rows that no newer one overrides, its other rows lie beyond the result.
+                let mut live = 0;
+                for (key, value) in delta.sys().range(lower.clone()..upper.clone()) {
+                    if live == max {
+                        break;
+                    }
+                    live += usize::from(changed.entry(key.clone()).or_insert_with(|| value.clone()).is_some());
+                }
             }
         }
         let mut out: BTreeMap<Bytes, Bytes> = BTreeMap::new();
@@ -222,6 +229,29 @@ mod tests {
     use crate::mvcc::{FlushPolicy, Store};
     use quorate_proto::entry::Range;
     use std::sync::Arc;
+
+    #[test]
+    fn limited_sys_scan_is_a_prefix_of_the_whole_scan() {
+        use crate::engine::schema::sys;
+        let store = Store::open(Arc::new(MemEngine::new()), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap();
+        let mut expected = std::collections::BTreeMap::new();
+        for (layer, step) in [2, 3, 1, 5].into_iter().enumerate() {
+            store.freeze();
+            if layer == 1 {
+                store.checkpoint(false).unwrap();
+            }
+            for id in (0..40).step_by(step) {
+                let value = (id % 4 != layer as i64).then(|| bytes::Bytes::from(vec![layer as u8]));
+                store.put_sys(sys::lease(id), value.clone());
+                expected.insert(sys::lease(id), value);
+            }
+            let (lower, upper) = sys::tag_range(sys::LEASE);
+            for max in 0..40 {
+                let live = expected.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
+                assert_eq!(store.sys_scan(&lower, &upper, max).unwrap(), live.take(max).collect::<Vec<_>>());
+            }
+        }
+    }
 
     /// While a sweep is under way a deletion may be gone and what it deleted not yet: that must not show.
     #[test]

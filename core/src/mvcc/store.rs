@@ -346,8 +346,24 @@ impl Store {
     }
 
     /// Rows of `[lower, upper)` in order, at most `max`.
-    pub(crate) fn sys_scan(&self, lower: &Bytes, upper: &Bytes, max: usize) -> Result<Vec<(Bytes, Bytes)>, EngineError> {
+    pub fn sys_scan(&self, lower: &Bytes, upper: &Bytes, max: usize) -> Result<Vec<(Bytes, Bytes)>, EngineError> {
         self.rows.load_full().sys_scan(lower, upper, max)
+    }
+
+    /// Passes each `sys` row in `range` to `visit`, in order and in bounded memory. `visit` may change the store.
+    pub(crate) fn for_each_sys(
+        &self,
+        (mut lower, upper): (Bytes, Bytes),
+        mut visit: impl FnMut(Bytes, Bytes) -> Result<(), EngineError>,
+    ) -> Result<(), EngineError> {
+        const PAGE_ROWS: usize = 4096;
+        loop {
+            let page = self.sys_scan(&lower, &upper, PAGE_ROWS)?;
+            let next = page.get(PAGE_ROWS - 1).map(|(key, _)| [key, &[0][..]].concat());
+            page.into_iter().try_for_each(|(key, value)| visit(key, value))?;
+            let Some(next) = next else { return Ok(()) };
+            lower = next.into();
+        }
     }
 
     // === who copies the history ===
@@ -387,15 +403,11 @@ impl Store {
         MetaChangeCursor::new(&self.journal)
     }
 
-    /// What of those rows this copier has not seen, as it is now, and whether that is all there is.
-    pub fn side_news(&self, copier: &MetaChangeCursor) -> Result<(bool, BTreeMap<Bytes, Option<Bytes>>), ReadError> {
-        match copier.fetch() {
-            None => Ok((true, self.side_rows()?.into_iter().map(|(key, value)| (key, Some(value))).collect())),
-            Some(keys) => {
-                let read = |key: Bytes| Ok((key.clone(), self.sys_get(&key)?));
-                Ok((false, keys.into_iter().map(read).collect::<Result<_, EngineError>>()?))
-            }
-        }
+    /// Returns the side rows that changed since the last call for `copier`, with their current values.
+    /// Returns `None` if any may have changed: the caller must then copy them all.
+    pub fn side_news(&self, copier: &MetaChangeCursor) -> Result<Option<BTreeMap<Bytes, Option<Bytes>>>, EngineError> {
+        let read = |key: Bytes| Ok((key.clone(), self.sys_get(&key)?));
+        copier.fetch().map(|keys| keys.into_iter().map(read).collect()).transpose()
     }
 
     /// Keeps the rows after `revision` from being swept, for a while; called again with the same name it moves on. False when a sweep

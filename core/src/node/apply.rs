@@ -226,6 +226,7 @@ impl Applier {
     pub fn ask_install(&mut self, snapshot: &Snapshot) -> Receiver<()> {
         let (done, is_done) = crate::queue::bounded(1);
         self.inner.meter.installing(true);
+        self.machine.begin_install();
         let _ = self.checkpointer.send(CheckpointTask::Install { index: snapshot.get_metadata().index, done });
         is_done
     }
@@ -269,11 +270,11 @@ impl Applier {
                 EntryType::EntryNormal => {
                     let began = self.inner.time.now();
                     let host = Host { inner: &self.inner, checkpointer: &self.checkpointer, last: Cell::new(began) };
+                    self.machine.begin_entry(e.index, e.term, &e.context);
                     let applied = match batch.filter(|_| !e.data.is_empty()) {
                         Some(batch) => self.machine.apply_batch(e.index, e.term, batch, &host)?,
                         None => self.machine.apply(e.index, e.term, e.data, &host)?,
                     };
-                    self.machine.name_epoch(&e.context);
                     if applied.digest_begun {
                         self.inner.standing.began(e.index);
                     }

@@ -134,7 +134,6 @@ pub(super) struct RaftLoop {
     answered: Vec<(u64, Vec<u64>)>,
     transfer: Option<(MemberId, u64)>,
     changes: VecDeque<CheckedChange>,
-    last_time_ms: i64,
     fresh: LocalReadState,
     /// As `fresh`, of any leader: when its machine has what the leaders before it left.
     caught_up: LocalReadState,
@@ -189,7 +188,6 @@ impl RaftLoop {
         tick: Duration,
         catch_up_entries: u64,
         no_sync: bool,
-        last_time_ms: i64,
         life: u32,
         integrity: CorruptionMonitor,
     ) -> Self {
@@ -225,7 +223,6 @@ impl RaftLoop {
             answered: Vec::new(),
             transfer: None,
             changes: VecDeque::new(),
-            last_time_ms,
             fresh: LocalReadState::default(),
             caught_up: LocalReadState::default(),
             keeps_time: false,

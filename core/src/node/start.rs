@@ -237,7 +237,6 @@ impl NodeBuilder {
         let (apply, apply_tasks) = queue::unbounded();
         let (checkpointer, keeper_tasks) = queue::unbounded();
         let keeper_thread = Checkpointer::new(&inner, keeper_tasks, apply.clone(), settings.sweep, folders);
-        let last_time_ms = self.machine.position().time_ms;
         let applier = Applier {
             machine: self.machine,
             inner: inner.clone(),
@@ -261,7 +260,6 @@ impl NodeBuilder {
             settings.heartbeat,
             settings.catch_up_entries,
             settings.no_sync,
-            last_time_ms,
             life,
             integrity,
         );

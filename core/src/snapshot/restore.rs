@@ -100,7 +100,7 @@ pub fn verify(path: &Path, skip_hash: bool, known_level: u32) -> Result<(), Snap
 /// Rows that are on their way from a snapshot to a new cluster.
 pub struct Restoring {
     pub base: Arc<dyn Engine>,
-    /// How far they are.
+    /// The position of the rows in their cluster. An `index` of 0 is unknown.
     pub applied: Applied,
     /// The cluster they are of; 0 when it was one of etcd, which no deltas follow.
     cluster: u64,
@@ -134,7 +134,7 @@ impl Restoring {
         }
         let source = etcd::Source::open(path, options.skip_hash)?;
         let base = open()?;
-        let mut applied = etcd::load(&source, base.as_ref(), options.without_auth)?;
+        let applied = etcd::load(&source, base.as_ref(), options.without_auth)?;
         let requests = source.requests()?;
         let origin = source.origin(applied.revision)?.filter(|_| requests.is_empty());
         if origin.is_none() && !options.deltas.files.is_empty() {
@@ -144,7 +144,8 @@ impl Restoring {
             )));
         }
         let SnapshotHeader { cluster, applied: position, .. } = origin.unwrap_or_default();
-        applied.time_ms = position.unwrap_or_default().time_ms;
+        let Applied { index, term, time_ms, epochs, .. } = position.unwrap_or_default();
+        let applied = Applied { index, term, time_ms, epochs, ..applied };
         Ok(Self { base, applied, cluster, requests })
     }
 

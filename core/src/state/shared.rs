@@ -1,5 +1,6 @@
 //! What other threads may read of the machine at any time: small snapshots, swapped whole.
 
+use super::ancestry::{Ancestry, Epoch};
 use super::{AlarmEntry, Fences, fences};
 use crate::auth::AuthStore;
 use crate::lease::{Lease, LeaseTable};
@@ -30,6 +31,10 @@ pub struct Shared {
     pub(super) feature_level: AtomicU32,
     pub(super) downgrade: ArcSwap<Option<String>>,
     pub(super) applied: AtomicU64,
+    /// The index of the entry that is being applied, or was applied last. Stored after `epochs`.
+    pub(super) applying: AtomicU64,
+    /// Replaced only when the newest epoch changes, so its `last_index` lags behind `applying`.
+    epochs: ArcSwap<Vec<Epoch>>,
     pub(super) term_before: AtomicU64,
     pub(super) time_ms: AtomicI64,
     pub(super) no_space: AtomicBool,
@@ -158,7 +163,22 @@ impl Shared {
         self.downgrade.load_full()
     }
 
-    /// The entry clock, milliseconds since 1970: no change that can be read happened later than what is read here after it.
+    pub(super) fn publish_ancestry(&self, ancestry: Option<&Ancestry>) {
+        self.epochs.store(Arc::new(ancestry.map_or(Vec::new(), |ancestry| ancestry.epochs().to_vec())));
+        self.applying.store(ancestry.map_or(0, |ancestry| ancestry.position().last_index), Ordering::Release);
+    }
+
+    /// Returns the epochs, oldest first, or `None` while a snapshot is being installed.
+    /// The last one ends at a committed entry. Nothing that was read before this call comes from a later entry.
+    pub fn epochs(&self) -> Option<Vec<Epoch>> {
+        let index = self.applying.load(Ordering::Acquire);
+        let mut epochs = Vec::clone(&self.epochs.load());
+        let newest = epochs.last_mut()?;
+        newest.last_index = newest.last_index.max(index);
+        Some(epochs)
+    }
+
+    /// Returns the entry clock, in milliseconds since 1970. It is published before an entry's changes, and can step back.
     pub fn time_ms(&self) -> i64 {
         self.time_ms.load(Ordering::Acquire)
     }

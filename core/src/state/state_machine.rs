@@ -37,7 +37,7 @@ const MAX_LEASE_TTL: i64 = 9_000_000_000;
 pub struct AppliedPosition {
     pub index: u64,
     pub term: u64,
-    /// The newest entry time, in milliseconds since the Unix epoch, monotone.
+    /// The entry clock, in milliseconds since the Unix epoch; see [`time_marks::advance_clock`].
     pub time_ms: i64,
     /// Running checksum of every change since it began; equal on members that applied the same entries. 0: none yet.
     pub digest: u128,
@@ -122,6 +122,13 @@ pub struct StateMachine {
 impl StateMachine {
     /// Takes up the machine where the durable rows left it.
     pub fn open(store: Arc<Store>) -> Result<Self, EngineError> {
+        let machine = Self::open_without_leases(store)?;
+        machine.load_leases()?;
+        Ok(machine)
+    }
+
+    /// Works like [`Self::open`], but leaves the lease table empty. The result must not apply entries.
+    pub(crate) fn open_without_leases(store: Arc<Store>) -> Result<Self, EngineError> {
         let shared = Arc::new(Shared::default());
         let mut machine = Self {
             store,
@@ -130,12 +137,17 @@ impl StateMachine {
             position: AppliedPosition::default(),
             ancestry: Ancestry::new(0, 0, 0),
         };
-        machine.reload()?;
+        machine.load_without_leases()?;
         Ok(machine)
     }
 
     /// Takes everything from the store again: a snapshot has put other rows there.
     pub fn reload(&mut self) -> Result<(), EngineError> {
+        self.load_leases()?;
+        self.load_without_leases()
+    }
+
+    fn load_without_leases(&mut self) -> Result<(), EngineError> {
         let store = self.store.clone();
         let mut epochs = Vec::new();
         self.position = match store.sys_get(&sys::single(sys::APPLIED))? {
@@ -154,7 +166,7 @@ impl StateMachine {
         self.ancestry = Ancestry::load(origin, self.position.term, self.position.index, epochs);
         self.members = Members::load(&store)?;
         self.publish_voters(&self.configuration()?.unwrap_or_default());
-        self.load_side()?;
+        self.load_auth()?;
         if let Some(version) = store.sys_get(&sys::single(sys::CLUSTER_VERSION))? {
             self.shared.cluster_version.store(Arc::new(String::from_utf8_lossy(&version).into_owned()));
         }
@@ -167,13 +179,17 @@ impl StateMachine {
         self.load_import()?;
         self.publish_alarms()?;
         self.shared.time_ms.store(self.position.time_ms, Ordering::Release);
+        self.shared.publish_ancestry(Some(&self.ancestry));
         self.shared.applied.store(self.position.index, Ordering::Release);
         Ok(())
     }
 
-    /// Takes leases, users and roles from their rows.
-    fn load_side(&self) -> Result<(), EngineError> {
+    fn load_leases(&self) -> Result<(), EngineError> {
         *self.shared.leases.write() = LeaseTable::load(&self.store)?;
+        Ok(())
+    }
+
+    fn load_auth(&self) -> Result<(), EngineError> {
         let (lower, upper) = sys::tag_range(sys::AUTH);
         self.shared.auth.publish(AuthTable::load(self.store.sys_scan(&lower, &upper, usize::MAX)?)?);
         Ok(())
@@ -195,9 +211,21 @@ impl StateMachine {
         &self.ancestry
     }
 
-    /// Takes the epoch's ID from the `context` of the entry that was just applied, if that has one.
-    pub fn name_epoch(&mut self, context: &[u8]) {
-        self.ancestry.advance(self.position.index, self.position.term, context);
+    /// Extends the ancestry to the entry that is applied next, before any of its changes is visible.
+    /// `context` is the entry's, and may hold the epoch's ID.
+    pub fn begin_entry(&mut self, index: u64, term: u64, context: &[u8]) {
+        let before = self.ancestry.position();
+        self.ancestry.advance(index, term, context);
+        let after = self.ancestry.position();
+        match (before.term, before.id) == (after.term, after.id) {
+            true => self.shared.applying.store(index, Ordering::Release),
+            false => self.shared.publish_ancestry(Some(&self.ancestry)),
+        }
+    }
+
+    /// Withdraws the published ancestry until [`Self::reload`], because a snapshot is about to replace the rows.
+    pub fn begin_install(&self) {
+        self.shared.publish_ancestry(None);
     }
 
     /// Returns true if the database has rows of later revisions than the applied one.
@@ -219,28 +247,28 @@ impl StateMachine {
             self.store.put_sys(sys::single(sys::ORIGIN), Some(Bytes::copy_from_slice(&origin.to_be_bytes())));
         }
         self.ancestry = Ancestry::new(origin, term, index);
+        self.shared.publish_ancestry(Some(&self.ancestry));
         for member in members {
             self.members.put(&self.store, member);
         }
-        self.moved(index, term, self.position.time_ms);
+        self.moved(index, term);
         self.publish_members();
     }
 
-    fn moved(&mut self, index: u64, term: u64, time_ms: i64) {
+    fn moved(&mut self, index: u64, term: u64) {
         if term > self.position.term {
             self.shared.term_before.store(self.position.term, Ordering::Release);
         }
         self.position.index = index;
         self.position.term = term;
-        self.ancestry.advance(index, term, &[]);
-        self.position.time_ms = self.position.time_ms.max(time_ms);
+        self.begin_entry(index, term, &[]);
         self.shared.applied.store(index, Ordering::Release);
     }
 
     /// Applies a normal entry. Empty data is a leader's first entry and moves the position alone.
     pub fn apply(&mut self, index: u64, term: u64, data: Bytes, host: &dyn ApplyHost) -> Result<Applied, EngineError> {
         if data.is_empty() {
-            self.moved(index, term, 0);
+            self.moved(index, term);
             return Ok(Applied::default());
         }
         let batch = entry::Batch::decode(data).map_err(|e| EngineError::Corrupt(format!("entry {index}: {e}")))?;
@@ -257,9 +285,9 @@ impl StateMachine {
     ) -> Result<Applied, EngineError> {
         assert!(index > self.position.index, "entry {index} applied after {}", self.position.index);
         let mut applied = Applied::default();
+        self.begin_entry(index, term, &[]);
         feature_level::take(&self.store, &self.shared, index, batch.version)?;
-        time_marks::record(&self.store, self.position.time_ms, batch.time_ms)?;
-        self.position.time_ms = self.position.time_ms.max(batch.time_ms);
+        self.position.time_ms = time_marks::advance_clock(&self.store, self.position.time_ms, batch.time_ms)?;
         // Before the first change shows, so that nothing shows which is newer than the clock.
         self.shared.time_ms.store(self.position.time_ms, Ordering::Release);
         let was_unwritten = self.store.revision() <= 1;
@@ -290,7 +318,7 @@ impl StateMachine {
         if was_unwritten {
             self.discard_unsealable_import()?;
         }
-        self.moved(index, term, 0);
+        self.moved(index, term);
         Ok(applied)
     }
 
@@ -594,8 +622,9 @@ impl StateMachine {
         term: u64,
         change: Option<MemberChange>,
     ) -> Result<Option<EntryResult>, EngineError> {
+        self.begin_entry(index, term, &[]);
         let Some(change) = change else {
-            self.moved(index, term, 0);
+            self.moved(index, term);
             return Ok(None);
         };
         let gone = (change.kind() == MemberChangeKind::Remove).then(|| change.member.as_ref().map_or(0, |m| m.id));
@@ -609,7 +638,7 @@ impl StateMachine {
             self.forget_fence(id)?;
         }
         // The applied index releases linearizable reads, so it is published after the member list.
-        self.moved(index, term, 0);
+        self.moved(index, term);
         Ok(Some(EntryResult { origin, sequence, answer: ApplyResponse { revision: self.store.revision(), term, result } }))
     }
 

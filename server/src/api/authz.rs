@@ -61,7 +61,9 @@ fn demand(method: Method) -> RequiredRole {
         M::LeaseGrant | M::LeaseRevoke | M::LeaseTimeToLive | M::MemberList | M::MaintenanceStatus => RequiredRole::User,
         M::Compact | M::MemberAdd | M::MemberRemove | M::MemberUpdate | M::MemberPromote => RequiredRole::Root,
         M::Defragment | M::Hash | M::HashKv | M::Snapshot | M::MoveLeader | M::Downgrade => RequiredRole::Root,
-        M::Deltas | M::Stored | M::Hold | M::Import | M::Replay | M::Takeover | M::Usage | M::Activity => RequiredRole::Root,
+        M::Deltas | M::Stored | M::Ancestry | M::Hold | M::Import | M::Replay | M::Takeover | M::Usage | M::Activity => {
+            RequiredRole::Root
+        }
         // Judged when they are applied, or by whom they are about.
         M::AuthEnable | M::AuthDisable | M::AuthStatus | M::Authenticate => RequiredRole::Later,
         M::UserAdd | M::UserGet | M::UserList | M::UserDelete | M::UserChangePassword => RequiredRole::Later,

@@ -5,21 +5,22 @@
 //! least every second, and only from a member that has just agreed with a quorum: what it does not hold has not happened.
 //!
 //! Invariants: rows come in order, each once; a message's `revision` never runs ahead of its rows; a gap ends the call with
-//! `OUT_OF_RANGE`, before any row after the gap is sent.
+//! `OUT_OF_RANGE`, before any row after the gap is sent. A message's `position` is read after its content, and never decreases.
 
 use std::{sync::Arc, time::Duration};
 
-use bytes::Bytes;
-use quorate_proto::backup as pb;
+use quorate_proto::{backup as pb, state::Epoch};
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 use super::{
-    ApiContext, Method,
-    backup_times::{GrantedLeases, split},
+    ApiContext, Method, backup_side,
+    backup_times::{split, time_of},
     context::{CountingSender, LearnerPolicy},
     stream::GeneratorStream,
 };
-use crate::state::time_marks;
+use crate::mvcc::{MetaChangeCursor, ReadError, Store};
+use crate::state::{Shared, time_marks};
 use crate::types::Revision;
 
 /// How often a member looks for something new.
@@ -47,8 +48,19 @@ impl pb::backup_server::Backup for Backup {
             .await
     }
 
-    async fn ancestry(&self, _: Request<pb::AncestryRequest>) -> Result<Response<pb::AncestryResponse>, Status> {
-        Err(Status::unimplemented("this member does not report its ancestry"))
+    async fn ancestry(&self, request: Request<pb::AncestryRequest>) -> Result<Response<pb::AncestryResponse>, Status> {
+        self.0
+            .unary(
+                Method::Ancestry,
+                request,
+                |_| LearnerPolicy::Refuses,
+                |_, _| async move {
+                    self.0.barrier().await?;
+                    let revision = self.0.read(true, |store| Ok(store.revision())).await?;
+                    Ok(pb::AncestryResponse { epochs: epochs(&self.0.context.shared)?, revision })
+                },
+            )
+            .await
     }
 
     async fn stored(&self, request: Request<pb::StoredRequest>) -> Result<Response<pb::StoredResponse>, Status> {
@@ -81,7 +93,11 @@ fn gap(from: i64) -> Status {
     Status::out_of_range(format!("the history from revision {from} on is incomplete: part of it was compacted"))
 }
 
-async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingSender<pb::Delta>) -> Result<(), Status> {
+fn epochs(shared: &Shared) -> Result<Vec<Epoch>, Status> {
+    shared.epochs().ok_or_else(|| Status::unavailable("this member is installing a snapshot: try again"))
+}
+
+async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, out: CountingSender<pb::Delta>) -> Result<(), Status> {
     named(&request.holder)?;
     let cluster = ctx.context.node.status().cluster_id;
     if request.cluster != 0 && request.cluster != cluster {
@@ -96,88 +112,156 @@ async fn deltas(ctx: &ApiContext, request: pb::DeltasRequest, mut out: CountingS
     if !ctx.context.node.hold_for_backup(&request.holder, from - 1) {
         return Err(gap(from));
     }
-    let mut next = Revision::new(from, 0);
-    let copier = Arc::new(ctx.context.store.side_copier());
-    let (mut compacted, mut was_delayed) = (0, false);
+    let mut stream = DeltaStream {
+        ctx,
+        out,
+        copier: Arc::new(ctx.context.store.side_copier()),
+        cluster,
+        next: Revision::new(from, 0),
+        compacted: 0,
+        position: None,
+        sent: Instant::now(),
+        side_checked: Instant::now(),
+    };
+    let progress = || (ctx.context.shared.applied_index(), ctx.context.store.revision(), ctx.context.store.compact_revision());
+    let mut seen = None;
     loop {
-        let began = tokio::time::Instant::now();
-        let (applied, upto) = (ctx.context.shared.applied_index(), ctx.context.store.revision());
-        // Read after the revision, so that it is not older than that.
-        let time_ms = ctx.context.shared.time_ms();
-        let copied = copier.clone();
-        let ((whole, side), mark, later) = ctx
-            .read(false, move |store| {
-                Ok((store.side_news(&copied)?, store.compact_revision(), time_marks::read(store, upto + 1, upto + 1)?))
-            })
-            .await?;
-        // The clock may have advanced past the next revisions meanwhile.
-        let time_ms = later.first().map_or(time_ms, |later| later.until_ms.min(time_ms));
-        let side: Vec<_> = side.into_iter().map(side_row).collect();
-        let mut leases = GrantedLeases::of(&side);
-        let has_undated_auth = (whole || was_delayed) && quorate_proto::segment::has_auth_rows(&side);
-        let mut message = pb::Delta { revision: upto, time_ms, compacted, cluster, has_undated_auth, ..pb::Delta::default() };
-        while next.main <= upto {
-            let page = ctx.read(false, move |store| store.history(next, upto, PAGE)).await?.ok_or_else(|| gap(next.main))?;
-            let Some(last) = page.rows.last().map(|row| row.revision) else { break };
-            let marks = ctx.read(false, move |store| Ok(time_marks::read(store, next.main - 1, last.main)?)).await?;
-            next = Revision::new(last.main, last.sub + 1);
-            // A revision that ends with the page must not wait for a later delta, which has a later time.
-            let following = match page.more {
-                true => ctx.read(false, move |store| store.history(next, upto, 1)).await?.ok_or_else(|| gap(next.main))?.rows,
-                false => Vec::new(),
+        let is_heartbeat = stream.sent.elapsed() >= HEARTBEAT;
+        if is_heartbeat {
+            ctx.barrier().await?;
+        }
+        let current = Some(progress());
+        if is_heartbeat || current != seen {
+            seen = current;
+            stream.send_changes(is_heartbeat).await?;
+        } else {
+            stream.side_checked = Instant::now();
+        }
+        tokio::time::sleep(PACE).await;
+    }
+}
+
+struct DeltaStream<'a> {
+    ctx: &'a ApiContext,
+    out: CountingSender<pb::Delta>,
+    copier: Arc<MetaChangeCursor>,
+    cluster: u64,
+    /// The first row that has not been sent.
+    next: Revision,
+    /// The compaction mark and the position of the last message.
+    compacted: i64,
+    position: Option<Epoch>,
+    sent: Instant,
+    /// When the stream last had every change of the side rows.
+    side_checked: Instant,
+}
+
+impl DeltaStream<'_> {
+    /// Sends all that has changed. With `is_heartbeat`, sends a message even if nothing has.
+    async fn send_changes(&mut self, is_heartbeat: bool) -> Result<(), Status> {
+        let (mut last, mut epochs) = loop {
+            let (copier, shared, next) = (self.copier.clone(), self.ctx.context.shared.clone(), self.next);
+            let mut base = pb::Delta { compacted: self.compacted, cluster: self.cluster, ..pb::Delta::default() };
+            let side_checked = self.side_checked;
+            let read = move |store: &Store| {
+                base.has_undated_auth = backup_side::has_undated_auth(store, &copier, side_checked.elapsed() >= HEARTBEAT + PACE)?;
+                read_page(store, &shared, &copier, next, base)
             };
-            let end = pb::Delta { revision: following.first().map_or(upto, |row| row.revision.main - 1), ..message.clone() };
-            let mut deltas = split(page.rows.into_iter().map(row), &marks, &end);
-            if let Some(newest) = deltas.pop_if(|delta| (delta.revision, delta.time_ms) == (upto, time_ms)) {
-                message = newest;
+            let Page { backlog, last, next } = self.ctx.read(false, read).await?.ok_or_else(|| gap(next.main))?;
+            let epochs = epochs(&self.ctx.context.shared)?;
+            self.next = next;
+            if last.is_some() {
+                self.side_checked = Instant::now();
             }
-            for delta in deltas {
-                out.send(pb::Delta { side: leases.take_until(delta.time_ms), ..delta }).await;
+            for delta in backlog {
+                self.send(delta, &epochs).await;
             }
-            if !page.more {
-                break;
+            if let Some(last) = last {
+                break (last, epochs);
             }
+        };
+        if !is_heartbeat && last.rows.is_empty() && last.side.is_empty() && !last.side_whole && last.compacted == self.compacted {
+            return Ok(());
         }
-        next = next.max(Revision::new(upto + 1, 0));
-        (message.side, message.side_whole) = (side, whole);
-        // A mark may be newer than the revision that was read first; the next message tells of it.
-        let new_mark = mark <= upto && mark != compacted;
-        if new_mark {
-            compacted = mark;
-        }
-        message.compacted = compacted;
-        let news = !message.rows.is_empty() || !message.side.is_empty() || whole || new_mark;
-        if news {
-            out.send(message).await;
-        }
-        was_delayed = began.elapsed() >= HEARTBEAT;
-        let mut silent = Duration::ZERO;
+        let pb::Delta { revision, time_ms, compacted, cluster, .. } = last;
+        self.compacted = compacted;
         loop {
-            tokio::time::sleep(PACE).await;
-            silent += PACE;
-            let context = &ctx.context;
-            if context.store.revision() != upto
-                || context.shared.applied_index() != applied
-                || context.store.compact_revision() != mark
-            {
-                break;
+            let leases_from = last.leases_until.clone();
+            self.send(last, &epochs).await;
+            if leases_from.is_empty() {
+                return Ok(());
             }
-            if silent >= HEARTBEAT {
-                ctx.barrier().await?;
-                silent = Duration::ZERO;
-                // What the quorum knew may have been applied just now; then it is news.
-                if context.store.revision() == upto {
-                    out.send(pb::Delta { revision: upto, time_ms, compacted, cluster, ..pb::Delta::default() }).await;
-                }
-            }
+            let from = leases_from.clone();
+            let (side, leases_until) = self.ctx.read(false, move |store| Ok(backup_side::lease_page(store, &from)?)).await?;
+            epochs = self::epochs(&self.ctx.context.shared)?;
+            last = pb::Delta { revision, time_ms, compacted, cluster, side, leases_from, leases_until, ..pb::Delta::default() };
         }
     }
+
+    /// Sends `delta` with its position. `epochs` must have been loaded after its content.
+    async fn send(&mut self, mut delta: pb::Delta, epochs: &[Epoch]) {
+        delta.position = epochs.last().copied();
+        let identity = |position: Option<Epoch>| position.map(|epoch| (epoch.term, epoch.id));
+        if identity(delta.position) != identity(self.position) {
+            delta.ancestry = epochs.to_vec();
+        }
+        self.position = delta.position;
+        self.out.send(delta).await;
+        self.sent = Instant::now();
+    }
+}
+
+/// About [`PAGE`] bytes of the history, as messages.
+struct Page {
+    backlog: Vec<pb::Delta>,
+    /// The message with the newest revision and the side rows. `None` if more rows follow.
+    last: Option<pb::Delta>,
+    /// The first row of the next page.
+    next: Revision,
+}
+
+/// Reads the page that starts at `from`. Each message is built on `base`. Returns `None` at a gap.
+fn read_page(
+    store: &Store,
+    shared: &Shared,
+    copier: &MetaChangeCursor,
+    from: Revision,
+    base: pb::Delta,
+) -> Result<Option<Page>, ReadError> {
+    let upto = store.revision();
+    // Read after the revision, so that it is not older than that.
+    let clock_ms = shared.time_ms();
+    // The clock may have moved on with the next revisions meanwhile.
+    let time_ms = time_marks::read(store, upto + 1, upto + 1)?.first().map_or(clock_ms, |later| time_of(later, clock_ms));
+    let mut end = pb::Delta { revision: upto, time_ms, ..base };
+    let (mut backlog, mut next) = (Vec::new(), from.max(Revision::new(upto + 1, 0)));
+    if from.main <= upto {
+        let Some(history) = store.history(from, upto, PAGE)? else { return Ok(None) };
+        if let Some(last) = history.rows.last().map(|row| row.revision) {
+            if history.more {
+                // A revision that ends with the page must not wait for a later delta, which has a later time.
+                let after = Revision::new(last.main, last.sub + 1);
+                let Some(following) = store.history(after, upto, 1)? else { return Ok(None) };
+                if let Some(row) = following.rows.first() {
+                    (end.revision, next) = (row.revision.main - 1, after);
+                }
+            }
+            backlog = split(history.rows.into_iter().map(row), &time_marks::read(store, from.main - 1, last.main)?, &end);
+        }
+    }
+    let mut last = None;
+    if end.revision == upto {
+        let delta = last.insert(backlog.pop_if(|delta| (delta.revision, delta.time_ms) == (upto, time_ms)).unwrap_or(end));
+        backup_side::add_changes(store, copier, delta)?;
+        // A mark may be newer than the revision that was read first; the next message has it.
+        delta.compacted = Some(store.compact_revision()).filter(|mark| *mark <= upto).unwrap_or(delta.compacted);
+    }
+    for delta in &mut backlog {
+        backup_side::add_named_leases(store, delta)?;
+    }
+    Ok(Some(Page { backlog, last, next }))
 }
 
 fn row(row: crate::mvcc::HistoryRow) -> pb::Row {
     pb::Row { main: row.revision.main, sub: row.revision.sub, deletion: row.tombstone, kv: row.kv }
-}
-
-fn side_row((key, value): (Bytes, Option<Bytes>)) -> pb::SideRow {
-    pb::SideRow { key, gone: value.is_none(), value: value.unwrap_or_default() }
 }

@@ -1,8 +1,9 @@
 //! Splits the rows of the backup stream by the time of their writes.
 
-use quorate_proto::backup::{Delta, Row, SideRow};
+use quorate_proto::backup::{Delta, Row};
+use quorate_proto::segment::TIME_RESOLUTION_MS;
 
-use crate::state::time_marks::{TimeMark, lease_granted_ms};
+use crate::state::time_marks::TimeMark;
 
 /// Returns one delta for the rows between each two `marks`. `end` is the delta that would hold all `rows`.
 pub(super) fn split(rows: impl Iterator<Item = Row>, marks: &[TimeMark], end: &Delta) -> Vec<Delta> {
@@ -13,7 +14,7 @@ pub(super) fn split(rows: impl Iterator<Item = Row>, marks: &[TimeMark], end: &D
             Some(delta) if current == Some(next) => delta.rows.push(row),
             _ => deltas.push(Delta {
                 revision: marks.get(next).map_or(end.revision, |mark| mark.revision.min(end.revision)),
-                time_ms: marks.get(next).map_or(end.time_ms, |mark| mark.until_ms.min(end.time_ms)),
+                time_ms: marks.get(next).map_or(end.time_ms, |mark| time_of(mark, end.time_ms)),
                 earliest_ms: Some(marks[..next].last().map_or(0, |mark| mark.next_ms)),
                 rows: vec![row],
                 ..end.clone()
@@ -24,19 +25,25 @@ pub(super) fn split(rows: impl Iterator<Item = Row>, marks: &[TimeMark], end: &D
     deltas
 }
 
-/// The leases among the side rows that follow a backlog. A restore to a point inside the backlog needs them earlier.
-pub(super) struct GrantedLeases(Vec<(i64, SideRow)>);
+/// Returns the time of the revisions that end at `mark`. `clock_ms` is the entry clock, read after those revisions.
+///
+/// The clock is the tighter bound if it is in the mark's interval. If it is further behind, it has stepped back.
+pub(super) fn time_of(mark: &TimeMark, clock_ms: i64) -> i64 {
+    if mark.until_ms.saturating_sub(clock_ms) < TIME_RESOLUTION_MS { mark.until_ms.min(clock_ms) } else { mark.until_ms }
+}
 
-impl GrantedLeases {
-    pub fn of(side: &[SideRow]) -> Self {
-        let leases = side.iter().filter(|row| !row.gone);
-        let mut leases: Vec<_> = leases.filter_map(|row| Some((lease_granted_ms(&row.key, &row.value)?, row.clone()))).collect();
-        leases.sort_by_key(|(granted_at_ms, _)| std::cmp::Reverse(*granted_at_ms));
-        Self(leases)
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// Removes and returns the leases that were granted by `time_ms`.
-    pub fn take_until(&mut self, time_ms: i64) -> Vec<SideRow> {
-        std::iter::from_fn(|| self.0.pop_if(|(granted_at_ms, _)| *granted_at_ms <= time_ms)).map(|(_, row)| row).collect()
+    #[test]
+    fn rows_keep_their_own_times_after_the_clock_stepped_back() {
+        const YEAR: i64 = 31_536_000_000;
+        let marks = [(2, 10_000, 20_000), (3, 20_000, YEAR), (4, YEAR, 30_000), (5, 30_100, 40_000)];
+        let marks = marks.map(|(revision, until_ms, next_ms)| TimeMark { revision, until_ms, next_ms });
+        let rows = (2..=5).map(|main| Row { main, ..Row::default() });
+        let deltas = split(rows, &marks, &Delta { revision: 5, time_ms: 30_050, ..Delta::default() });
+        let times: Vec<_> = deltas.iter().map(|delta| (delta.revision, delta.earliest_ms.unwrap(), delta.time_ms)).collect();
+        assert_eq!(times, [(2, 0, 10_000), (3, 20_000, 20_000), (4, YEAR, YEAR), (5, 30_000, 30_050)]);
     }
 }

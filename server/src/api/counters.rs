@@ -118,6 +118,7 @@ methods! {
     HealthWatch => "grpc.health.v1.Health", "Watch", "server_stream";
     Deltas => "quorate.backup.v1.Backup", "Deltas", "server_stream";
     Stored => "quorate.backup.v1.Backup", "Stored", "unary";
+    Ancestry => "quorate.backup.v1.Backup", "Ancestry", "unary";
     Hold => "quorate.migration.v1.Migration", "Hold", "unary";
     Takeover => "quorate.migration.v1.Migration", "Takeover", "unary";
     Import => "quorate.migration.v1.Migration", "Import", "client_stream";

@@ -28,8 +28,9 @@ const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// # Errors
 /// When the rows cannot be read.
 pub async fn export_for_etcd(view: Arc<PinnedSnapshot>, cluster_id: u64, storage_version: String) -> Result<Export, SnapshotError> {
-    let Applied { revision, time_ms, .. } = view.applied;
-    let applied = Some(Applied { revision, time_ms, ..Applied::default() });
+    let Applied { index, term, revision, time_ms, .. } = view.applied;
+    let epochs = view.applied.epochs.last().copied().into_iter().collect();
+    let applied = Some(Applied { index, term, revision, time_ms, epochs, ..Applied::default() });
     let origin = Some(SnapshotHeader { cluster: cluster_id, applied, made_by: env!("CARGO_PKG_VERSION").into(), summary: None });
     let options = SaveOptions { storage_version, origin, ..SaveOptions::default() };
     let (blobs, receiver) = mpsc::channel(WAITING);

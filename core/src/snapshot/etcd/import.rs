@@ -14,6 +14,8 @@ use prost::Message;
 use quorate_proto::state::{Applied, LeaseRow};
 use std::collections::BTreeSet;
 
+const MAX_BATCH_LEASES: usize = 4096;
+
 /// Writes the rows of a snapshot into `base`; nothing is durable yet. The position names the revision alone: there is no log.
 ///
 /// # Errors
@@ -62,6 +64,9 @@ fn side_rows(source: &Source, base: &dyn Engine, without_auth: bool) -> Result<B
         let row = LeaseRow { id, ttl, remaining_ttl, ..Default::default() };
         batch.put(ColumnFamilyId::Sys, sys::lease(id), row.encode_to_vec());
         leases.insert(id);
+        if leases.len().is_multiple_of(MAX_BATCH_LEASES) {
+            base.write(std::mem::take(&mut batch))?;
+        }
         Ok(())
     })?;
     source.each(schema::ALARM, |key, _| {

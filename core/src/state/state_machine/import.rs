@@ -161,7 +161,8 @@ impl StateMachine {
         }
         self.store.put_sys(sys::single(sys::IMPORT), None);
         self.store.taken_up(state.revision, state.compacted);
-        self.load_side()?;
+        self.load_leases()?;
+        self.load_auth()?;
         self.load_import()?;
         self.publish_alarms()?;
         self.renew_leases(applied);

@@ -129,14 +129,18 @@ fn checkpoint_never_changes_the_quota_usage_or_the_key_count() {
 fn copier_sees_a_lease_that_is_written_while_it_reads() {
     check_schedules(900, || {
         let store = open_store();
+        let copy = |copier: &_| match store.side_news(copier).unwrap() {
+            Some(changed) => changed.values().flatten().count(),
+            None => store.side_rows().unwrap().len(),
+        };
         let mut copied = 0;
         let copier = scope(|threads| {
             threads.spawn(|| LeaseTable::default().put(&store, Lease { id: 7, ttl: 5, ..Lease::default() }));
             let copier = store.side_copier();
-            (0..2).for_each(|_| copied += store.side_news(&copier).unwrap().1.values().flatten().count());
+            (0..2).for_each(|_| copied += copy(&copier));
             copier
         });
-        copied += store.side_news(&copier).unwrap().1.values().flatten().count();
+        copied += copy(&copier);
         assert!(copied > 0);
     });
 }
