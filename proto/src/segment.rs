@@ -7,7 +7,8 @@
 //! ```
 //!
 //! In: a [`Segment`]; out: its bytes, and the other way round. Invariant: what [`decode`] gives was written by [`encode`] and is whole:
-//! its deltas follow one another, its rows ascend and lie between `after` and `revision`.
+//! its deltas follow one another, and its rows ascend from `after` on. A file may end with some rows of one revision above
+//! its `revision`, which the next file continues or starts again.
 
 use prost::Message;
 use sha2::{Digest, Sha256};
@@ -92,7 +93,9 @@ pub fn hides_time(delta: &Delta, previous_ms: i64, wanted_ms: i64) -> bool {
     // In older files, a backlog is recognizable only as the first delta of a stream, or by its pages.
     let is_backlog = delta.side_whole || last.main > delta.revision;
     let earliest_ms = delta.earliest_ms.unwrap_or(if is_backlog { 0 } else { delta.time_ms });
-    wanted_ms.saturating_sub(earliest_ms.max(previous_ms)) >= TIME_RESOLUTION_MS
+    // After the clock has stepped back, the previous time is no lower bound.
+    let earliest_ms = if previous_ms <= delta.time_ms { earliest_ms.max(previous_ms) } else { earliest_ms };
+    wanted_ms.saturating_sub(earliest_ms) >= TIME_RESOLUTION_MS
 }
 
 /// Returns true if `side` holds a user, a role or the authentication state.
@@ -105,6 +108,8 @@ pub fn has_auth_rows(side: &[SideRow]) -> bool {
 fn check(segment: &Segment) -> Result<(), String> {
     let mut revision = segment.after;
     let mut last = (segment.after, i64::MAX);
+    // The revision of the last row. While it is incomplete, no other revision may follow.
+    let mut partial = revision;
     for delta in &segment.deltas {
         if delta.cluster != segment.cluster {
             return Err(format!("a delta of cluster {:016x} among those of {:016x}", delta.cluster, segment.cluster));
@@ -114,9 +119,10 @@ fn check(segment: &Segment) -> Result<(), String> {
         }
         revision = delta.revision;
         for row in &delta.rows {
-            if (row.main, row.sub) <= last || row.main > segment.revision {
+            if (row.main, row.sub) <= last || (partial > revision && row.main != partial) {
                 return Err(format!("revision {} is out of place", row.main));
             }
+            partial = row.main;
             last = (row.main, row.sub);
         }
         // A delta completes its revision. A replay would skip a later row of that revision.
@@ -175,5 +181,8 @@ mod tests {
         assert!(refused(&|s| s.deltas.swap(0, 1)));
         assert!(refused(&|s| s.deltas[1].rows.swap(0, 1)));
         assert!(refused(&|s| s.deltas[1].cluster = 6));
+        let row = |main| Row { main, ..Row::default() };
+        assert!(!refused(&|s| s.deltas[1].rows.push(row(14))));
+        assert!(refused(&|s| s.deltas[1].rows.extend([row(14), row(15)])));
     }
 }

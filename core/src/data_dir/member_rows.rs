@@ -46,7 +46,7 @@ pub(super) fn take_over(
     refuse_fenced(&machine, identity.member)?;
     machine.settle(true);
     store.checkpoint(true)?;
-    Ok(Restoring::of_member(base, identity.cluster)?)
+    Ok(Restoring::of_member(base, identity.cluster)?.in_folder(folder))
 }
 
 fn no_log_beside(e: WalError, source: &Path) -> StartError {

@@ -10,11 +10,15 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_proto::entry::{AlarmKind, Proposal};
 use quorate_proto::state::{Applied, SnapshotHeader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Reads a request of etcd's log: the proposal it stands for, if it changes data, or what it is that is not done here.
 pub type ReadRequest = fn(Bytes) -> Result<Option<Proposal>, String>;
+
+/// Chooses which of the given files continue a snapshot of `cluster`, or returns why none can.
+/// The snapshot's `index` is 0 if its position is unknown, and its `epochs` may be empty.
+pub type PlanFiles = fn(cluster: u64, snapshot: &Applied, given: &ChangeFiles) -> Result<ChangeFiles, String>;
 
 /// How a restored store differs from the saved one.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +37,8 @@ pub struct RestoreOptions {
     pub deltas: ChangeFiles,
     /// Reads a request of etcd's log, for data directories of etcd: `None` for one that changes no data.
     pub read_request: Option<ReadRequest>,
+    /// Replaces `deltas` before the replay, if that has files.
+    pub plan_files: Option<PlanFiles>,
 }
 
 /// What a snapshot file holds.
@@ -106,6 +112,8 @@ pub struct Restoring {
     cluster: u64,
     /// What a stopped etcd has in its log and not in its database yet, in order: to be done to the rows before they are ended.
     pub requests: Vec<Bytes>,
+    /// The directory of `base`, for temporary files.
+    folder: Option<PathBuf>,
 }
 
 impl Restoring {
@@ -115,7 +123,11 @@ impl Restoring {
     /// # Errors
     /// When the file is damaged or the folder cannot be written.
     pub fn begin(path: &Path, folder: &Path, rocks: RocksOptions, options: &RestoreOptions) -> Result<Self, SnapshotError> {
-        Self::begin_with(path, || Ok(Arc::new(RocksEngine::open(folder, rocks)?)), options)
+        Ok(Self::begin_with(path, || Ok(Arc::new(RocksEngine::open(folder, rocks)?)), options)?.in_folder(folder))
+    }
+
+    pub(crate) fn in_folder(self, folder: &Path) -> Self {
+        Self { folder: Some(folder.to_owned()), ..self }
     }
 
     /// Works like [`Restoring::begin`], but writes the rows into the empty engine that `open` returns.
@@ -130,7 +142,7 @@ impl Restoring {
         if file::is_ours(path)? {
             let base = open()?;
             let (cluster, applied) = own_rows(path, base.as_ref(), options.skip_hash)?;
-            return Ok(Self { base, applied, cluster, requests: Vec::new() });
+            return Ok(Self { base, applied, cluster, requests: Vec::new(), folder: None });
         }
         let source = etcd::Source::open(path, options.skip_hash)?;
         let base = open()?;
@@ -146,7 +158,7 @@ impl Restoring {
         let SnapshotHeader { cluster, applied: position, .. } = origin.unwrap_or_default();
         let Applied { index, term, time_ms, epochs, .. } = position.unwrap_or_default();
         let applied = Applied { index, term, time_ms, epochs, ..applied };
-        Ok(Self { base, applied, cluster, requests })
+        Ok(Self { base, applied, cluster, requests, folder: None })
     }
 
     /// Goes on from a member's own rows, which are complete, and lets go of what belonged to its cluster, as above.
@@ -168,7 +180,7 @@ impl Restoring {
         }
         drop(cursor);
         base.write(batch)?;
-        Ok(Self { base, applied, cluster, requests: Vec::new() })
+        Ok(Self { base, applied, cluster, requests: Vec::new(), folder: None })
     }
 
     /// Goes on with the deltas, raises the revision as asked, and lets go of what would stop a new cluster. Durable on return, which says
@@ -177,8 +189,10 @@ impl Restoring {
     /// # Errors
     /// As [`replay::replay`], or when the folder cannot be written.
     pub fn end(self, options: &RestoreOptions) -> Result<ReplayResult, SnapshotError> {
-        let Self { base, mut applied, cluster, .. } = self;
-        let reached = replay::replay(&base, cluster, &mut applied, &options.deltas)?;
+        let Self { base, mut applied, cluster, folder, .. } = self;
+        let plan = options.plan_files.filter(|_| !options.deltas.files.is_empty());
+        let planned = plan.map(|plan| plan(cluster, &applied, &options.deltas)).transpose().map_err(SnapshotError::Refused)?;
+        let reached = replay::replay(&base, cluster, &mut applied, planned.as_ref().unwrap_or(&options.deltas), folder.as_deref())?;
         if !(0..=MAX_REVISION).contains(&applied.revision) {
             return Err(SnapshotError::Damaged(format!("its revision {} is out of range", applied.revision)));
         }

@@ -13,7 +13,7 @@ use quorate_core::types::Revision;
 use quorate_proto::backup::{Delta, Row, Segment, SideRow};
 use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::segment;
-use quorate_proto::state::LeaseRow;
+use quorate_proto::state::{Epoch, LeaseRow};
 use std::sync::{Arc, LazyLock};
 
 const CLUSTER: u64 = 5;
@@ -60,16 +60,19 @@ pub fn run(mut data: &[u8]) {
     // overlap, the earlier file takes precedence.
     let history: Vec<_> = store::rows(engine.as_ref()).into_iter().filter(|row| row.0 == ColumnFamilyId::Log).collect();
     let mut expected: Vec<_> = SNAPSHOT_ROWS.iter().filter(|row| row.0 == ColumnFamilyId::Log).cloned().collect();
-    let mut known = SNAPSHOT_REVISION;
-    for segment in &segments[..reached.deltas] {
-        let segment = segment.as_ref().expect("a file that cannot be decoded was replayed");
-        for row in
-            segment.deltas.iter().flat_map(|delta| &delta.rows).filter(|row| known < row.main && row.main <= reached.revision)
-        {
-            expected.push((ColumnFamilyId::Log, log::key(Revision::new(row.main, row.sub), row.deletion), row.kv.clone()));
+    let (mut known, mut rows) = (SNAPSHOT_REVISION, Vec::<&Row>::new());
+    let replayed = segments[..reached.deltas].iter().map(|file| file.as_ref().expect("a file that cannot be decoded was replayed"));
+    for delta in replayed.flat_map(|segment| &segment.deltas) {
+        for row in delta.rows.iter().filter(|row| known < row.main && row.main <= reached.revision) {
+            // An incomplete revision may start again.
+            rows.retain(|earlier| row.sub > 0 || earlier.main < row.main);
+            rows.push(row);
         }
-        known = known.max(segment.revision);
+        known = known.max(delta.revision);
     }
+    expected.extend(
+        rows.iter().map(|row| (ColumnFamilyId::Log, log::key(Revision::new(row.main, row.sub), row.deletion), row.kv.clone())),
+    );
     let store = store::open(engine).unwrap();
     assert_eq!(history, compact(expected, store.compact_revision()));
     assert_eq!(store.revision(), reached.revision);
@@ -113,8 +116,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
         delta(6, vec![put(5, 0, "c", 5, 1, 0), put(6, 0, "a", 2, 3, 8), put(7, 0, "b", 7, 1, 9)]),
         Delta { side: vec![lease(7, true), lease(8, false)], compacted: 6, ..delta(7, vec![put(7, 1, "d", 7, 1, 0)]) },
     ];
-    let second = vec![delta(9, vec![deletion, put(9, 0, "c", 9, 1, 0)])];
-    let files = [segment_after(3, first), segment_after(7, second)];
+    let second = vec![delta(8, vec![deletion, put(9, 0, "c", 9, 1, 0)])];
+    let position = Some(Epoch { term: 2, id: 3, last_index: 40 });
+    let page = Delta { side: vec![lease(9, false)], leases_from: sys::lease(9), ..delta(9, vec![put(9, 1, "e", 9, 1, 0)]) };
+    let first = first.into_iter().map(|delta| Delta { position, ..delta }).collect();
+    let files = [segment_after(3, first), segment_after(7, second), segment_after(8, vec![page])];
     [[0, 0], [1, 8], [2, 65]].map(|target| input::join(&target, &files)).into()
 }
 
@@ -126,7 +132,7 @@ mod tests {
     fn seed_replays_to_its_last_revision() {
         let files: Vec<_> = input::records(&seeds()[0][2..]).into_iter().map(file).collect();
         let (engine, reached) = replay(&files, ReplayTarget::Newest).unwrap();
-        assert_eq!(reached, ReplayResult { revision: 9, time_ms: 90, deltas: 2, has_nospace_alarm: false });
+        assert_eq!(reached, ReplayResult { revision: 9, time_ms: 90, deltas: 3, has_nospace_alarm: false });
         assert_eq!(store::open(engine).unwrap().compact_revision(), 6);
     }
 

@@ -52,10 +52,7 @@ async fn collect(stream: &mut tonic::Streaming<bp::Delta>, upto: i64) -> Vec<bp:
 fn files(deltas: &[bp::Delta], after: i64, dir: &Path, random: &mut StdRng) -> Vec<PathBuf> {
     let (mut out, mut rest, mut after, mut previous) = (Vec::new(), deltas, after, Vec::new());
     while !rest.is_empty() {
-        let complete = |at: &usize| rest[..*at].iter().flat_map(|d| &d.rows).all(|row| row.main <= rest[*at - 1].revision);
-        let cuts: Vec<usize> = (1..=rest.len()).filter(complete).collect();
-        let cut = cuts[random.random_range(0..cuts.len().min(12))];
-        let (part, next) = rest.split_at(cut);
+        let (part, next) = rest.split_at(random.random_range(1..=rest.len().min(12)));
         let last = part.last().unwrap();
         let segment = bp::Segment {
             cluster: CLUSTER,
@@ -213,7 +210,9 @@ async fn a_chain_restores_every_revision() {
         let middle = &deltas[deltas.len() / 2];
         if middle.revision >= first {
             let full = fulls.range(..=middle.revision).next_back().unwrap().1;
-            if let Ok((reached, _)) = restored(full, &dir.path().join("time"), &files, ReplayTarget::Time(middle.time_ms)) {
+            let is_earlier = |file: &PathBuf| segment::decode(&std::fs::read(file).unwrap()).unwrap().0.time_ms <= middle.time_ms;
+            let files = &files[..files.len().min(files.partition_point(is_earlier) + 1)];
+            if let Ok((reached, _)) = restored(full, &dir.path().join("time"), files, ReplayTarget::Time(middle.time_ms)) {
                 let wanted = deltas.iter().filter(|d| d.time_ms <= middle.time_ms).map(|d| d.revision).max().unwrap();
                 assert_eq!(reached.revision, wanted, "seed {seed}");
             }
@@ -276,6 +275,88 @@ async fn alarms_of_a_former_cluster() {
         let has = |kind: pb::AlarmType| found.sys_get(&crate::engine::schema::sys::alarm(kind.into(), 7)).unwrap().is_some();
         assert_eq!((has(pb::AlarmType::Nospace), has(pb::AlarmType::Corrupt)), (true, false), "{}", full.display());
     }
+    drop(stream);
+    world.stop().await;
+}
+
+#[tokio::test]
+async fn deltas_and_snapshots_have_positions_of_the_members_ancestry() {
+    let world = World::alone().await;
+    let dir = tempfile::tempdir().unwrap();
+    let mut client = BackupClient::new(world.channel.clone());
+    world.kv().put(put("k", "v")).await.unwrap();
+    let before = client.ancestry(bp::AncestryRequest {}).await.unwrap().into_inner();
+    let position = *before.epochs.last().unwrap();
+    assert_eq!(before.revision, 2);
+    assert_ne!(position.id, 0);
+
+    let mut stream = client.deltas(ask(2)).await.unwrap().into_inner();
+    let first = stream.message().await.unwrap().unwrap();
+    assert_eq!((first.ancestry.len(), first.ancestry.last()), (before.epochs.len(), first.position.as_ref()));
+    assert!(crate::state::ancestry::covers(first.position.unwrap(), position));
+    // A lease changes the position, but not the revision.
+    grant(&world, 7).await;
+    let granted = world.node.handle().shared().applied_index();
+    let mut deltas = vec![first];
+    while deltas.last().unwrap().side.is_empty() {
+        deltas.push(stream.message().await.unwrap().unwrap());
+    }
+    let heartbeat = stream.message().await.unwrap().unwrap();
+    for delta in [deltas.last().unwrap(), &heartbeat] {
+        assert!(delta.ancestry.is_empty() && delta.position.is_some_and(|at| at.id == position.id && at.last_index >= granted));
+    }
+
+    for (name, format) in [("own", SnapshotFormat::Quorate), ("etcd", SnapshotFormat::Etcd)] {
+        let path = dir.path().join(name);
+        save(&world, &path, format).await;
+        let applied = Restoring::begin(&path, &path.with_extension("db"), rocks(), &RestoreOptions::default()).unwrap().applied;
+        assert!(applied.index >= granted, "{name}");
+        assert_eq!(applied.epochs.last(), Some(&quorate_proto::state::Epoch { last_index: applied.index, ..position }), "{name}");
+    }
+    drop(stream);
+    world.stop().await;
+}
+
+async fn grant(world: &World, id: i64) {
+    LeaseClient::new(world.channel.clone()).lease_grant(pb::LeaseGrantRequest { ttl: 1000, id }).await.unwrap();
+}
+
+#[tokio::test]
+async fn leases_in_pages_restore_with_and_without_their_ranges() {
+    let world = World::alone().await;
+    let dir = tempfile::tempdir().unwrap();
+    for id in 1..=12 {
+        grant(&world, id).await;
+    }
+    let full = dir.path().join("full");
+    save(&world, &full, SnapshotFormat::Quorate).await;
+    for id in [1, 6, 12] {
+        LeaseClient::new(world.channel.clone()).lease_revoke(pb::LeaseRevokeRequest { id }).await.unwrap();
+    }
+    grant(&world, -1).await;
+    world.kv().put(pb::PutRequest { lease: -1, ..put("k", "v") }).await.unwrap();
+    let mut stream = BackupClient::new(world.channel.clone()).deltas(ask(2)).await.unwrap().into_inner();
+    let mut deltas = collect(&mut stream, 2).await;
+    let pages: Vec<_> = deltas.iter().map(|d| (d.revision, d.side_whole, d.side.len(), d.leases_until.is_empty())).collect();
+    assert_eq!(pages[..3], [(2, true, 5, false), (2, false, 4, false), (2, false, 2, true)]);
+
+    let restore = |name: &str, deltas: &[bp::Delta]| {
+        let files = files(deltas, 1, dir.path(), &mut StdRng::seed_from_u64(1));
+        let (_, found) = restored(&full, &dir.path().join(name), &files, ReplayTarget::Newest).unwrap();
+        LeaseTable::load(&found)
+            .unwrap()
+            .all()
+            .inspect(|lease| assert_eq!(lease.ttl, 1000))
+            .map(|lease| lease.id)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(restore("first page", &deltas[..1]), [-1, 2, 3, 4, 5, 7, 8, 9, 10, 11, 12]);
+    assert_eq!(restore("all", &deltas), [-1, 2, 3, 4, 5, 7, 8, 9, 10, 11]);
+    // An agent of 0.3.0 drops these fields.
+    for delta in &mut deltas {
+        (delta.position, delta.leases_from, delta.leases_until) = Default::default();
+    }
+    assert_eq!(restore("old", &deltas), [-1, 2, 3, 4, 5, 7, 8, 9, 10, 11]);
     drop(stream);
     world.stop().await;
 }
