@@ -7,9 +7,9 @@ use quorate_client::proto::backup;
 use quorate_client::proto::segment;
 use quorate_client::proto::state::SnapshotHeader;
 
-use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment};
+use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment, abridge};
 use crate::compression::Decompressor;
-use crate::{full_backup, now_ms};
+use crate::{Error, full_backup, now_ms};
 
 /// The files to replay, in order, and what the user should know about them.
 pub struct LoosePlan {
@@ -21,7 +21,7 @@ pub struct LoosePlan {
 ///
 /// # Errors
 /// If the files do not hold that state, or might give another one.
-pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -> Result<LoosePlan, String> {
+pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -> Result<LoosePlan, Error> {
     let (mut listing, mut found, manifest) = (Listing::default(), BTreeMap::new(), full_backup::describe(header));
     for path in paths {
         let shown = path.display().to_string();
@@ -31,10 +31,10 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
         }
         let file = match read(path) {
             Ok((body, _)) if body.cluster != header.cluster => {
-                return Err(format!(
-                    "{shown} belongs to cluster {:016x}, the snapshot to cluster {:016x}",
-                    body.cluster, header.cluster
-                ));
+                let (theirs, ours) = (body.cluster, header.cluster);
+                return Err(Error::Refuted(format!(
+                    "{shown} belongs to cluster {theirs:016x}, the snapshot to cluster {ours:016x}"
+                )));
             }
             Ok((body, hash)) => {
                 for delta in &body.deltas {
@@ -55,12 +55,19 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
         found.insert(file, path);
     }
     listing.add_full(FullBackup { name: "the snapshot".into(), manifest, is_missing: false, defect: None });
-    let selection = listing.finish(now_ms()).resolve(target, Choice::None)?;
+    let catalog = listing.finish(now_ms());
+    // The files are at fault unless they lead to their own end.
+    let is_whole = || catalog.resolve(RestoreTarget::Newest, Choice::None).is_ok_and(|newest| newest.shortfalls.is_empty());
+    let selection =
+        catalog.resolve(target, Choice::None).map_err(|why| if is_whole() { Error::Refused(why) } else { Error::Refuted(why) })?;
     // This command's result has no field for a shortfall.
     if !selection.shortfalls.is_empty() {
-        return Err(selection.shortfalls.join("; "));
+        return Err(Error::Refuted(abridge(selection.shortfalls).join("; ")));
     }
-    Ok(LoosePlan { files: selection.segments.iter().map(|file| found[file].clone()).collect(), warnings: selection.warnings })
+    Ok(LoosePlan {
+        files: selection.segments.iter().map(|file| found[file].clone()).collect(),
+        warnings: abridge(selection.warnings),
+    })
 }
 
 fn read(path: &Path) -> Result<(backup::Segment, [u8; 32]), String> {

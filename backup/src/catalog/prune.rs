@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::line::Line;
-use super::{Catalog, FullBackup, Segment, SegmentGraph, coverage_name, epoch_record_name, segment_directory};
+use super::{Catalog, FullBackup, RESTART, Segment, SegmentGraph, coverage_name, epoch_record_name, segment_directory};
 
 impl Catalog {
     /// Removes the files and records of `directory` that have expired for `schedule`, and returns their names.
@@ -64,7 +64,10 @@ impl Catalog {
         };
         let needed = timeline.lines.iter().flat_map(|line| {
             let first = first_needed(line);
-            line.points.iter().filter_map(|point| point.file()).filter(move |file| file.revision >= first)
+            // Without ancestry, only this mark separates an abandoned backup from the files after a rollback.
+            let keeps_mark = line.history.fulls.iter().any(|full| !full.manifest.position().is_known());
+            let is_needed = move |file: &&Segment| file.revision >= first || (keeps_mark && file.previous == RESTART);
+            line.points.iter().filter_map(|point| point.file()).filter(is_needed)
         });
         Some(needed.map(|file| (file.revision, file.own)).collect())
     }

@@ -162,8 +162,8 @@ fn files_after_a_rollback_never_continue_an_abandoned_backup() {
 
     let bucket = rolled_back().file("a", (49, 51, 1010), 7, 8).file("a", (51, 60, 1100), 8, 9).full("n1", "a", 52, 1020);
     let mut catalog = bucket.catalog();
-    assert_eq!(expired(&mut catalog, "n", None), [49, 51]);
-    assert!(continued(&catalog, "n1"));
+    assert_eq!(expired(&mut catalog, "n", None), [51]);
+    assert!(!continued(&catalog, "manual") && continued(&catalog, "n1"));
     assert_eq!(catalog.resolve(Newest, Choice::None).unwrap().full.manifest.revision, 52);
 }
 

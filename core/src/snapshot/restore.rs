@@ -18,7 +18,7 @@ pub type ReadRequest = fn(Bytes) -> Result<Option<Proposal>, String>;
 
 /// Chooses which of the given files continue a snapshot of `cluster`, or returns why none can.
 /// The snapshot's `index` is 0 if its position is unknown, and its `epochs` may be empty.
-pub type PlanFiles = fn(cluster: u64, snapshot: &Applied, given: &ChangeFiles) -> Result<ChangeFiles, String>;
+pub type PlanFiles = fn(cluster: u64, snapshot: &Applied, given: &ChangeFiles) -> Result<ChangeFiles, SnapshotError>;
 
 /// How a restored store differs from the saved one.
 #[derive(Clone, Debug, Default)]
@@ -191,7 +191,7 @@ impl Restoring {
     pub fn end(self, options: &RestoreOptions) -> Result<ReplayResult, SnapshotError> {
         let Self { base, mut applied, cluster, folder, .. } = self;
         let plan = options.plan_files.filter(|_| !options.deltas.files.is_empty());
-        let planned = plan.map(|plan| plan(cluster, &applied, &options.deltas)).transpose().map_err(SnapshotError::Refused)?;
+        let planned = plan.map(|plan| plan(cluster, &applied, &options.deltas)).transpose()?;
         let reached = replay::replay(&base, cluster, &mut applied, planned.as_ref().unwrap_or(&options.deltas), folder.as_deref())?;
         if !(0..=MAX_REVISION).contains(&applied.revision) {
             return Err(SnapshotError::Damaged(format!("its revision {} is out of range", applied.revision)));

@@ -6,6 +6,7 @@ mod commands;
 mod convert;
 pub mod etcdutl;
 mod export;
+mod incremental_plan;
 mod input;
 mod liveness;
 mod member_dir;

@@ -32,6 +32,7 @@ pub(super) fn options(parsed: &Parsed) -> Result<RestoreOptions, ExitError> {
         without_auth: parsed.bool("without-auth"),
         mark_compacted: parsed.given("mark-compacted") && parsed.bool("mark-compacted"),
         read_request: Some(etcd_log::proposal),
+        plan_files: Some(super::incremental_plan::plan_files),
         ..RestoreOptions::default()
     };
     for (name, value) in &parsed.occurrences {

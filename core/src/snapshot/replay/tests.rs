@@ -140,7 +140,7 @@ fn planner_chooses_the_files_or_refuses_them() {
             deltas: ChangeFiles { files: files.to_vec(), until: ReplayTarget::Newest },
             plan_files: Some(|_, snapshot, given| match &given.files[..] {
                 [first, _] => Ok(ChangeFiles { files: vec![first.clone()], ..given.clone() }),
-                _ => Err(format!("nothing continues index {}", snapshot.index)),
+                _ => Err(SnapshotError::Refused(format!("nothing continues index {}", snapshot.index))),
             }),
             ..RestoreOptions::default()
         };

@@ -222,7 +222,8 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
     }
     if let Some(s3) = &store.s3 {
         arguments.push(format!("--bucket={}", s3.bucket));
-        arguments.extend(s3.region.iter().map(|region| format!("--region={region}")));
+        // Without the flag, a variable that the platform injects would override the documented default.
+        arguments.push(format!("--region={}", s3.region.as_deref().unwrap_or("us-east-1")));
         arguments.extend(s3.endpoint.iter().map(|endpoint| format!("--s3-endpoint={endpoint}")));
         arguments.extend(flag("--s3-addressing", s3.addressing));
         arguments.extend(flag("--s3-checksum", s3.checksum));

@@ -46,7 +46,13 @@ pub struct Server {
 impl Server {
     /// Starts the server on a data directory, which may hold a member already, and waits until it serves.
     pub async fn start(data_dir: &Path) -> Self {
+        Self::start_with(data_dir, &[]).await
+    }
+
+    /// Works like [`Server::start`], with further environment variables.
+    pub async fn start_with(data_dir: &Path, environment: &[(&'static str, String)]) -> Self {
         let mut member = Member::new(server(), "one");
+        member.environment.extend_from_slice(environment);
         member.dir = data_dir.into();
         member.inherits_environment = true;
         member.start().assert_ready();
@@ -74,6 +80,12 @@ impl Server {
     pub async fn put(&self, key: &str, value: &str) -> i64 {
         let request = pb::PutRequest { key: key.to_string().into(), value: value.to_string().into(), ..Default::default() };
         self.client.put(request).await.expect("a write").header.expect("a header").revision
+    }
+
+    /// Returns the current revision.
+    pub async fn revision(&self) -> i64 {
+        let request = pb::RangeRequest { key: "a".into(), ..Default::default() };
+        self.client.range(request).await.expect("a read").header.expect("a header").revision
     }
 
     /// Messages that this server has sent on streams of deltas.

@@ -2,6 +2,7 @@
 
 mod backup {
     mod long_chain;
+    mod model;
     mod point_in_time;
     mod released;
     mod store;
