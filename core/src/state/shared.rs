@@ -193,3 +193,29 @@ impl Shared {
         self.applied.load(Ordering::Acquire)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::engine::MemEngine;
+    use crate::mvcc::{FlushPolicy, Store};
+    use crate::state::StateMachine;
+    use std::sync::Arc;
+
+    #[test]
+    fn epochs_include_the_entry_being_applied_and_are_withdrawn_during_an_installation() {
+        let store = Store::open(Arc::new(MemEngine::new()), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap();
+        let mut machine = StateMachine::open(Arc::new(store)).unwrap();
+        let shared = machine.shared();
+        for (index, term, context) in [(1, 2, &[7; 8][..]), (2, 2, &[]), (3, 4, &[8; 8]), (4, 4, &[])] {
+            machine.begin_entry(index, term, context);
+            let published = shared.epochs().unwrap();
+            machine.apply(index, term, Default::default(), &()).unwrap();
+            assert_eq!(published, machine.ancestry().epochs());
+        }
+        machine.settle(true);
+        machine.begin_install();
+        assert_eq!(shared.epochs(), None);
+        machine.reload().unwrap();
+        assert_eq!(shared.epochs().unwrap(), machine.ancestry().epochs());
+    }
+}
