@@ -11,3 +11,6 @@ listen-peer-urls: http://127.0.0.1:2380
 initial-advertise-peer-urls: http://127.0.0.1:2380
 initial-cluster: default=http://127.0.0.1:2380
 initial-cluster-token: quorate
+
+# Continuous backups. Use the same URL on every member, and put the store's credentials into /etc/quorate/quorate.env.
+# backup-url: s3://my-bucket/my-cluster

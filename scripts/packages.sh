@@ -7,7 +7,7 @@ set -euo pipefail
 [ $# = 2 ] || [ $# = 3 ] || { echo "usage: packages.sh BIN OUT [ARCH]" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 bin=$(realpath "$1") out=$(realpath -m "$2")
-programs=(quorate quoratectl kubectl-quorate)
+programs=(quorate quoratectl kubectl-quorate quorate-operator)
 for program in "${programs[@]}"; do [ -x "$bin/$program" ] || { echo "packages.sh: $bin/$program is missing: build it first" >&2; exit 1; }; done
 scripts/check-symbols.sh "${programs[@]/#/$bin/}"
 version=$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"$/\1/p' Cargo.toml)
@@ -20,6 +20,7 @@ if [ "$deb_arch" != "$(dpkg --print-architecture)" ]; then
   run=("qemu-$rpm_arch-static" -L "/usr/$rpm_arch-linux-gnu")
 fi
 summary="Replicated key-value store that implements the etcd v3 API"
+description="The server quorate, the command line quoratectl, the kubectl plugin kubectl-quorate and quorate-operator."
 work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
 root=$work/root
 mkdir -p "$out"
@@ -63,7 +64,7 @@ Priority: optional
 Depends: libc6 (>= $glibc), libstdc++6 (>= 11), libgcc-s1, passwd
 Installed-Size: $(du -sk "$root" | cut -f1)
 Description: $summary
- The server quorate, the command line quoratectl and the kubectl plugin kubectl-quorate.
+ $description
 TEXT
 dpkg-deb --root-owner-group -Zgzip --build "$debian" "$out/quorate_${version}_$deb_arch.deb" >/dev/null
 
@@ -77,7 +78,7 @@ License: Apache-2.0
 Requires: glibc >= $glibc, libstdc++ >= 11, shadow-utils
 AutoReqProv: no
 %description
-The server quorate, the command line quoratectl and the kubectl plugin kubectl-quorate.
+$description
 %install
 cp -a $root/. %{buildroot}
 %post
@@ -98,7 +99,7 @@ tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -czf "
 tag=$(scripts/etcd-tag.sh)
 name=etcd-v${tag%%-*}-linux-$deb_arch
 mkdir "$work/$name"
-cp "$root"/usr/bin/{quorate,quoratectl} LICENSE "$work/$name/"
+cp "$root"/usr/bin/{quorate,quoratectl,quorate-operator} LICENSE "$work/$name/"
 for link in quorate:etcd quorate:etcdutl quoratectl:etcdctl; do ln "$work/$name/${link%:*}" "$work/$name/${link#*:}"; done
 tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -czf "$out/etcd-v$tag-linux-$deb_arch.tar.gz" "$name"
 

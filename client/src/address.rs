@@ -1,6 +1,6 @@
 //! Endpoints as users write them.
 //!
-//! In: `http://host:port`, `https://host:port`, `unix://path`, `unixs://path` or a bare `host:port`. Out: an [`Address`].
+//! In: `http://host:port`, `https://host:port`, `unix://path`, `unixs://path`, `unix-abstract:name` or a bare `host:port`. Out: an [`Address`].
 //!
 //! Invariant: whether TLS is used follows the scheme; only without one does it follow the settings.
 
@@ -51,6 +51,11 @@ impl Address {
             None => match text.split_once(':') {
                 Some(("unix", rest)) => (Scheme::Plain, rest, true),
                 Some(("unixs", rest)) => (Scheme::Tls, rest, true),
+                // As in gRPC. tokio takes a path that starts with NUL as a name in Linux's abstract namespace.
+                Some(("unix-abstract", name)) if !name.is_empty() => {
+                    let target = Target::Unix(format!("\0{name}").into());
+                    return Ok(Self { text: text.to_string(), scheme: Scheme::Plain, target });
+                }
                 _ => (Scheme::Either, text, false),
             },
         };
@@ -146,6 +151,7 @@ mod tests {
             ("unix:///run/q.sock", Scheme::Plain, Target::Unix("/run/q.sock".into())),
             ("unixs://localhost:m10", Scheme::Tls, Target::Unix("localhost:m10".into())),
             ("unix:/q", Scheme::Plain, Target::Unix("/q".into())),
+            ("unix-abstract:q", Scheme::Plain, Target::Unix("\0q".into())),
         ] {
             let address = Address::parse(text).unwrap();
             assert_eq!((address.scheme, address.target.clone()), (scheme, target), "{text}");

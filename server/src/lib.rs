@@ -5,6 +5,7 @@
 pub use quorate_core::{auth, bolt, data_dir, engine, env, lease, mvcc, node, queue, snapshot, state, types, wal, watch};
 
 pub mod api;
+pub mod backups;
 pub mod config;
 pub mod discovery;
 pub mod gateway;

@@ -29,6 +29,9 @@ fn print(text: &str) -> ExitCode {
 }
 
 fn main() -> ExitCode {
+    if let Some(code) = quorate::backups::agent::run_if_requested() {
+        return code;
+    }
     if let Err(e) = failpoint::arm_from_env() {
         eprintln!("quorate: {e}");
         return ExitCode::FAILURE;

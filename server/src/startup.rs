@@ -32,6 +32,7 @@ pub(crate) use memory_budget::{client_account, disk_settings};
 use self::member::Member;
 use self::services::Services;
 use self::sockets::Sockets;
+use crate::backups::Supervisor;
 use crate::config::Config;
 use crate::data_dir::{REPLACEMENT_ADVICE, StartError};
 use crate::env::files::{Files, RealFiles};
@@ -96,6 +97,7 @@ pub struct Server {
     /// There when requests are followed.
     traces: Option<Exporter>,
     audit_log: Option<Arc<AuditLog>>,
+    backups: Option<Supervisor>,
 }
 
 /// Starts everything; returns when clients are served.
@@ -150,6 +152,12 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     listeners::open(&client_listeners, sockets.client, &client)?;
 
     let node = member.node.handle();
+    let backups = config
+        .backup
+        .clone()
+        .zip(services.backups)
+        .map(|(settings, state)| Supervisor::start(settings, node.clone(), state, listeners::for_backup_agent(&client)));
+    let backups = backups.transpose().map_err(|e| ExitError::new(5, format!("cannot start a thread for backups: {e}")))?;
     let mut upkeep = JoinSet::new();
     upkeep.spawn(version_monitor::run(node.clone(), sockets.dial.clone(), member.version, config.downgrade_check_interval));
     upkeep.spawn(crate::space::upkeep::run(node.clone(), space.clone(), config.quota_bytes, config.auto_compaction));
@@ -162,7 +170,20 @@ pub async fn start(config: &Config) -> Result<Server, ExitError> {
     let Member { node, peers, hub, .. } = member;
     let (serving, data_dir) = (services.serving, config.data_dir.clone());
     let drain_timeout = config.request_timeout();
-    Ok(Server { node, peers, hub, client_listeners, peer_listeners, serving, upkeep, data_dir, drain_timeout, traces, audit_log })
+    Ok(Server {
+        node,
+        peers,
+        hub,
+        client_listeners,
+        peer_listeners,
+        serving,
+        upkeep,
+        data_dir,
+        drain_timeout,
+        traces,
+        audit_log,
+        backups,
+    })
 }
 
 /// How long peers' calls may take to end.
@@ -180,7 +201,7 @@ impl Server {
         self.audit_log.as_ref().inspect(|log| log.reopen());
     }
 
-    /// Hands leadership over, ends the requests, leaves a checkpoint.
+    /// Hands leadership over, ends the requests and the backups, and leaves a checkpoint.
     pub async fn stop(mut self) {
         let handle = self.node.handle().clone();
         self.serving.send_replace(false);
@@ -189,6 +210,10 @@ impl Server {
         }
         self.hub.close();
         self.client_listeners.close(self.drain_timeout).await;
+        // Clients are gone, so the last upload includes every acknowledged write.
+        if let Some(backups) = &mut self.backups {
+            backups.stop().await;
+        }
         if let Some(traces) = self.traces {
             traces.finish().await;
         }

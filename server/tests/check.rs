@@ -22,6 +22,7 @@ fn a_check_says_what_is_wrong_and_starts_nothing() {
         ("listen-client-urls: nowhere", "scheme"),
         (&format!("{tls}  {{cert-file: /absent.pem, key-file: /absent.key}}"), "/absent.pem"),
         ("auth-token: jwt,sign-method=RS256,priv-key=/absent.key", "/absent.key"),
+        ("backup-url: /absent\nbackup-keys: /absent.key", "/absent.key"),
         ("initial-cluster: b=http://127.0.0.1:2380", "couldn't find local name"),
     ] {
         let (code, said) = check(text);

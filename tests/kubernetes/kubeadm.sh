@@ -5,9 +5,10 @@
 #   lifecycle   init, join, upgrade and reset on the drop-in image
 #   migrate     three control planes: from etcd by a snapshot, API servers on all members, kubeadm upgrade, and back
 #   recover     two control planes: one is lost, the other recovers the quorum, and the lost one joins again
+#   backup      three control planes: continuous backups are turned on, and a deleted namespace is restored by time
 #
 # The scenarios run the commands of docs/kubeadm.md, and print how long the API server could not read.
-# KEEP=1 keeps the run directory, which has the logs.
+# KEEP=1 keeps the run directory, which has the logs. LAB_BIN selects other builds of Kubernetes; see build.sh.
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 repo=$here/../..
@@ -15,15 +16,16 @@ repo=$here/../..
 . "$here/../harness/lib.sh"
 # shellcheck source=tests/kubernetes/check.sh
 . "$here/check.sh"
-case $#:${2:-} in 2:switch | 2:lifecycle | 2:migrate | 2:recover) ;; *) die "usage: kubeadm.sh BIN switch|lifecycle|migrate|recover" ;; esac
+case $#:${2:-} in 2:switch | 2:lifecycle | 2:migrate | 2:recover | 2:backup) ;; *) die "usage: kubeadm.sh BIN switch|lifecycle|migrate|recover|backup" ;; esac
 bin=$(realpath "$1")
 
 if [ -z "${KUBEADM_NAMESPACE:-}" ]; then
   need_namespaces
   need containerd runc curl python3
-  LAB_BIN=$("$here/build.sh") && ETCD_DIR=$("$here/../conformance/etcd.sh") || exit 1
+  LAB_BIN=${LAB_BIN:-$("$here/build.sh")} && ETCD_DIR=$("$here/../conformance/etcd.sh") || exit 1
+  if [ "$2" = backup ]; then S3_SERVER=$("$here/../harness/s3/build.sh") || exit 1; fi
   LAB_RUN=$(mktemp -d /var/tmp/quorate-kubeadm.XXXXXX)
-  export LAB_BIN ETCD_DIR LAB_RUN LAB_CGROUP=quorate-${LAB_RUN##*/}
+  export LAB_BIN ETCD_DIR S3_SERVER LAB_RUN LAB_CGROUP=quorate-${LAB_RUN##*/}
   # `lab.sh down` removes the cgroups.
   trap '"$here/lab.sh" down; [ -n "${KEEP:-}" ] || rm -rf --one-file-system "$LAB_RUN"' EXIT
   KUBEADM_NAMESPACE=1 unshare --net --mount --pid --fork --kill-child --mount-proc "$0" "$bin" "$2"
@@ -32,7 +34,10 @@ fi
 
 cd "$LAB_RUN" || exit 1
 mkdir path log images manual
-for name in kubeadm kubelet kubectl; do ln -s "$LAB_BIN/kube" "path/$name"; done
+# The lab's own build is one program, `kube`. The published builds are separate programs.
+for name in kubeadm kubelet kubectl; do
+  if [ -e "$LAB_BIN/kube" ]; then ln -s "$LAB_BIN/kube" "path/$name"; else ln -s "$LAB_BIN/$name" path/; fi
+done
 ln -s "$bin"/{quorate,quoratectl} "$ETCD_DIR/etcdutl" path/
 export PATH=$LAB_RUN/path:$PATH KUBECONFIG=/etc/kubernetes/admin.conf
 unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
@@ -44,9 +49,10 @@ export repository=localhost/quorate tag etcd_image
 
 images() {
   local name
-  mkdir -p kube/usr/bin etcd/usr/bin && cp "$LAB_BIN/kube" kube/usr/bin/ && cp "$ETCD_DIR/etcd" etcd/usr/bin/ || return 1
+  mkdir -p kube/usr/bin etcd/usr/bin && cp "$ETCD_DIR/etcd" etcd/usr/bin/ || return 1
+  [ ! -e "$LAB_BIN/kube" ] || cp "$LAB_BIN/kube" kube/usr/bin/ || return 1
   for name in kube-apiserver kube-controller-manager kube-scheduler; do
-    ln -s kube "kube/usr/bin/$name"
+    if [ -e "$LAB_BIN/kube" ]; then ln -s kube "kube/usr/bin/$name"; else cp "$LAB_BIN/$name" kube/usr/bin/; fi
     echo "localhost/kube:1 localhost/$name:$version"
   done >images/tags
   echo "$repository/etcd:$tag $repository/etcd:$tag.1" >>images/tags
@@ -316,6 +322,74 @@ recover() {
   check "two voters" has_voters 2
   check "Kubernetes writes" write after
   check "an added member gets the same data" added_member_agrees quorate
+}
+
+# start_s3: each machine serves the same bucket on its loopback address.
+start_s3() {
+  local i
+  unset "${!AWS_@}"
+  export backup_url=s3://backups/lab AWS_ENDPOINT_URL=http://127.0.0.1:7070 AWS_REGION=us-east-1 \
+    AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=test-secret AWS_EC2_METADATA_DISABLED=true
+  mkdir -p s3/objects/backups s3/meta
+  for i in 1 2 3; do
+    on "$i" env ROOT_ACCESS_KEY="$AWS_ACCESS_KEY_ID" ROOT_SECRET_KEY="$AWS_SECRET_ACCESS_KEY" "$S3_SERVER" --port 127.0.0.1:7070 \
+      posix --sidecar "$LAB_RUN/s3/meta" "$LAB_RUN/s3/objects" >"log/s3-$i.log" 2>&1 &
+  done
+}
+# covers SECONDS: the leader reports that the writes before this Unix time are backed up.
+covers() {
+  local i
+  for i in 1 2 3; do on "$i" curl -sfm 5 http://127.0.0.1:2381/metrics; done |
+    awk -v time="$1" '$1 == "quorate_backup_covered_timestamp_seconds" && $2 > time { found = 1 } END { exit !found }'
+}
+turn_on_backups() {
+  local section='Turn on continuous backups'
+  manual 1 "$section" 2 && on_three "$section" 3 && within 120 covers "$(date +%s)" && manual 1 "$section" 4
+}
+create_namespace() {
+  { on 1 kubectl create namespace precious || on 1 kubectl get namespace precious; } &&
+    on 1 kubectl -n precious create configmap data --from-literal answer=42
+}
+# go_back TIME
+go_back() {
+  local section='Restore three control planes to a time' output pin
+  on_three "$section" 1 || return 1
+  output=$(time=$1 manual 1 "$section" 2 2>&1) || { echo "$output"; return 1; }
+  echo "$output" | tee log/restore.log
+  pin=$(grep -F -- --bump-revision <<<"$output" | tail -n 1 | grep -oE -- '--[a-z-]+[= ][^- ][^ ]*' | paste -sd ' ') || return 1
+  pin=$pin manual 2 "$section" 3 && pin=$pin manual 3 "$section" 3 && on_three "$section" 4 && has before
+}
+revision() { store endpoint status -w json | jq '.[0].Status.header.revision'; }
+members_agree() {
+  store endpoint hashkv --cluster --rev "$(revision)" -w json | jq -e 'map(.HashKV.hash) | length == 3 and (unique | length) == 1'
+}
+backup() {
+  local moment last_revision
+  machines 1 2 3
+  start_s3
+  check "kubeadm init" init_on_quorate
+  check "kubeadm join" join 2
+  check "kubeadm join" join 3
+  [ "$failed" = 0 ] || return
+  check "backups are turned on" turn_on_backups
+  check "a namespace is created" within 60 create_namespace
+  [ "$failed" = 0 ] || return
+  sleep 2
+  moment=$(date -u +%FT%TZ)
+  sleep 1
+  check "the namespace is deleted" within 300 on 1 kubectl delete namespace precious --ignore-not-found --timeout 120s
+  check "Kubernetes writes" write later
+  check "the deletion is backed up" within 120 covers "$(date +%s)"
+  last_revision=$(revision)
+  measured "three control planes: back to a time" go_back "$moment"
+  [ "$failed" = 0 ] || return
+  check "the namespace is back" within 60 is Active on 1 kubectl get namespace precious -o 'jsonpath={.status.phase}'
+  check "so is its data" is 42 on 1 kubectl -n precious get configmap data -o 'jsonpath={.data.answer}'
+  check "the later write is gone" refused NotFound on 1 kubectl get configmap later
+  check "the revision has not decreased" test "$(revision)" -gt "$last_revision"
+  check "Kubernetes writes" write after
+  check "the members have the same data" within 120 members_agree
+  check "backups continue" within 120 covers "$(date +%s)"
 }
 
 check "images" images

@@ -130,7 +130,7 @@ impl ApiContext {
         }
         let address = info.map(|info| match info.remote {
             Remote::Tcp(address) => address.ip().to_canonical().to_string(),
-            Remote::Unix => info.remote.to_string(),
+            Remote::Unix | Remote::Child => info.remote.to_string(),
         });
         let mut changes = Vec::new();
         followed.request.touched(answer, &mut changes);

@@ -11,6 +11,7 @@ use tonic::Status;
 use super::{ApiContext, Method, call_info::CallInfo, status::ApiError};
 use crate::auth::{AccessKind, Identity, entry_of};
 use crate::lease::LeaseTable;
+use crate::net::Remote;
 
 /// What a caller shows to prove who they are; nothing when they show nothing, or nobody asked. Cheap to clone.
 #[derive(Clone, Default)]
@@ -24,10 +25,12 @@ enum Credentials {
     Token(String),
     CommonName(String),
     UnixSocket,
+    /// The member's own backup agent, which is always root.
+    Child,
 }
 
 impl Caller {
-    /// Takes a call's token, or else its certificate's name.
+    /// Takes a call's token, or else its certificate's name, or else the kind of its socket.
     pub fn of(call: CallInfo<'_>) -> Caller {
         let metadata = call.metadata;
         let token = metadata.get("token").or_else(|| metadata.get("authorization"));
@@ -37,8 +40,12 @@ impl Caller {
             return Caller { credentials: Some(Arc::new(Credentials::Token(token))), retries_read: false };
         }
         let name = call.client.and_then(|client| client.common_name.clone());
-        let is_unix = call.client.is_some_and(|client| matches!(client.remote, crate::net::Remote::Unix));
-        let credentials = name.map(Credentials::CommonName).or(is_unix.then_some(Credentials::UnixSocket)).map(Arc::new);
+        let by_socket = call.client.and_then(|client| match client.remote {
+            Remote::Tcp(_) => None,
+            Remote::Unix => Some(Credentials::UnixSocket),
+            Remote::Child => Some(Credentials::Child),
+        });
+        let credentials = name.map(Credentials::CommonName).or(by_socket).map(Arc::new);
         Caller { credentials, retries_read: false }
     }
 }
@@ -93,6 +100,7 @@ impl ApiContext {
             Some(Credentials::UnixSocket) if sign_in.unix_clients_are_root => {
                 return Ok(Identity { user: "root".into(), revision: realm.table().revision() });
             }
+            Some(Credentials::Child) => return Ok(Identity { user: "root".into(), revision: realm.table().revision() }),
             _ => return Ok(Identity::default()),
         };
         if let Some(who) = sign_in.identity(realm, token) {

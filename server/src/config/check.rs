@@ -13,7 +13,7 @@ use super::flags;
 use super::model::{AllowList, AutoCompaction, ClusterState, Config, Keepalive, LogOutput};
 use super::settings::Settings;
 use super::url::{ListenUrl, Url};
-use super::{auth, discovery, feature_gates, log, tls, tracing};
+use super::{auth, backup, discovery, feature_gates, log, tls, tracing};
 use crate::env::real_path::real_path;
 use quorate_cli::scalar::show_duration;
 
@@ -127,6 +127,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         prefix_quota_file: s.path("prefix-quota-file"),
         exposes_key_names: s.bool("expose-key-names")?,
         audit: log::audit(s, warnings)?,
+        backup: backup::settings(s)?,
         leader_priority: i32::try_from(s.int("leader-priority")?)
             .map_err(|_| ConfigError::refused("leader-priority", "must be between -2147483648 and 2147483647"))?,
         leader_priority_file: s.path("leader-priority-file"),

@@ -13,6 +13,7 @@
 //! aliases, and other flags of older releases are refused with what to use instead.
 
 mod auth;
+mod backup;
 mod check;
 pub mod cluster;
 mod discovery;
@@ -42,6 +43,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 pub use crate::auth::JwtMethod;
+pub use backup::BackupSettings;
 pub use cluster::{Bootstrap, BootstrapMember, BootstrapSource, InitialCluster, form};
 pub use discovery::{Discovery, DiscoveryService, DiscoveryTls, Secret};
 pub use error::{ConfigError, Level, Origin, Warning};

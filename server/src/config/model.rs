@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::auth::JwtMethod;
 
+use super::backup::BackupSettings;
 use super::discovery::Discovery;
 use super::feature_gates::FeatureGates;
 use super::tls::{TlsBounds, TlsSettings};
@@ -72,6 +73,8 @@ pub struct Config {
     pub exposes_key_names: bool,
     /// `None` disables the audit log.
     pub audit: Option<AuditSettings>,
+    /// `None` disables continuous backups.
+    pub backup: Option<BackupSettings>,
     pub leader_priority: i32,
     pub leader_priority_file: Option<PathBuf>,
     /// Operations in one transaction; 0 refuses every transaction with any.

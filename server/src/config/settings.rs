@@ -163,8 +163,8 @@ impl Settings {
             if key == failpoint::PLACES || key == failpoint::SIZES {
                 continue;
             }
-            // The resolver reads it by itself.
-            if key == NAME_SERVER {
+            // The resolver and the backup store's client read these themselves.
+            if key == NAME_SERVER || key == "QUORATE_STORE_CA" {
                 continue;
             }
             let Some(flag) = flags::of_variable(key) else {

@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, UnixListener};
 
 use super::address::{Socket, keep_alive};
 use super::connection::{self, AcceptedConnection, RawStream};
-use super::{Listener, ListenerConfig, ListenerSet};
+use super::{ChildSocket, Listener, ListenerConfig, ListenerSet};
 
 /// Pause after an accept that failed for want of files or memory, so that the loop does not spin.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -17,6 +17,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 enum Source {
     Tcp(TcpListener),
     Unix(UnixListener),
+    Child(UnixListener, ChildSocket),
 }
 
 pub(super) fn spawn(set: &ListenerSet, listener: Listener, settings: Arc<ListenerConfig>) -> io::Result<()> {
@@ -27,6 +28,7 @@ pub(super) fn spawn(set: &ListenerSet, listener: Listener, settings: Arc<Listene
         match &listener.socket {
             Socket::Tcp(l) => Source::Tcp(TcpListener::from_std(l.try_clone()?)?),
             Socket::Unix(l) => Source::Unix(UnixListener::from_std(l.try_clone()?)?),
+            Socket::Child(l, child) => Source::Child(UnixListener::from_std(l.try_clone()?)?, child.clone()),
         }
     };
     let net = Arc::downgrade(&set.net);
@@ -78,11 +80,15 @@ impl Source {
                 Ok(RawStream::Tcp(stream.into_std()?, (remote.ip().to_canonical(), remote.port()).into()))
             }
             Self::Unix(l) => Ok(RawStream::Unix(l.accept().await?.0.into_std()?)),
+            Self::Child(l, child) => match l.accept().await?.0 {
+                stream if child.is_admitted(&stream) => Ok(RawStream::Child(stream.into_std()?)),
+                _ => Err(io::ErrorKind::ConnectionRefused.into()),
+            },
         }
     }
 }
 
-/// The other side was gone before we took the connection: nothing is wrong with the listener.
+/// Returns true if the client left early or was not admitted. The listener itself is intact.
 fn is_of_one_connection(e: &io::Error) -> bool {
     use io::ErrorKind::*;
     matches!(e.kind(), ConnectionAborted | ConnectionReset | ConnectionRefused | InvalidInput | NotConnected)

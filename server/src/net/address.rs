@@ -10,6 +10,8 @@ use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
+use super::ChildSocket;
+
 /// A place to listen on or to dial, with whether TLS is spoken there.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Address {
@@ -43,6 +45,7 @@ pub struct Listener {
 pub(super) enum Socket {
     Tcp(TcpListener),
     Unix(UnixListener),
+    Child(UnixListener, ChildSocket),
 }
 
 /// Why an address cannot be used. The text is meant to be printed as it is.
@@ -145,6 +148,13 @@ pub(super) fn keep_alive(stream: &tokio::net::TcpStream) -> io::Result<()> {
 // === impl Listener ===
 
 impl Listener {
+    pub(super) fn for_child() -> io::Result<(ChildSocket, Self)> {
+        let (child, listener) = ChildSocket::bind()?;
+        let local = format!("@{}", child.name);
+        let address = Address { place: HostOrPath::Unix(local.clone().into()), tls: false };
+        Ok((child.clone(), Self { socket: Socket::Child(listener, child), mixed: false, address, local, owns_file: false }))
+    }
+
     /// The same socket for other listeners that open first: connections that neither has accepted wait for whichever is open. The file
     /// of a unix socket stays with the original.
     ///
@@ -154,6 +164,7 @@ impl Listener {
         let socket = match &self.socket {
             Socket::Tcp(l) => Socket::Tcp(l.try_clone()?),
             Socket::Unix(l) => Socket::Unix(l.try_clone()?),
+            Socket::Child(l, child) => Socket::Child(l.try_clone()?, child.clone()),
         };
         Ok(Self { socket, address: self.address.clone(), local: self.local.clone(), owns_file: false, mixed: self.mixed })
     }

@@ -62,6 +62,8 @@ pub struct Origin {
 pub enum Remote {
     Tcp(SocketAddr),
     Unix,
+    /// A child process of this member, verified by a [`super::ChildSocket`].
+    Child,
 }
 
 impl fmt::Display for Remote {
@@ -69,6 +71,7 @@ impl fmt::Display for Remote {
         match self {
             Self::Tcp(addr) => addr.fmt(f),
             Self::Unix => f.write_str("@"),
+            Self::Child => f.write_str("child"),
         }
     }
 }
@@ -90,6 +93,7 @@ pub(super) struct AcceptedConnection {
 pub(super) enum RawStream {
     Tcp(std::net::TcpStream, SocketAddr),
     Unix(std::os::unix::net::UnixStream),
+    Child(std::os::unix::net::UnixStream),
 }
 
 /// Serves a connection to its end. Failures end here: they are logged, each where it is known.
@@ -98,6 +102,7 @@ pub(super) async fn serve(arrival: AcceptedConnection, _guard: ConnectionGuard) 
     let remote = match &arrival.raw {
         RawStream::Tcp(_, remote) => Remote::Tcp(*remote),
         RawStream::Unix(_) => Remote::Unix,
+        RawStream::Child(_) => Remote::Child,
     };
     tokio::select! {
         () = cut.cancelled() => {}
@@ -119,7 +124,9 @@ async fn begin(arrival: AcceptedConnection, remote: Remote) -> Outcome {
     let serve = async {
         match raw {
             RawStream::Tcp(s, _) => Box::pin(connection.meet(tokio::net::TcpStream::from_std(s)?, tls, mixed)).await,
-            RawStream::Unix(s) => Box::pin(connection.meet(tokio::net::UnixStream::from_std(s)?, tls, false)).await,
+            RawStream::Unix(s) | RawStream::Child(s) => {
+                Box::pin(connection.meet(tokio::net::UnixStream::from_std(s)?, tls, false)).await
+            }
         }
     };
     connection.memory.run(serve).await

@@ -14,6 +14,7 @@
 mod accept;
 mod address;
 mod byte_counter;
+mod child_socket;
 mod connection;
 pub mod grpc;
 pub mod grpc_timeout;
@@ -28,6 +29,7 @@ mod tls_errors;
 
 pub use address::{Address, BindError, HostOrPath, Listener, bind_tcp};
 pub use byte_counter::{ByteCounts, Metered};
+pub use child_socket::ChildSocket;
 pub use connection::{ConnInfo, Origin, Remote};
 pub use limit::ConnectionLimit;
 pub use quorate_http2::{MemoryAccount, Settings as Http2};
@@ -122,6 +124,12 @@ impl ListenerSet {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         }
         accept::spawn(self, listener, Arc::new(settings))
+    }
+
+    /// Starts to accept on a new socket for a child process. No process is admitted yet.
+    pub fn open_for_child(&self, settings: ListenerConfig) -> io::Result<ChildSocket> {
+        let (socket, listener) = Listener::for_child()?;
+        self.open(listener, settings).map(|()| socket)
     }
 
     fn handshakes(&self) -> io::Result<Arc<Handshakes>> {

@@ -581,3 +581,16 @@ async fn h2spec() {
     let failures = text.split("Failures").last().unwrap_or_default();
     assert!(output.status.success() && text.contains("144 passed, 1 skipped, 0 failed"), "{failures}");
 }
+
+#[tokio::test]
+async fn child_socket_serves_only_the_admitted_process() {
+    let set = ListenerSet::new(Arc::new(NetThreads::start("net", 1).expect("threads")));
+    let settings = ListenerConfig { http: Some(who("http")), ..ListenerConfig::new("child", ConnectionLimit::new(4), memory()) };
+    let socket = set.open_for_child(settings).expect("open");
+    let (own, parent) = (Some(rustix::process::getpid()), rustix::process::getppid());
+    for (admitted, is_served) in [(None, false), (parent, false), (own, true), (None, false)] {
+        socket.admit(admitted);
+        let stream = tokio::net::UnixStream::connect(format!("\0{}", socket.name)).await.expect("connect");
+        assert_eq!(http1(stream).await.is_ok_and(|answer| !answer.is_empty()), is_served, "{admitted:?}");
+    }
+}

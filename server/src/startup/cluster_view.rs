@@ -3,6 +3,7 @@
 use super::public_space::PublicSpace;
 use super::sockets::Sockets;
 use crate::api;
+use crate::backups::BackupState;
 use crate::config::{self, Config};
 use crate::gateway::{Alarm, ClusterSource, ClusterView, MemberAnswer, MemberView, Usage, ViewFuture};
 use crate::net::ServerTls;
@@ -39,6 +40,7 @@ pub(super) struct ClusterObserver {
     certificates: Certificates,
     quota: Option<u64>,
     space: PublicSpace,
+    pub backups: Option<Arc<BackupState>>,
     data_dir: PathBuf,
     last: Mutex<Option<(Instant, Arc<ClusterView>)>>,
 }
@@ -51,6 +53,7 @@ impl ClusterObserver {
         dial: &Arc<dyn Dial>,
         certificates: Certificates,
         space: PublicSpace,
+        backups: Option<Arc<BackupState>>,
     ) -> Self {
         Self {
             node: node.clone(),
@@ -59,6 +62,7 @@ impl ClusterObserver {
             certificates,
             quota: config.quota_bytes,
             space,
+            backups,
             data_dir: config.data_dir.clone(),
             last: Mutex::default(),
         }
@@ -98,6 +102,7 @@ impl ClusterObserver {
             prefix_quotas: self.space.quotas().into_iter().map(|(quota, _)| quota).collect(),
             quota_file_error: self.space.space.file_error.lock().clone(),
             forecast: self.space.forecast(),
+            backups: self.backups.as_ref().map(|backups| backups.status()),
             committed: status.raft_index,
             revision: store.revision(),
             compacted: store.compact_revision(),

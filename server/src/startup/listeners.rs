@@ -5,10 +5,12 @@ use super::member::Member;
 use super::services::Services;
 use super::{ExitError, status_pages};
 use crate::gateway;
-use crate::net::{Listener, ListenerConfig, ListenerSet, ServerTls};
+use crate::net::{ConnectionLimit, Listener, ListenerConfig, ListenerSet, ServerTls};
 use crate::telemetry::Metrics;
 use std::sync::Arc;
 use tonic::service::Routes;
+
+const MAX_BACKUP_AGENT_CONNECTIONS: usize = 16;
 
 /// Lets clients, or peers, in.
 pub(super) fn open(set: &ListenerSet, listeners: Vec<Listener>, settings: &ListenerConfig) -> Result<(), ExitError> {
@@ -66,4 +68,10 @@ pub(super) fn for_clients(
     let http = of_http("client http", services.http.clone());
     let pages = of_http("metrics", gateway::metrics_routes(&services.status));
     [client, http, ListenerConfig { limit: limits.metrics.clone(), ..pages }]
+}
+
+/// Returns the settings of the backup agent's socket. Clients cannot use up its connections.
+pub(super) fn for_backup_agent(client: &ListenerConfig) -> ListenerConfig {
+    let limit = ConnectionLimit::new(MAX_BACKUP_AGENT_CONNECTIONS);
+    ListenerConfig { name: "backup", tls: None, http: None, bytes: Arc::default(), limit, ..client.clone() }
 }

@@ -7,6 +7,7 @@ use super::member::Member;
 use super::{memory_budget, snapshots, status_pages};
 use crate::api;
 use crate::auth::SignIn;
+use crate::backups::BackupState;
 use crate::config::{self, Config};
 use crate::gateway::{self, Access, JsonTranscoder, StatusSources};
 use crate::net::{Http2, UnaryCalls};
@@ -29,6 +30,8 @@ pub(super) struct Services {
     pub http2: Http2,
     pub max_message_bytes: usize,
     pub status: StatusSources,
+    /// `None` without `--backup-url`.
+    pub backups: Option<Arc<BackupState>>,
     /// As [`api::Context::serving`].
     pub serving: tokio::sync::watch::Sender<bool>,
     /// As [`api::Context::led`].
@@ -92,7 +95,11 @@ impl Services {
         status_pages::observe_certificates(metrics, certificates.clone());
         let space = super::public_space::PublicSpace::new(config, node, space);
         space.clone().export(metrics);
-        let cluster = ClusterObserver::new(config, node, metrics, &member.dial, certificates, space);
+        let backups = config.backup.as_ref().map(|_| Arc::new(BackupState::default()));
+        if let Some(backups) = backups.clone() {
+            backups.export(metrics);
+        }
+        let cluster = ClusterObserver::new(config, node, metrics, &member.dial, certificates, space, backups.clone());
         let status = status_pages::pages(config, node, metrics, cluster);
         let calls = config.grpc_gateway.then(|| JsonTranscoder::new(grpc.clone(), config.max_request_bytes));
         let v2 = config.enable_v2.then(|| {
@@ -112,6 +119,7 @@ impl Services {
             max_message_bytes: config.max_request_bytes + api::MESSAGE_OVERHEAD_BYTES,
             grpc,
             status,
+            backups,
             serving,
             led,
         }

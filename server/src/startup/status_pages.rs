@@ -71,7 +71,7 @@ impl HealthSource for HealthState {
 pub(super) fn pages(config: &Config, node: &NodeHandle, metrics: &Arc<Metrics>, cluster: ClusterObserver) -> StatusSources {
     let versions = versions(node);
     let live = {
-        let (node, client_cert_auth) = (node.clone(), config.client_tls.cert_auth);
+        let (node, client_cert_auth, backups) = (node.clone(), config.client_tls.cert_auth, cluster.backups.clone());
         move || {
             let (s, store) = (node.status(), node.store());
             let sizes = store.sizes();
@@ -100,6 +100,7 @@ pub(super) fn pages(config: &Config, node: &NodeHandle, metrics: &Arc<Metrics>, 
                 "client_cert_auth": client_cert_auth,
                 "pending_proposals": node.proposals().0,
                 "log_read_failures": node.log_read_failures(),
+                "backup": backups.as_ref().map(|backups| backups.status().to_json()),
             })
         }
     };

@@ -213,6 +213,11 @@ metrics! {
     prefix_quota_file_broken: Gauge = gauge(), "quorate_prefix_quota_file_broken", "1 if the prefix quota file cannot be loaded and the previous rules are in force.";
     fastest_growth: Family<Gauge> = Family::new(&["resource"], gauge), "quorate_fastest_growth_bytes_per_second", "Estimated growth of the fastest-growing resource or key prefix.";
     quota_exhaustion: Family<Gauge> = Family::new(&["resource"], gauge), "quorate_quota_exhaustion_seconds", "Estimated time until the store reaches its quota. The label names the fastest-growing resource.";
+    backup_covered: Family<Gauge> = Family::new(&[], gauge), "quorate_backup_covered_timestamp_seconds", "Unix time before which every acknowledged write can be restored. It is 0 if unknown, and on every member but the leader. Requires --backup-url.";
+    backup_age: Family<Gauge> = Family::new(&[], gauge), "quorate_backup_age_seconds", "Time since quorate_backup_covered_timestamp_seconds, or since this member became the leader if that is 0. Only a leader with --backup-url has this metric.";
+    backup_full: Family<Gauge> = Family::new(&[], gauge), "quorate_backup_last_full_timestamp_seconds", "Unix time of the newest usable full backup. It is 0 if unknown, and on every member but the leader. Requires --backup-url.";
+    backup_failing: Family<Gauge> = Family::new(&[], gauge), "quorate_backup_failing", "1 while this member's backup agent reports an error or cannot run. Requires --backup-url.";
+    backup_clock_error: Family<Gauge> = Family::new(&[], gauge), "quorate_backup_clock_error", "1 while a wrong clock prevents restoring the newest writes by time. Requires --backup-url.";
     audit_dropped: Counter = counter(), "quorate_audit_records_dropped_total", "Audit records that were dropped because the log's disk was slow or full.";
     quota_usage: Gauge = gauge(), "quorate_quota_usage_bytes", "Bytes that count against the space quota: the uncompressed size of the retained history. The value is the same on every member.";
     quota: Gauge = gauge(), "etcd_server_quota_backend_bytes", "Space quota in bytes.";

@@ -618,3 +618,24 @@ fn advertised_host() {
     let (config, _) = run(&["--config-file=f"], &[], Some(file));
     assert_eq!(urls(&config.advertise_client_urls), "http://192.0.2.7:42379");
 }
+
+#[test]
+fn backup_flags_need_a_valid_url_and_plausible_periods() {
+    let url = "--backup-url=s3://bucket/prefix";
+    check(&[], &[], Holds(|c| c.backup.is_none()));
+    let has_defaults =
+        |c: &Config| c.backup.as_ref().is_some_and(|b| (b.retention, b.full_interval) == (secs(604_800), secs(86_400)));
+    check(&[url], &[], Holds(has_defaults));
+    check(&[], &[("QUORATE_BACKUP_URL", "/backups")], Holds(has_defaults));
+    for flag in ["--backup-keys=k", "--backup-retention=1h", "--backup-full-interval=1h"] {
+        check(&[flag], &[], Fails(1, "requires --backup-url"));
+    }
+    for flag in ["--backup-url=s3://", "--backup-url=ftp://a/b", "--backup-url=s3:/bucket"] {
+        check(&[flag], &[], Fails(1, "backup-url"));
+    }
+    check(&[url, "--backup-full-interval=0s"], &[], Fails(1, "at least 1s"));
+    let in_nanoseconds = parse(&["--config-file=f"], &[], Some("backup-url: /backups\nbackup-retention: 7"));
+    assert!(in_nanoseconds.unwrap_err().to_string().contains("give a unit"));
+    let (_, warnings) = run(&[url, "--name=a"], &[("QUORATE_STORE_CA", "pem")], None);
+    assert_eq!(warnings, []);
+}

@@ -817,3 +817,18 @@ spec:
           annotations:
             summary: "A full backup of the schedule {{ $labels.namespace }}/{{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue"
             description: No full backup has succeeded since this backup was due. Check the status of the schedule's newest QuorateBackups.
+        - alert: QuorateBackupStale
+          # Only the leader reports a time, so the range bridges a leader change. A time in the future is also wrong.
+          expr: min by (namespace, job) (abs(time() - max_over_time(quorate_backup_covered_timestamp_seconds[5m]))) > 300
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "The recent writes of {{ $labels.namespace }}/{{ $labels.job }} are not backed up"
+            description: Members have --backup-url, but none reports a backup of the last five minutes. Check the leader's status page and log, and that every member has the flag.
+        - alert: QuorateBackupClockWrong
+          expr: max by (namespace, job) (quorate_backup_clock_error) == 1
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "The recent writes of {{ $labels.namespace }}/{{ $labels.job }} cannot be restored by time"
+            description: The writes are backed up, but their times are unreliable. Synchronize the clocks of all members.

@@ -49,6 +49,8 @@ type example struct {
 
 const up, leader, id = "up", "etcd_server_has_leader", "etcd_server_id"
 
+const covered = "quorate_backup_covered_timestamp_seconds"
+
 // peers has each member that answers tell of the list of members, VALUES of it being in there.
 func peers(answer string, values ...string) string {
 	text := ""
@@ -204,6 +206,23 @@ var examples = map[string][]example{
 	"QuorateBackupBehind": {
 		{"up to date", members + `  quorate_operator_backup_deltas_covered_timestamp_seconds{namespace="demo",schedule="nightly"} 0+60x60` + "\n", 30, 0},
 		{"stands still", members + `  quorate_operator_backup_deltas_covered_timestamp_seconds{namespace="demo",schedule="nightly"} 60x60` + "\n", 30, 1},
+	},
+	"QuorateBackupStale": {
+		{"no member has the flag", whole, 30, 0},
+		{"up to date", members + series(covered, "0+60x60", "0x60", "0x60"), 30, 0},
+		{"the leader has just died", members + series(covered, "0+60x28 stale", "0x60", "0x60"), 30, 0},
+		{"the leader has just changed", members + series(covered, "0+60x28 0x30", "0x60", "0x60"), 30, 0},
+		{"the next leader continues", members + series(covered, "0+60x20 0x40", "0x20 1260+60x40", "0x60"), 30, 0},
+		{"stands still", members + series(covered, "600x60", "0x60", "0x60"), 30, 1},
+		{"never worked", members + series(covered, "0x60", "0x60", "0x60"), 30, 1},
+		{"the next leader lacks the flag", members + series(covered, "0+60x20 0x40", "", "0x60"), 30, 1},
+		{"stands still in the future", members + series(covered, "9000000x60", "0x60", "0x60"), 30, 1},
+		{"the clock was corrected", members + series(covered, "9000000x20 1260+60x40", "0x60", "0x60"), 30, 0},
+		{"turned off", members + series(covered, "0+60x20 stale", "0x20 stale", "0x20 stale"), 30, 0},
+	},
+	"QuorateBackupClockWrong": {
+		{"corrected", members + series("quorate_backup_clock_error", "1x20 0x40", "0x60"), 30, 0},
+		{"wrong", members + series("quorate_backup_clock_error", "1x60", "0x60"), 30, 1},
 	},
 	"QuorateBackupMissing": {
 		{"the next one is due in an hour", members + `  quorate_operator_backup_due_timestamp_seconds{namespace="demo",schedule="nightly"} 5400x200` + "\n", 30, 0},

@@ -120,7 +120,7 @@ within_the_unit() {
   within 30 grep Range "$audit"
 }
 row "the manual's restore and audit paths are writable for the service" within_the_unit
-row "the programs need no newer libraries than RHEL 9 has" "$repository/scripts/check-symbols.sh" "$BIN"/{quorate,quoratectl,kubectl-quorate}
+row "the programs need no newer libraries than RHEL 9 has" "$repository/scripts/check-symbols.sh" "$BIN"/{quorate,quoratectl,kubectl-quorate,quorate-operator}
 
 leased_key() {
   serve 1 --audit-log-path audit

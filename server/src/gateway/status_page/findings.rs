@@ -22,6 +22,7 @@ pub fn findings(view: &ClusterView) -> Vec<Finding> {
     found.extend(alarms(view));
     found.extend(view.members.iter().flat_map(|member| of_member(view, member)));
     found.extend(super::space::findings(view));
+    found.extend(super::backups::findings(view));
     found.extend(history(view));
     found.extend(versions(view));
     found.extend(certificates(view));

@@ -3,6 +3,7 @@
 //! In: a [`ClusterView`], the cluster as one member sees it. Out: a page of plain HTML without scripts, which needs no network beyond this one
 //! answer. [`findings`] judges the view, [`page`] writes it down. Invariant: names, addresses and errors come from others, and stay text.
 
+mod backups;
 mod finding;
 mod findings;
 mod page;
@@ -19,6 +20,7 @@ use jiff::Timestamp;
 
 use super::pages::query;
 use super::{Alarm, pages};
+use crate::backups::BackupStatus;
 use crate::net::tls::Validity;
 use crate::space::{Forecast, QuotaUsage};
 use crate::telemetry::SlowCall;
@@ -52,6 +54,8 @@ pub struct ClusterView {
     /// Why the prefix quota file is not in force.
     pub quota_file_error: Option<String>,
     pub forecast: Option<Forecast>,
+    /// `None` without `--backup-url`.
+    pub backups: Option<BackupStatus>,
     /// The newest index known to be committed.
     pub committed: u64,
     pub revision: i64,

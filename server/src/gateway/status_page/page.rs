@@ -40,6 +40,7 @@ pub fn page(view: &ClusterView, refresh: Option<u32>) -> String {
                     @if !findings.is_empty() { (to_do(&findings)) }
                     (members(view))
                     (super::space::section(view))
+                    (super::backups::section(view))
                     (slow_calls(view))
                 }
             }

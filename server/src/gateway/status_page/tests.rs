@@ -2,6 +2,7 @@ use super::finding::{Finding, Severity};
 use super::findings::findings;
 use super::page::page;
 use super::*;
+use crate::backups::LeaderBackups;
 use std::time::Duration;
 
 fn at(text: &str) -> Timestamp {
@@ -156,4 +157,16 @@ fn text_stays_text() {
     for good in ["&lt;script&gt;", "1.50 s", "http-equiv=\"refresh\" content=\"1\"", "The cluster is available, with 2 warnings"] {
         assert!(page.contains(good), "{good}: {page}");
     }
+}
+
+#[test]
+fn backups_show_their_age_and_their_errors_as_text() {
+    let show = |backups| page(&ClusterView { backups, ..healthy() }, None);
+    let current = LeaderBackups { covered: Some(at("2026-12-21T11:59:57Z")), age: Duration::from_secs(3), ..Default::default() };
+    assert!(!show(None).contains("Backups"));
+    let html = show(Some(BackupStatus::Leading(current.clone())));
+    assert!(html.contains("is healthy") && html.contains("until 2026-12-21T11:59:57Z (3s ago)"), "{html}");
+    let (error, clock_error) = (Some("<b>denied".into()), Some("<b>ahead".into()));
+    let html = show(Some(BackupStatus::Leading(LeaderBackups { age: Duration::from_secs(301), error, clock_error, ..current })));
+    assert!(html.contains("with 3 warnings") && html.contains("&lt;b&gt;denied") && !html.contains("<b>"), "{html}");
 }

@@ -5,6 +5,7 @@ mod paths;
 mod summary;
 
 use super::{ExitError, contradictions, disk_settings, join, leader_priority, observers, sign_in, traces};
+use crate::backups;
 use crate::config::{ClusterState, Config, Url};
 use crate::data_dir::{self, StartError};
 use crate::env::files::RealFiles;
@@ -43,6 +44,7 @@ pub async fn check(
     let (rules, warnings) = observers::read_quota_file(config)?;
     warnings.iter().for_each(|warning| warn(format!("prefix-quota-file: {warning}")));
     config.leader_priority_file.as_deref().map(leader_priority::read).transpose().map_err(failed)?;
+    config.backup.as_ref().map(backups::check).transpose().map_err(|error| failed(format!("backups cannot start: {error}")))?;
     traces::start(config, &Metrics::new(false))?;
     paths::check_outputs(config)?;
     let mut own_urls = config.advertise_peer_urls.clone();

@@ -70,6 +70,15 @@ pub(super) fn describe(config: &Config, contents: Contents, peer_urls: &[String]
         lines.push(("audit-log-path", audit.path.display().to_string()));
         lines.push(("audit-log-max-size", bytes(Some(audit.max_bytes).filter(|max| *max < u64::MAX), "no limit")));
     }
+    if let Some(backup) = &config.backup {
+        lines.push(("backup-url", crate::backups::redact(&backup.url.0)));
+        lines.push((
+            "backup-keys",
+            backup.keys.as_ref().map_or_else(|| "no encryption".to_owned(), |keys| keys.display().to_string()),
+        ));
+        lines.push(("backup-retention", show_duration(backup.retention)));
+        lines.push(("backup-full-interval", show_duration(backup.full_interval)));
+    }
     if config.prefix_quota_file.is_some() {
         lines.push(("prefix-quota-file", format!("{} rules", rules.len())));
     }

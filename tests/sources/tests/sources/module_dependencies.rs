@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 const ALLOWED: &[(&str, &[&str])] = &[
     ("api", &["auth", "net", "lease", "mvcc", "node", "space", "state", "telemetry", "watch"]),
     ("auth", &["engine"]),
+    ("backups", &["config", "env", "net", "node", "telemetry"]),
     ("engine", &["env"]),
     ("bolt", &[]),
     ("config", &["auth", "env"]),
@@ -16,9 +17,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("discovery", &["config"]),
     ("net", &["env"]),
     ("env", &[]),
-    ("gateway", &["net", "space", "telemetry"]),
+    ("gateway", &["backups", "net", "space", "telemetry"]),
     ("lease", &["engine", "env", "mvcc"]),
-    ("main", &["config", "env", "membership", "node", "tools", "startup", "telemetry"]),
+    ("main", &["backups", "config", "env", "membership", "node", "tools", "startup", "telemetry"]),
     ("membership", &["api", "config", "data_dir", "env", "node", "peer", "state"]),
     ("mvcc", &["engine", "env"]),
     ("node", &["data_dir", "engine", "env", "lease", "mvcc", "queue", "snapshot", "state", "wal"]),
@@ -31,6 +32,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "api",
             "auth",
+            "backups",
             "engine",
             "config",
             "data_dir",

@@ -1,6 +1,7 @@
 //! Tests that run real server processes.
 
 mod backup {
+    mod continuous;
     mod long_chain;
     mod model;
     mod point_in_time;

@@ -1,0 +1,64 @@
+//! The status page's findings and section about continuous backups.
+
+use std::time::Duration;
+
+use maud::{Markup, html};
+use quorate_cli::scalar::show_duration;
+
+use super::ClusterView;
+use super::finding::{Finding, Severity, finding};
+use super::findings::format_time;
+use crate::backups::{BackupStatus, LeaderBackups};
+
+/// The page warns above this age, like the alert QuorateBackupStale.
+const MAX_AGE: Duration = Duration::from_secs(300);
+
+fn age(backups: &LeaderBackups) -> String {
+    show_duration(Duration::from_secs(backups.age.as_secs()))
+}
+
+pub(super) fn findings(view: &ClusterView) -> Vec<Finding> {
+    let Some(BackupStatus::Leading(backups)) = &view.backups else { return Vec::new() };
+    let warning = |what: String, to_do| finding(Severity::Warning, what, to_do);
+    let stale = (backups.age > MAX_AGE).then(|| {
+        warning(
+            format!("The writes of the last {} are not backed up.", age(backups)),
+            "Read the backup agent's lines in this member's log, and check that this member can reach the store.",
+        )
+    });
+    let failing = backups.error.as_ref().map(|error| {
+        warning(
+            format!("Backups are failing: {error}"),
+            "Check --backup-url, --backup-keys and the store's credentials. The member keeps retrying.",
+        )
+    });
+    let clock = backups.clock_error.as_ref().map(|error| {
+        warning(
+            format!("Recent writes cannot be restored by time: {error}"),
+            "Synchronize the clocks of all members. A restore to a revision or to the newest state still works.",
+        )
+    });
+    [failing, stale, clock].into_iter().flatten().collect()
+}
+
+pub(super) fn section(view: &ClusterView) -> Markup {
+    let Some(status) = &view.backups else { return html! {} };
+    html! {
+        section aria-labelledby="backups" {
+            h2 id="backups" { "Backups" }
+            @match status {
+                BackupStatus::Standby => { p { "The leader takes the backups. Its status page shows their state." } }
+                BackupStatus::Leading(backups) => {
+                    p {
+                        @if let Some(covered) = backups.covered {
+                            "Writes are backed up until " (format_time(covered)) " (" (age(backups)) " ago), at revision " (backups.revision) "."
+                        } @else {
+                            "No backup has been confirmed since this member became the leader " (age(backups)) " ago."
+                        }
+                        @if let Some(full) = backups.full_backup { " The newest full backup is from " (format_time(full)) "." }
+                    }
+                }
+            }
+        }
+    }
+}

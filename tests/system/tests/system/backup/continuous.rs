@@ -1,0 +1,181 @@
+//! Members with `--backup-url`, and their backup agents.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use harness::{Member, Signal, TIMEOUT};
+use jiff::Timestamp;
+use quorate_client::proto::etcdserverpb as pb;
+use quorate_client::{Client, Config, Credentials};
+use rustix::process::{Pid, kill_process};
+use serde_json::Value;
+use system_tests::text;
+
+async fn until<T>(members: &[Member], mut probe: impl AsyncFnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        if let Some(found) = probe().await {
+            return found;
+        }
+        assert!(Instant::now() < deadline, "timed out:\n{}", members.iter().map(Member::log).collect::<String>());
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Returns the index of the first member whose backup status satisfies `condition`.
+async fn member_with(members: &[Member], condition: impl Fn(&Value) -> bool) -> usize {
+    until(members, async || {
+        for (index, member) in members.iter().enumerate() {
+            let page = quorate_client::page(&Config::new([&member.client]), &member.client, "/debug/quorate").await;
+            if page.is_ok_and(|page| condition(&serde_json::from_str::<Value>(&page).unwrap()["backup"])) {
+                return Some(index);
+            }
+        }
+        None
+    })
+    .await
+}
+
+/// Waits until all writes so far are backed up. Returns the leader's index.
+async fn backed_up(members: &[Member]) -> usize {
+    let now = Timestamp::now();
+    member_with(members, |backup| backup["covered_until"].as_str().is_some_and(|time| time.parse::<Timestamp>().unwrap() > now))
+        .await
+}
+
+/// Returns a client that signs in as root if authentication is on.
+fn client(members: &[Member]) -> Client {
+    let mut config = Config::new(members.iter().map(|member| member.client.clone()));
+    config.credentials = Some(Credentials::Password { user: "root".into(), password: "secret".into() });
+    Client::new(config).unwrap()
+}
+
+async fn put(members: &[Member], key: &'static str) {
+    let request = pb::PutRequest { key: key.into(), ..Default::default() };
+    until(members, async || client(members).put(request.clone()).await.ok()).await;
+}
+
+async fn enable_auth(members: &[Member]) {
+    let client = Client::new(Config::new([&members[0].client])).unwrap();
+    client.user_add(pb::AuthUserAddRequest { name: "root".into(), password: "secret".into(), ..Default::default() }).await.unwrap();
+    client.user_grant_role(pb::AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() }).await.unwrap();
+    client.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
+}
+
+/// Restores the newest state in `store`, and returns its number of keys.
+async fn restored_keys(store: &Path) -> i64 {
+    let mut member = Member::new(harness::quorate(), "restored");
+    let output = Command::new(harness::quorate())
+        .env_clear()
+        .args(["backups", "restore", text(store), "--data-dir", text(&member.dir), "--name", &member.name])
+        .args(["--initial-advertise-peer-urls", &member.peer, "--initial-cluster", &harness::initial_cluster([&member])])
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    member.start().assert_ready();
+    let all = pb::RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..Default::default() };
+    client(std::slice::from_ref(&member)).range(all).await.unwrap().count
+}
+
+/// Returns the PID of the agent that `member` started last.
+fn agent(member: &Member) -> Option<Pid> {
+    let log = member.log();
+    let line = log.lines().rfind(|line| line.contains("started the backup agent"))?;
+    Pid::from_raw(serde_json::from_str::<Value>(line).ok()?["pid"].as_i64()? as i32)
+}
+
+fn proc_file(pid: Pid, name: &str) -> PathBuf {
+    format!("/proc/{}/{name}", pid.as_raw_pid()).into()
+}
+
+/// A zombie has no executable.
+async fn has_exited(members: &[Member], pid: Pid) {
+    until(members, async || proc_file(pid, "exe").read_link().err()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_follow_the_leader_with_authentication_on() {
+    let store = tempfile::tempdir().unwrap();
+    let mut members = Member::start_cluster(harness::quorate(), 3, &["--backup-url", text(store.path()), "--bcrypt-cost=4"]);
+    members.iter_mut().for_each(Member::assert_ready);
+    enable_auth(&members).await;
+    put(&members, "before").await;
+
+    let old = backed_up(&members).await;
+    let (old_agent, next) = (agent(&members[old]).unwrap(), &members[(old + 1) % 3]);
+    let status = client(std::slice::from_ref(next)).status(pb::StatusRequest {}).await.unwrap();
+    let transfer = pb::MoveLeaderRequest { target_id: status.header.unwrap().member_id };
+    client(&members[old..=old]).move_leader(transfer).await.unwrap();
+    has_exited(&members, old_agent).await;
+    put(&members, "between").await;
+
+    let mut leader = members.remove(backed_up(&members).await);
+    let orphan = agent(&leader).unwrap();
+    leader.kill();
+    has_exited(&members, orphan).await;
+    put(&members, "after").await;
+    backed_up(&members).await;
+    drop(members);
+    assert_eq!(restored_keys(store.path()).await, 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn single_member_restarts_its_agent_and_backs_up_its_last_write() {
+    let mut members = [Member::new(harness::quorate(), "single")];
+    let (store, program) = (members[0].scratch_dir().join("store"), members[0].scratch_dir().join("etcd"));
+    std::fs::create_dir(&store).unwrap();
+    std::os::unix::fs::symlink(harness::quorate(), &program).unwrap();
+    members[0].program = program.clone();
+    members[0].env("NOTIFY_SOCKET", text(&store.join("absent"))).args(["--backup-url", text(&store)]).start().assert_ready();
+    backed_up(&members).await;
+
+    let first = agent(&members[0]).unwrap();
+    let read = |name| std::fs::read_to_string(proc_file(first, name)).unwrap();
+    assert_eq!((read("oom_score_adj").as_str(), read("environ").as_str()), ("1000\n", ""));
+    let mut files = proc_file(first, "fd").read_dir().unwrap().filter_map(|entry| entry.ok()?.path().read_link().ok());
+    assert_eq!(files.find(|file| file.starts_with(&members[0].dir)), None);
+
+    std::fs::remove_file(program).unwrap();
+    kill_process(first, Signal::KILL).unwrap();
+    member_with(&members, |backup| backup["error"].as_str().is_some_and(|error| error.contains("SIGKILL"))).await;
+    backed_up(&members).await;
+    put(&members, "last").await;
+    assert!(members[0].stop().success());
+    assert_eq!(restored_keys(&store).await, 1, "{}", members[0].log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn member_serves_and_stops_while_its_store_hangs() {
+    let store = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut members = [Member::new(harness::quorate(), "single")];
+    members[0]
+        .env("AWS_ENDPOINT_URL", format!("http://{}", store.local_addr().unwrap()))
+        .env("AWS_ACCESS_KEY_ID", "tester")
+        .env("AWS_SECRET_ACCESS_KEY", "test-secret")
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .args(["--backup-url=s3://bucket/prefix"])
+        .start()
+        .assert_ready();
+    let _unanswered = tokio::time::timeout(TIMEOUT, store.accept()).await.expect("the agent connects");
+    put(&members, "key").await;
+    member_with(&members, |backup| backup["active"] == true && backup["covered_until"].is_null()).await;
+
+    // A suspended agent ignores SIGTERM, however the store's client handles the hang.
+    let pid = agent(&members[0]).unwrap();
+    kill_process(pid, Signal::STOP).unwrap();
+    assert!(members[0].stop().success());
+    assert!(members[0].log().contains("did not finish in time"));
+    has_exited(&members, pid).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_key_file_is_reported_until_it_appears() {
+    let mut members = [Member::new(harness::quorate(), "single")];
+    let (store, key) = (tempfile::tempdir().unwrap(), members[0].scratch_dir().join("late.key"));
+    members[0].args(["--backup-url", text(store.path()), "--backup-keys", text(&key)]).start().assert_ready();
+    member_with(&members, |backup| backup["error"].as_str().is_some_and(|error| error.contains("late.key"))).await;
+    put(&members, "key").await;
+    std::fs::write(key, "ab".repeat(32)).unwrap();
+    backed_up(&members).await;
+}
