@@ -50,7 +50,12 @@ export repository=localhost/quorate tag etcd_image
 images() {
   local name
   mkdir -p kube/usr/bin etcd/usr/bin && cp "$ETCD_DIR/etcd" etcd/usr/bin/ || return 1
-  [ ! -e "$LAB_BIN/kube" ] || cp "$LAB_BIN/kube" kube/usr/bin/ || return 1
+  if [ -e "$LAB_BIN/kube" ]; then
+    cp "$LAB_BIN/kube" kube/usr/bin/
+  else
+    # The published builds need the dynamic loader, but no library.
+    cp --parents "$(readelf -l "$LAB_BIN/kube-apiserver" 2>/dev/null | grep -oP 'interpreter: \K[^]]+')" kube/
+  fi || return 1
   for name in kube-apiserver kube-controller-manager kube-scheduler; do
     if [ -e "$LAB_BIN/kube" ]; then ln -s kube "kube/usr/bin/$name"; else cp "$LAB_BIN/$name" kube/usr/bin/; fi
     echo "localhost/kube:1 localhost/$name:$version"

@@ -6,8 +6,7 @@ use maud::{Markup, html};
 use quorate_cli::scalar::show_duration;
 
 use super::ClusterView;
-use super::finding::{Finding, Severity, finding};
-use super::findings::format_time;
+use super::finding::{Finding, Severity, finding, format_time};
 use crate::backups::{BackupStatus, LeaderBackups};
 
 /// The page warns above this age, like the alert QuorateBackupStale.

@@ -1,5 +1,7 @@
 //! One problem on the status page, with its remedy.
 
+use jiff::{Timestamp, Unit};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     /// Requests fail, or will return wrong results.
@@ -29,4 +31,9 @@ pub struct Finding {
 
 pub(super) fn finding(severity: Severity, what: impl Into<String>, to_do: impl Into<String>) -> Finding {
     Finding { severity, what: what.into(), to_do: to_do.into() }
+}
+
+/// Formats `at` in RFC 3339, rounded to the second.
+pub(super) fn format_time(at: Timestamp) -> String {
+    at.round(Unit::Second).unwrap_or(at).to_string()
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use jiff::{SignedDuration, Timestamp, Unit};
+use jiff::{SignedDuration, Timestamp};
 use quorate_cli::go_format::size;
 
-use super::finding::{Finding, Severity, finding};
+use super::finding::{Finding, Severity, finding, format_time};
 use super::{Alarm, ClusterView, MemberView};
 
 /// A member that has more entries to apply than this is behind; a busy one always has some.
@@ -215,9 +215,4 @@ fn certificates(view: &ClusterView) -> Vec<Finding> {
         )
     });
     told.collect()
-}
-
-/// Formats `at` in RFC 3339, rounded to the second.
-pub(super) fn format_time(at: Timestamp) -> String {
-    at.round(Unit::Second).unwrap_or(at).to_string()
 }

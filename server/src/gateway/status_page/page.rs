@@ -3,8 +3,8 @@
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use quorate_cli::go_format::size;
 
-use super::finding::{Finding, Severity};
-use super::findings::{findings, format_time};
+use super::finding::{Finding, Severity, format_time};
+use super::findings::findings;
 use super::{ClusterView, MemberView};
 
 /// Slow calls that are listed.

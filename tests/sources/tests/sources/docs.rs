@@ -135,6 +135,7 @@ fn flags_exist() {
         "mark-compacted",
         "out",
         "skip-hash-check",
+        "time",
         "to-revision",
         "to-time",
         "without-auth",
