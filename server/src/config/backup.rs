@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_backup::bucket::{StoreFlags, resolve_location};
+
 use super::discovery::Secret;
 use super::error::ConfigError;
 use super::settings::Settings;
@@ -28,7 +30,7 @@ pub(super) fn settings(s: &Settings) -> Result<Option<BackupSettings>, ConfigErr
         let orphan = ["backup-keys", "backup-retention", "backup-full-interval"].into_iter().find(|name| s.differs(name));
         return orphan.map_or(Ok(None), |name| Err(ConfigError::refused(name, "requires --backup-url")));
     }
-    check_url(url).map_err(|reason| ConfigError::refused("backup-url", reason))?;
+    resolve_location(url, &StoreFlags::default()).map_err(|error| ConfigError::refused("backup-url", error.to_string()))?;
     let period = |name| match s.duration(name)? {
         period if period < MIN_PERIOD => Err(ConfigError::refused(name, "must be at least 1s; give a unit, as in 24h")),
         period => Ok(period),
@@ -39,14 +41,4 @@ pub(super) fn settings(s: &Settings) -> Result<Option<BackupSettings>, ConfigErr
         retention: period("backup-retention")?,
         full_interval: period("backup-full-interval")?,
     }))
-}
-
-/// Checks the syntax. The error does not quote the URL.
-fn check_url(url: &str) -> Result<(), &'static str> {
-    match url.split_once("://") {
-        Some(("s3" | "gs" | "az", rest)) if rest.starts_with(|c: char| c.is_ascii_alphanumeric()) => Ok(()),
-        Some(("file", rest)) if rest.starts_with('/') => Ok(()),
-        None if !["s3:", "gs:", "az:"].iter().any(|scheme| url.starts_with(scheme)) => Ok(()),
-        _ => Err("expected s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or a directory"),
-    }
 }

@@ -633,6 +633,8 @@ fn backup_flags_need_a_valid_url_and_plausible_periods() {
     for flag in ["--backup-url=s3://", "--backup-url=ftp://a/b", "--backup-url=s3:/bucket"] {
         check(&[flag], &[], Fails(1, "backup-url"));
     }
+    let with_secret = parse(&["--backup-url=s3://bucket?key=hunter2"], &[], None);
+    assert!(!with_secret.unwrap_err().to_string().contains("hunter2"));
     check(&[url, "--backup-full-interval=0s"], &[], Fails(1, "at least 1s"));
     let in_nanoseconds = parse(&["--config-file=f"], &[], Some("backup-url: /backups\nbackup-retention: 7"));
     assert!(in_nanoseconds.unwrap_err().to_string().contains("give a unit"));
