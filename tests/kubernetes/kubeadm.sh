@@ -357,12 +357,11 @@ create_namespace() {
 }
 # go_back TIME
 go_back() {
-  local section='Restore three control planes to a time' output pin
-  on_three "$section" 1 || return 1
-  output=$(time=$1 manual 1 "$section" 2 2>&1) || { echo "$output"; return 1; }
-  echo "$output" | tee log/restore.log
-  pin=$(grep -F -- --bump-revision <<<"$output" | tail -n 1 | grep -oE -- '--[a-z-]+[= ][^- ][^ ]*' | paste -sd ' ') || return 1
-  pin=$pin manual 2 "$section" 3 && pin=$pin manual 3 "$section" 3 && on_three "$section" 4 && has before
+  local section='Restore three control planes to a time'
+  local -x time=$1 bump
+  on_three "$section" 1 && manual 1 "$section" 2 2>&1 | tee log/restore.log &&
+    bump=$(grep -m 1 -oP -- '--bump-revision \K[0-9]+' log/restore.log) &&
+    manual 2 "$section" 3 && manual 3 "$section" 3 && on_three "$section" 4 && has before
 }
 revision() { store endpoint status -w json | jq '.[0].Status.header.revision'; }
 members_agree() {

@@ -25,6 +25,8 @@ use crate::node::NodeHandle;
 
 /// How long a member that stops as the leader waits for the last upload.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+/// The part of [`STOP_TIMEOUT`] in which the agent receives the last writes. The member sends them every 250 ms.
+const CATCH_UP: Duration = Duration::from_millis(400);
 /// The delay before a restart doubles between these bounds.
 const MIN_RESTART_DELAY: Duration = Duration::from_secs(1);
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(30);
@@ -157,7 +159,7 @@ impl Context {
             Err(error) => tracing::warn!(%error, "cannot read the backup agent's report"),
         });
         let exit = async {
-            if self.stop.run_until_cancelled(child.wait()).await.is_none() {
+            if self.stop.run_until_cancelled(child.wait()).await.is_none() && timeout(CATCH_UP, child.wait()).await.is_err() {
                 // The process is not reaped yet, so the PID is still its own.
                 let _ = kill_process(pid, Signal::TERM);
             }
