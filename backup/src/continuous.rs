@@ -170,3 +170,47 @@ pub async fn run(
     };
     match never {}
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::{Listing, Manifest, Position};
+
+    const DAY_MS: i64 = 86_400_000;
+
+    /// Returns the sequence numbers of the backups that expire. Each backup has an epoch and the day on which it was taken.
+    fn expired(backups: &[(u64, i64)], today: i64) -> Vec<u32> {
+        let mut listing = Listing::default();
+        for (&(epoch, day), sequence) in backups.iter().zip(1_u32..) {
+            let (ancestry, time_ms) = (vec![Position { index: sequence.into(), term: 2, epoch }], day * DAY_MS);
+            let manifest =
+                Manifest { revision: sequence.into(), time_ms, covered_ms: time_ms, ancestry, sequence, ..Manifest::default() };
+            listing.add_full(FullBackup {
+                name: format!("{sequence}-continuous.snapshot"),
+                manifest,
+                is_missing: false,
+                defect: None,
+            });
+        }
+        listing.add_full(FullBackup {
+            name: "manual.snapshot".into(),
+            manifest: Manifest::default(),
+            is_missing: false,
+            defect: None,
+        });
+        let day = Duration::from_secs(86_400);
+        let settings = Settings { url: String::new(), keys: None, retention: day * 2, full_interval: day };
+        let (names, _) = settings.expired(&listing.finish(today * DAY_MS), "", today * DAY_MS);
+        names.iter().map(|name| name.split('-').next().unwrap().parse().unwrap()).collect()
+    }
+
+    #[test]
+    fn retention_keeps_its_period_despite_a_wrong_clock_and_keeps_each_branchs_last_copy() {
+        let daily = |days: std::ops::RangeInclusive<i64>| days.map(|day| (7, day)).collect::<Vec<_>>();
+        assert_eq!(expired(&daily(1..=6), 6), [2, 1]);
+        assert_eq!(expired(&[daily(1..=5), vec![(7, 400)]].concat(), 400), [2, 1], "the clock jumped ahead");
+        assert_eq!(expired(&[daily(11..=15), vec![(7, 1)]].concat(), 1), [0; 0], "the clock jumped back");
+        assert_eq!(expired(&[vec![(9, 1), (9, 2)], daily(3..=8)].concat(), 8), [4, 3, 1], "the cluster was replaced");
+        assert_eq!(expired(&[vec![(7, 1), (7, 2)], vec![(7, 9); 6]].concat(), 9), [1], "gaps caused many recent backups");
+    }
+}

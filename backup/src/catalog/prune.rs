@@ -3,13 +3,13 @@
 use std::collections::HashSet;
 
 use super::line::Line;
-use super::{Catalog, FullBackup, RESTART, Segment, SegmentGraph, coverage_name, epoch_record_name, segment_directory};
+use super::{Catalog, Manifest, RESTART, Segment, SegmentGraph, coverage_name, epoch_record_name, segment_directory};
 
 impl Catalog {
     /// Removes the files and records of `directory` that have expired for `schedule`, and returns their names.
     ///
-    /// Every time from `since_ms` on stays restorable. The default is the time of the oldest full backup of any
-    /// schedule. Nothing expires while the schedule has no full backup.
+    /// Every time from `since_ms` on stays restorable. By default, every time from the oldest full backup of any
+    /// schedule on does. Nothing expires while the schedule has no full backup.
     pub fn remove_expired(
         &mut self,
         directory: &str,
@@ -48,19 +48,24 @@ impl Catalog {
         let own = usable().filter(|(_, full)| full.manifest.schedule.as_deref() == Some(schedule));
         let (current, newest) = own.max_by_key(|(line, full)| (full.manifest.sequence, full.manifest.seen_ms(), line.end_ms()))?;
         let scheduled = usable().filter(|(_, full)| full.manifest.schedule.is_some()).map(|(_, full)| full.manifest.seen_ms());
-        let since_ms = since_ms.or(scheduled.min())?;
+        let oldest_ms = since_ms.or(scheduled.min())?;
         let first_needed = |line: &Line<'_>| {
+            let bases: Vec<&Manifest> = line.fulls().filter(|(_, full)| full.is_usable()).map(|(_, full)| &full.manifest).collect();
+            if let Some(oldest) = bases.iter().find(|base| since_ms.is_none() && base.schedule.is_some()) {
+                return oldest.revision;
+            }
             let is_superseded = match timeline.is_on(line, current) {
                 true => line.head.revision < newest.manifest.revision,
                 false => !timeline.is_on(current, line) && timeline.is_later(current, line),
             };
-            if is_superseded && line.end_ms() < since_ms {
+            // Distrusted times count too, because this host's clock may be the wrong one.
+            let times = (0..line.points.len()).map(|at| line.state(at).time_ms).chain(bases.iter().map(|base| base.seen_ms()));
+            if is_superseded && times.fold(line.end_ms(), i64::max) < oldest_ms {
                 return i64::MAX;
             }
-            let bases: Vec<&FullBackup> = line.fulls().map(|(_, full)| full).filter(|full| full.is_usable()).collect();
             // A later backup may be dated earlier by a wrong clock.
-            let old = bases.iter().take_while(|full| full.manifest.seen_ms() <= since_ms).count();
-            bases.get(old.saturating_sub(1)).map_or(0, |full| full.manifest.revision)
+            let old = bases.iter().take_while(|base| base.seen_ms() <= oldest_ms).count();
+            bases.get(old.saturating_sub(1)).map_or(0, |base| base.revision)
         };
         let needed = timeline.lines.iter().flat_map(|line| {
             let first = first_needed(line);

@@ -8,6 +8,7 @@
 //! [`ancestry`] records where the state came from, and [`shared`] is what other threads may read at any time.
 
 pub mod ancestry;
+pub mod backup_side;
 mod brief;
 mod digest;
 mod feature_level;

@@ -14,13 +14,13 @@ use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 use super::{
-    ApiContext, Method, backup_side,
+    ApiContext, Method,
     backup_times::{split, time_of},
     context::{CountingSender, LearnerPolicy},
     stream::GeneratorStream,
 };
 use crate::mvcc::{MetaChangeCursor, ReadError, Store};
-use crate::state::{Shared, time_marks};
+use crate::state::{Shared, backup_side, time_marks};
 use crate::types::Revision;
 
 /// How often a member looks for something new.
@@ -29,6 +29,8 @@ const PACE: Duration = Duration::from_millis(250);
 const HEARTBEAT: Duration = Duration::from_secs(1);
 /// KeyValue bytes in one message, give or take a row.
 const PAGE: usize = 1 << 20;
+/// A page of this many leases has at most about 1 MiB. Tests use small pages.
+const MAX_PAGE_LEASES: usize = if cfg!(test) { 4 } else { 20_000 };
 /// Bytes of a caller's name.
 const NAME: usize = 64;
 
@@ -192,7 +194,8 @@ impl DeltaStream<'_> {
                 return Ok(());
             }
             let from = leases_from.clone();
-            let (side, leases_until) = self.ctx.read(false, move |store| Ok(backup_side::lease_page(store, &from)?)).await?;
+            let (side, leases_until) =
+                self.ctx.read(false, move |store| Ok(backup_side::lease_page(store, &from, MAX_PAGE_LEASES)?)).await?;
             epochs = self::epochs(&self.ctx.context.shared)?;
             last = pb::Delta { revision, time_ms, compacted, cluster, side, leases_from, leases_until, ..pb::Delta::default() };
         }
@@ -252,7 +255,7 @@ fn read_page(
     let mut last = None;
     if end.revision == upto {
         let delta = last.insert(backlog.pop_if(|delta| (delta.revision, delta.time_ms) == (upto, time_ms)).unwrap_or(end));
-        backup_side::add_changes(store, copier, delta)?;
+        backup_side::add_changes(store, copier, delta, MAX_PAGE_LEASES)?;
         // A mark may be newer than the revision that was read first; the next message has it.
         delta.compacted = Some(store.compact_revision()).filter(|mark| *mark <= upto).unwrap_or(delta.compacted);
     }

@@ -14,7 +14,6 @@ mod audit_subject;
 pub mod auth;
 pub mod authz;
 pub mod backup;
-mod backup_side;
 mod backup_times;
 mod call_info;
 mod client_version;

@@ -10,18 +10,15 @@ use quorate_proto::mvccpb::KeyValue;
 use crate::engine::{EngineError, schema::sys};
 use crate::mvcc::{MetaChangeCursor, Store};
 
-/// A page of this many leases has at most about 1 MiB. Tests use small pages.
-const MAX_PAGE_LEASES: usize = if cfg!(test) { 4 } else { 20_000 };
-
 /// Adds the side rows that `copier` has not seen to `delta`. If that is all of them, adds only the first page of leases.
-pub(super) fn add_changes(store: &Store, copier: &MetaChangeCursor, delta: &mut Delta) -> Result<(), EngineError> {
+pub fn add_changes(store: &Store, copier: &MetaChangeCursor, delta: &mut Delta, max_leases: usize) -> Result<(), EngineError> {
     if let Some(changes) = store.side_news(copier)? {
         let row = |(key, value): (Bytes, Option<Bytes>)| SideRow { key, gone: value.is_none(), value: value.unwrap_or_default() };
         delta.side = changes.into_iter().map(row).collect();
         return Ok(());
     }
     delta.side_whole = true;
-    (delta.side, delta.leases_until) = lease_page(store, &sys::single(sys::LEASE))?;
+    (delta.side, delta.leases_until) = lease_page(store, &sys::single(sys::LEASE), max_leases)?;
     if !delta.leases_until.is_empty() {
         // A restore may end before the other pages.
         add_named_leases(store, delta)?;
@@ -34,7 +31,7 @@ pub(super) fn add_changes(store: &Store, copier: &MetaChangeCursor, delta: &mut 
 
 /// Returns true if users or roles that `copier` has not seen may have changed well before now.
 /// `is_late` is true if the stream has not read the side rows recently.
-pub(super) fn has_undated_auth(store: &Store, copier: &MetaChangeCursor, is_late: bool) -> Result<bool, EngineError> {
+pub fn has_undated_auth(store: &Store, copier: &MetaChangeCursor, is_late: bool) -> Result<bool, EngineError> {
     let (lower, upper) = sys::tag_range(sys::AUTH);
     match copier.has_changes(sys::AUTH) {
         Some(has_changes) => Ok(has_changes && is_late),
@@ -43,15 +40,15 @@ pub(super) fn has_undated_auth(store: &Store, copier: &MetaChangeCursor, is_late
 }
 
 /// Returns a page of leases from the key `from` on, and the first key of the next page. That key is empty after the last page.
-pub(super) fn lease_page(store: &Store, from: &Bytes) -> Result<(Vec<SideRow>, Bytes), EngineError> {
-    let mut rows = store.sys_scan(from, &sys::tag_range(sys::LEASE).1, MAX_PAGE_LEASES + 1)?;
-    let until = if rows.len() > MAX_PAGE_LEASES { rows.pop() } else { None };
+pub fn lease_page(store: &Store, from: &Bytes, max_leases: usize) -> Result<(Vec<SideRow>, Bytes), EngineError> {
+    let mut rows = store.sys_scan(from, &sys::tag_range(sys::LEASE).1, max_leases + 1)?;
+    let until = if rows.len() > max_leases { rows.pop() } else { None };
     Ok((rows.into_iter().map(present).collect(), until.map(|(key, _)| key).unwrap_or_default()))
 }
 
 /// Adds the current rows of the leases that the rows of `delta` name, and that lie beyond its page of leases.
 /// A restore that ends inside a backlog needs them, but does not reach the side rows that follow it.
-pub(super) fn add_named_leases(store: &Store, delta: &mut Delta) -> Result<(), EngineError> {
+pub fn add_named_leases(store: &Store, delta: &mut Delta) -> Result<(), EngineError> {
     let puts = delta.rows.iter().filter(|row| !row.deletion).filter_map(|row| KeyValue::decode(row.kv.clone()).ok());
     let keys: BTreeSet<Bytes> = puts.filter(|kv| kv.lease != 0).map(|kv| sys::lease(kv.lease)).collect();
     for key in keys.into_iter().filter(|key| *key >= delta.leases_until) {
