@@ -5032,7 +5032,7 @@ spec:
                         nullable: true
                         type: string
                       shortfall:
-                        description: Why the restored state may be older than the requested one.
+                        description: Why the restored state may differ from the requested one.
                         nullable: true
                         type: string
                       store:
@@ -5043,6 +5043,12 @@ spec:
                         description: Time of the last restored change (RFC 3339).
                         nullable: true
                         type: string
+                      warnings:
+                        description: Faults of the backup store that do not affect the restored state, and limits of older backups.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
                     required:
                     - backup
                     type: object
