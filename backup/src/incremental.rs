@@ -99,6 +99,7 @@ pub async fn keep(
         inventories,
         recorded: None,
         new_epoch: None,
+        abandoned: Vec::new(),
     };
     tokio::select! {
         result = follow_in_turn(keeper, &members) => result,
@@ -150,6 +151,8 @@ struct IncrementalWriter<'a> {
     recorded: Option<Coverage>,
     /// The stream's epoch, until its record is in the store.
     new_epoch: Option<EpochRecord>,
+    /// The ends of the stored chains that the cluster does not continue.
+    abandoned: Vec<Position>,
 }
 
 impl IncrementalWriter<'_> {
@@ -256,7 +259,7 @@ impl IncrementalWriter<'_> {
         let found = match self.last.clone().filter(|last| last.cluster == cluster && last.file.own != 0) {
             _ if self.distrusts => Found::Unusable,
             Some(last) if state.continues(&last.file) => Found::End(last),
-            _ => resume::find(self.store, self.folder, state).await?,
+            _ => resume::find(self.store, self.folder, state, &mut self.abandoned).await?,
         };
         if let Found::End(last) = &found {
             let after = last.file.revision;
@@ -295,7 +298,8 @@ impl IncrementalWriter<'_> {
         if self.last.as_ref().is_some_and(|last| !state.continues(&last.file)) {
             return Err(Error::Refused("the member's history does not continue the last incremental file".into()));
         }
-        self.new_epoch = state.position().is_known().then(|| EpochRecord { ancestry: state.ancestry, seen_ms: now_ms() });
+        let abandons = self.abandoned.clone();
+        self.new_epoch = state.position().is_known().then(|| EpochRecord { ancestry: state.ancestry, seen_ms: now_ms(), abandons });
         Ok(())
     }
 

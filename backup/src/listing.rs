@@ -44,7 +44,7 @@ impl Store {
         Ok(listing.finish(now_ms()))
     }
 
-    /// Returns the sequence number of the next full backup in `directory`, or 0 if a manifest cannot be fetched.
+    /// Returns the sequence number of the next full backup in `directory`, or 0 if that cannot be listed.
     pub(super) async fn next_sequence(&self, directory: &str) -> u32 {
         let mut names = Vec::new();
         let listed =
@@ -52,13 +52,16 @@ impl Store {
         if listed.await.is_err() {
             return 0;
         }
-        let (mut manifests, mut highest) =
-            (futures::stream::iter(&names).map(|name| self.small(name)).buffered(CONCURRENT_READS), 0);
+        let mut manifests = futures::stream::iter(&names).map(|name| self.small(name)).buffered(CONCURRENT_READS);
+        // The unreadable manifests may be the newest ones.
+        let (mut highest, mut unreadable) = (0, 0);
         while let Some(content) = manifests.next().await {
-            let Ok(content) = content else { return 0 };
-            highest = content.and_then(|json| Manifest::parse(&json).ok()).map_or(highest, |found| found.sequence.max(highest));
+            match content.ok().flatten().and_then(|json| Manifest::parse(&json).ok()) {
+                Some(manifest) => highest = manifest.sequence.max(highest),
+                None => unreadable += 1,
+            }
         }
-        highest.saturating_add(1)
+        highest.saturating_add(unreadable + 1)
     }
 
     /// Lists the incremental files in `directory` that start after revision `after` or later.

@@ -7,8 +7,9 @@ use quorate_client::proto::backup;
 use quorate_client::proto::segment;
 use quorate_client::proto::state::SnapshotHeader;
 
-use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment, abridge};
+use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment, abridge, format_time};
 use crate::compression::Decompressor;
+use crate::plan::UNDATED_AUTH;
 use crate::{Error, full_backup, now_ms};
 
 /// The files to replay, in order, and what the user should know about them.
@@ -38,7 +39,7 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
             }
             Ok((body, hash)) => {
                 for delta in &body.deltas {
-                    listing.add_epoch(&EpochRecord { ancestry: Position::list(&delta.ancestry), seen_ms: 0 });
+                    listing.add_epoch(&EpochRecord { ancestry: Position::list(&delta.ancestry), ..EpochRecord::default() });
                 }
                 Segment::describe(&body, &hash)
             }
@@ -58,12 +59,14 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
     let catalog = listing.finish(now_ms());
     // The files are at fault unless they lead to their own end.
     let is_whole = || catalog.resolve(RestoreTarget::Newest, Choice::None).is_ok_and(|newest| newest.shortfalls.is_empty());
-    let selection =
+    let mut selection =
         catalog.resolve(target, Choice::None).map_err(|why| if is_whole() { Error::Refused(why) } else { Error::Refuted(why) })?;
     // This command's result has no field for a shortfall.
     if !selection.shortfalls.is_empty() {
         return Err(Error::Refuted(abridge(selection.shortfalls).join("; ")));
     }
+    let end = selection.ends_early_ms.map(|end_ms| format!("the files end at {}, before the requested time", format_time(end_ms)));
+    selection.warnings.splice(..0, end.or(selection.may_lack_auth.then(|| UNDATED_AUTH.into())));
     Ok(LoosePlan {
         files: selection.segments.iter().map(|file| found[file].clone()).collect(),
         warnings: abridge(selection.warnings),

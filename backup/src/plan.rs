@@ -8,7 +8,7 @@ use super::store::Store;
 use super::{Error, Source};
 use crate::restore_plan::RestorePlan;
 
-const UNDATED_AUTH: &str =
+pub(super) const UNDATED_AUTH: &str =
     "no incremental backup was running at that point: the keys are exact, but recent changes to users and roles may be missing";
 
 /// A plan with all its files.

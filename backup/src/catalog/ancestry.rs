@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use quorate_client::proto::state::Epoch;
 use serde::{Deserialize, Serialize};
 
-/// A log entry, identified by the random ID of its epoch. The default is unknown, as in objects of 0.3.0 or earlier.
+/// A log entry, identified by the random ID of its epoch. An ID of 0 is unknown, as in objects of 0.3.0 or earlier.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Position {
@@ -15,14 +15,25 @@ pub struct Position {
 }
 
 impl Position {
-    /// Returns the position at which `epoch` ends. It is unknown if a leader of an older release started the epoch.
+    /// Returns the position at which `epoch` ends.
     pub fn of(epoch: &Epoch) -> Self {
-        if epoch.id == 0 { Self::default() } else { Self { index: epoch.last_index, term: epoch.term, epoch: epoch.id } }
+        Self { index: epoch.last_index, term: epoch.term, epoch: epoch.id }
     }
 
     /// Returns the ends of `epochs`, oldest first.
     pub fn list(epochs: &[Epoch]) -> Vec<Self> {
         epochs.iter().map(Self::of).collect()
+    }
+
+    /// Returns the position, or the default if it is unknown.
+    pub fn or_default(self) -> Self {
+        if self.is_known() { self } else { Self::default() }
+    }
+
+    /// Returns true if the epoch that ends here contains `earlier`. An unknown ID matches any ID of its term,
+    /// because a member forgets the ID while it runs an older release.
+    pub fn covers(self, earlier: Self) -> bool {
+        self.term == earlier.term && [0, earlier.epoch].contains(&self.epoch) && self.index >= earlier.index
     }
 
     pub fn is_known(self) -> bool {
@@ -63,14 +74,21 @@ pub struct EpochRecord {
     pub ancestry: Vec<Position>,
     /// When the agent first saw the epoch, by its own clock.
     pub seen_ms: i64,
+    /// The last files of the chains that the agent then found in the store, and that the epoch does not continue.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub abandons: Vec<Position>,
 }
 
 /// The tree of all recorded epochs.
 #[derive(Debug, Default)]
 pub struct Ancestries {
-    /// The end of the epoch before each epoch.
+    /// The end of the nearest known epoch before each epoch.
     parents: HashMap<u64, Position>,
+    /// The end of the epoch just before an epoch, if its ID is unknown.
+    unknown_parents: HashMap<u64, Position>,
     seen_ms: HashMap<u64, i64>,
+    /// Each abandoned file's position, with that of the epoch which abandoned it.
+    abandoned: Vec<(Position, Position)>,
 }
 
 impl Ancestries {
@@ -81,9 +99,19 @@ impl Ancestries {
             let nearest = self.parents.entry(child.epoch).or_insert(*parent);
             *nearest = (*nearest).max(*parent);
         }
+        let pairs = ancestry.windows(2).filter(|pair| !pair[0].is_known() && pair[1].is_known());
+        self.unknown_parents.extend(pairs.map(|pair| (pair[1].epoch, pair[0])));
         if let Some(own) = ancestry.last().filter(|own| own.is_known() && seen_ms > 0) {
             let first = self.seen_ms.entry(own.epoch).or_insert(seen_ms);
             *first = seen_ms.min(*first);
+        }
+    }
+
+    /// Adds the record of an epoch.
+    pub fn add_record(&mut self, record: &EpochRecord) {
+        self.add(&record.ancestry, record.seen_ms);
+        if let Some(own) = record.ancestry.last() {
+            self.abandoned.extend(record.abandons.iter().map(|file| (*file, Position { index: 0, ..*own })));
         }
     }
 
@@ -92,16 +120,22 @@ impl Ancestries {
         self.seen_ms.get(&position.epoch).copied()
     }
 
-    /// Returns true if the log up to `later` is proved to contain `earlier`.
-    pub fn contains(&self, later: Position, earlier: Position) -> bool {
-        // Terms must fall, so that damaged records cannot form a cycle.
-        let parent = |child: &Position| self.parents.get(&child.epoch).copied().filter(|parent| parent.term < child.term);
-        let found = std::iter::successors(Some(later), parent).find(|position| position.term <= earlier.term);
-        earlier.is_known() && found.is_some_and(|found| found.epoch == earlier.epoch && found.index >= earlier.index)
+    /// Returns true if the file at `position` was already in the store when an epoch before `later` began without it.
+    pub fn has_abandoned(&self, later: Position, position: Position) -> bool {
+        self.abandoned.iter().any(|(file, epoch)| *file == position && self.contains(later, *epoch, false))
     }
 
-    /// Returns true if one of the positions descends from the other.
-    pub fn are_related(&self, one: Position, other: Position) -> bool {
-        self.contains(one, other) || self.contains(other, one)
+    /// Returns true if the log up to `later` contains `earlier`. Unknown IDs match only within one cluster.
+    fn contains(&self, later: Position, earlier: Position, is_same_cluster: bool) -> bool {
+        // Terms must fall, so that damaged records cannot form a cycle.
+        let parent = |child: &Position| self.parents.get(&child.epoch).copied().filter(|parent| parent.term < child.term);
+        let ends = std::iter::successors(Some(later), parent).take_while(|end| end.term >= earlier.term);
+        let unknown = |end: Position| self.unknown_parents.get(&end.epoch).copied().filter(|_| is_same_cluster);
+        ends.flat_map(|end| [Some(end), unknown(end)]).flatten().any(|end| end.covers(earlier))
+    }
+
+    /// Returns true if one of two known positions descends from the other.
+    pub fn are_related(&self, one: Position, other: Position, is_same_cluster: bool) -> bool {
+        self.contains(one, other, is_same_cluster) || self.contains(other, one, is_same_cluster)
     }
 }

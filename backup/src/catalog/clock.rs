@@ -7,8 +7,9 @@ use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
 ///
 /// After a step backward, either the overlapping times before the step were ahead, or those after it are behind.
 /// A wrong clock still ticks at the right rate, so the wrong side must fit between its right neighbours. If only one
-/// side fits, the other one is kept. Otherwise both are discarded.
-pub(super) fn discard_wrong_times(times: &mut [i64]) {
+/// side fits, the other one is kept. Otherwise both are discarded, unless the sequence ends before the clock has
+/// caught up: then the earlier side is kept in doubt, and the result is the time that the clock stepped back to.
+pub(super) fn discard_wrong_times(times: &mut [i64]) -> Option<i64> {
     let dated: Vec<usize> = (0..times.len()).filter(|at| times[*at] != 0).collect();
     let is_behind = |time: i64, reference: i64| time < reference.saturating_sub(MAX_CLOCK_SKEW_MS);
     let (mut kept, mut next) = (Vec::<usize>::new(), 0);
@@ -29,6 +30,10 @@ pub(super) fn discard_wrong_times(times: &mut [i64]) {
             // The sequence may have begun with a wrong clock.
             None => !later_fits && earlier_ms <= later_ms,
         };
+        if !earlier_fits && end == dated.len() {
+            dated[next..].iter().for_each(|wrong| times[*wrong] = 0);
+            return Some(low);
+        }
         if earlier_fits || !later_fits {
             kept.drain(cut..).for_each(|wrong| times[wrong] = 0);
         }
@@ -37,6 +42,7 @@ pub(super) fn discard_wrong_times(times: &mut [i64]) {
             next = end;
         }
     }
+    None
 }
 
 #[cfg(test)]
@@ -53,10 +59,11 @@ mod tests {
             // Both sides fit, or neither does.
             (&[10, 100, 110, 50, 120], &[10, 0, 0, 0, 120]),
             (&[10, 20, 30, 40, 21, 31, 41], &[10, 20, 0, 0, 0, 0, 41]),
-            (&[100, 110, 20], &[0, 0, 0]),
+            (&[100, 110, 20], &[100, 110, 0]),
         ] {
             let mut times: Vec<i64> = seconds.iter().map(|second| second * 1000).collect();
-            super::discard_wrong_times(&mut times);
+            let doubt = super::discard_wrong_times(&mut times);
+            assert_eq!(doubt, (seconds == [100, 110, 20]).then_some(20_000), "{seconds:?}");
             assert_eq!(times.iter().map(|time| time / 1000).collect::<Vec<_>>(), expected, "{seconds:?}");
         }
     }

@@ -3,7 +3,7 @@
 use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
 
 use super::clock::discard_wrong_times;
-use super::{Ancestries, Catalog, Chain, FullBackup, History, Position, RESTART, Segment};
+use super::{Ancestries, Catalog, Chain, FullBackup, History, Position, RESTART, Segment, format_time};
 
 /// A state of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -21,7 +21,7 @@ impl Ancestries {
     pub(super) fn precedes(&self, earlier: State<'_>, later: State<'_>) -> bool {
         if earlier.position.is_known() && later.position.is_known() {
             return (earlier.revision, earlier.position) <= (later.revision, later.position)
-                && self.are_related(earlier.position, later.position);
+                && self.are_related(earlier.position, later.position, earlier.cluster_id == later.cluster_id);
         }
         // Older releases record no ancestry. These conditions are necessary, but not sufficient.
         earlier.cluster_id == later.cluster_id
@@ -78,12 +78,14 @@ pub(super) struct Line<'a> {
     /// The incremental agent saw no change after its last file until this time.
     pub idle_until_ms: i64,
     pub periods: Vec<Period>,
+    /// The line ends with times that are behind earlier ones, from this time on. Those may have been ahead instead.
+    pub stepped_back_to_ms: Option<i64>,
 }
 
 impl<'a> Line<'a> {
     fn new(history: &'a History, chain: Option<Chain>, points: Vec<Point<'a>>) -> Self {
         let head = points[points.len() - 1].state(history);
-        Self { history, chain, points, times: Vec::new(), head, idle_until_ms: 0, periods: Vec::new() }
+        Self { history, chain, points, times: Vec::new(), head, idle_until_ms: 0, periods: Vec::new(), stepped_back_to_ms: None }
     }
 
     /// Returns the lines of `history`. Times after `now_ms` are wrong.
@@ -96,19 +98,31 @@ impl<'a> Line<'a> {
         let mut lines: Vec<Self> = history.graph.chains().map(of_chain).collect();
         let mut fulls: Vec<&FullBackup> = history.fulls.iter().collect();
         fulls.sort_by_key(|full| (full.manifest.revision, full.manifest.position(), full.manifest.time_ms));
-        for full in fulls {
+        for &full in &fulls {
             let joined = lines.iter_mut().map(|line| line.insert(full, ancestries)).filter(|is_in| *is_in).count();
             if joined == 0 && full.defect.is_none() {
                 lines.push(Self::new(history, None, vec![Point::Full(full)]));
             }
         }
-        lines.iter_mut().for_each(|line| line.find_periods(now_ms.saturating_add(MAX_CLOCK_SKEW_MS)));
+        for line in &mut lines {
+            let first = line.state(0);
+            let lower = fulls[..fulls.partition_point(|full| full.manifest.revision < first.revision)].iter();
+            let mut earlier = lower.rev().filter(|full| ancestries.precedes(Point::Full(full).state(history), first));
+            let min_ms = line.chain.is_none().then(|| earlier.next()).flatten().map_or(0, |full| full.manifest.covered_ms);
+            line.find_periods(min_ms.saturating_sub(MAX_CLOCK_SKEW_MS), now_ms.saturating_add(MAX_CLOCK_SKEW_MS));
+        }
         lines
     }
 
     /// Adds `full` and returns true, if the files pass through it or no key changed between the head and it.
     fn insert(&mut self, full: &'a FullBackup, ancestries: &Ancestries) -> bool {
         let (history, state) = (self.history, Point::Full(full).state(self.history));
+        // A backup without ancestry may have been abandoned before the first file that has one.
+        let is_unrecorded = |point: &Point<'a>| !point.state(history).position.is_known();
+        let from = self.points.partition_point(|point| point.state(history).revision < state.revision);
+        if !state.position.is_known() && !self.points[from..].iter().any(is_unrecorded) {
+            return false;
+        }
         if state.revision == self.head.revision && ancestries.precedes(self.head, state) {
             self.head = state;
         } else if !self.chain.is_some_and(|chain| passes_through(history, &chain, state, ancestries)) {
@@ -126,10 +140,15 @@ impl<'a> Line<'a> {
         true
     }
 
-    fn find_periods(&mut self, max_ms: i64) {
+    /// No time is later than `max_ms`. An earlier backup has shown that no write of this line precedes `min_ms`.
+    fn find_periods(&mut self, min_ms: i64, max_ms: i64) {
         let plausible = |time_ms: i64| if time_ms <= max_ms { time_ms } else { 0 };
-        self.times = (0..self.points.len()).map(|at| plausible(self.state(at).time_ms)).collect();
-        discard_wrong_times(&mut self.times);
+        let time = |point: &Point<'_>| match (point.state(self.history).time_ms, point.full()) {
+            (time_ms, Some(full)) if (1..min_ms).contains(&time_ms) => full.manifest.covered_ms,
+            (time_ms, _) => time_ms,
+        };
+        self.times = self.points.iter().map(time).map(plausible).collect();
+        self.stepped_back_to_ms = discard_wrong_times(&mut self.times);
         // The writes before a full backup are dated by the file that passes through it.
         let mut is_file_dated = true;
         for at in (1..self.points.len()).rev() {
@@ -193,6 +212,11 @@ impl<'a> Line<'a> {
     pub fn end_ms(&self) -> i64 {
         self.periods.last().map_or(0, |period| period.until_ms)
     }
+
+    /// Returns the time of the head for messages.
+    pub fn format_end(&self) -> String {
+        if self.times.last() == Some(&0) { "an unknown time".into() } else { format_time(self.end_ms()) }
+    }
 }
 
 impl Catalog {
@@ -200,10 +224,11 @@ impl Catalog {
     pub fn will_continue(&self, history: &History, full: &FullBackup, first: &Segment, last: &Segment) -> bool {
         let [state, tip] = [Point::Full(full), Point::File(last)].map(|point| point.state(history));
         // Without ancestry, a backup that is ahead of a restarted chain may be an abandoned one.
-        let is_ahead = self.ancestries.precedes(tip, state) && (tip.position.is_known() == state.position.is_known());
+        let is_ahead = self.ancestries.precedes(tip, state) && (tip.position.is_known() || first.previous != RESTART);
         let chain = Chain { first: *first, last: *last, length: 0 };
-        (is_ahead && (tip.position.is_known() || first.previous != RESTART))
-            || passes_through(history, &chain, state, &self.ancestries)
+        // After an upgrade, a new backup makes the ancestry complete.
+        (state.position.is_known() || !tip.position.is_known())
+            && (is_ahead || passes_through(history, &chain, state, &self.ancestries))
     }
 }
 

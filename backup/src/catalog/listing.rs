@@ -39,7 +39,7 @@ impl Listing {
 
     /// Adds the ancestry of an epoch.
     pub fn add_epoch(&mut self, record: &EpochRecord) {
-        self.catalog.ancestries.add(&record.ancestry, record.seen_ms);
+        self.catalog.ancestries.add_record(record);
     }
 
     /// Adds an object or a directory that may hold a state of the cluster, but cannot be read.
@@ -101,7 +101,10 @@ impl Listing {
         let mut catalog = Catalog { now_ms, ..self.catalog };
         for ((directory, cluster_id), (mut history, files)) in self.histories {
             history.fulls.sort_by_key(|full| (full.manifest.seen_ms(), full.manifest.revision, full.name.clone()));
-            catalog.histories.push(History { directory, cluster_id, graph: SegmentGraph::new(files), ..history });
+            let graph = SegmentGraph::new(files);
+            // The agent checked these links, so they replace a lost record, and epochs that an older release dropped.
+            graph.epoch_changes().for_each(|change| catalog.ancestries.add(&change, 0));
+            catalog.histories.push(History { directory, cluster_id, graph, ..history });
         }
         let start_ms = |history: &History| {
             let files = history.graph.chains().map(|chain| chain.last.time_ms);

@@ -95,7 +95,7 @@ impl Manifest {
 
     /// Returns the log position of the state.
     pub fn position(&self) -> Position {
-        self.ancestry.last().copied().unwrap_or_default()
+        self.ancestry.last().map(|end| end.or_default()).unwrap_or_default()
     }
 
     /// Drops the earlier epochs, which can take 30 KiB.

@@ -63,9 +63,9 @@ impl Catalog {
             if is_superseded && times.fold(line.end_ms(), i64::max) < oldest_ms {
                 return i64::MAX;
             }
-            // A later backup may be dated earlier by a wrong clock.
-            let old = bases.iter().take_while(|base| base.seen_ms() <= oldest_ms).count();
-            bases.get(old.saturating_sub(1)).map_or(0, |base| base.revision)
+            // A wrong clock may have dated a later backup earlier, or an earlier one after the newest.
+            let dated = bases.iter().filter(|base| base.seen_ms() <= newest.manifest.seen_ms());
+            dated.take_while(|base| base.seen_ms() <= oldest_ms).last().or(bases.first()).map_or(0, |base| base.revision)
         };
         let needed = timeline.lines.iter().flat_map(|line| {
             let first = first_needed(line);

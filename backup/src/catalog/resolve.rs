@@ -117,7 +117,11 @@ impl Catalog {
         let Route { line, reached, end } = route;
         let (base, full) = line.base(reached).expect("every route has a full backup");
         let files = line.points[..=end].iter().filter_map(|point| point.file());
-        let segments: Vec<Segment> = files.filter(|file| file.revision >= full.manifest.revision).copied().collect();
+        let (revision, position) = (full.manifest.revision, full.manifest.position());
+        let is_included = |file: &&Segment| {
+            file.revision < revision || (file.revision == revision && file.position.is_known() && file.position <= position)
+        };
+        let segments: Vec<Segment> = files.skip_while(is_included).copied().collect();
         let is_recorded = |time_ms: i64| {
             let covered = line.fulls().filter(|(at, _)| *at <= reached).map(|(_, full)| full.manifest.covered_ms);
             end > reached || time_ms <= covered.fold(line.times[reached].max(line.idle_until_ms), i64::max)
@@ -132,6 +136,19 @@ impl Catalog {
         }
         let loaded = line.state(line.points[..=end].iter().rposition(|point| point.file().is_some()).unwrap_or(0).max(base));
         let wants_newest = target == RestoreTarget::Newest || ends_early_ms.is_some();
+        if let Some(step_ms) =
+            line.stepped_back_to_ms.filter(|step_ms| matches!(target, RestoreTarget::Time(wanted) if wanted > *step_ms))
+        {
+            let step = format_time(step_ms);
+            shortfalls.push(format!(
+                "the clock later stepped back to {step}: if it was ahead before that, the state is older than requested"
+            ));
+        }
+        // A member that lost its disk starts an empty history, which is then the newest one.
+        let mut others = timeline.branches.iter().map(|at| &timeline.lines[*at]).filter(|_| wants_newest);
+        if let Some(other) = others.find(|other| other.head.revision > line.head.revision) {
+            warnings.push(format!("an earlier history reached a higher revision: {}", describe(timeline, other)));
+        }
         for fault in self.faults() {
             let matters = match fault.state {
                 Some(state) if timeline.ancestries.precedes(state, loaded) => false,
@@ -174,16 +191,18 @@ impl Failure {
     }
 }
 
+/// Names the branch of `line`.
+fn describe(timeline: &Timeline<'_>, line: &Line<'_>) -> String {
+    let last = timeline.branches.iter().map(|at| &timeline.lines[*at]).find(|last| timeline.is_on(line, last)).unwrap_or(line);
+    let place = last.fulls().next_back().map_or(&last.history.directory, |(_, full)| &full.name);
+    let epoch = last.head.position.epoch;
+    let branch = if epoch == 0 { String::new() } else { format!("branch {epoch:016x}, ") };
+    format!("{place} ({branch}up to revision {} at {})", last.head.revision, last.format_end())
+}
+
 /// Returns the error for two lines between which only the user can decide.
 fn ambiguous(timeline: &Timeline<'_>, what: &str, lines: [&Line<'_>; 2]) -> Failure {
-    let [one, other] = lines.map(|line| {
-        let mut branches = timeline.branches.iter().map(|at| &timeline.lines[*at]);
-        let last = branches.find(|last| timeline.is_on(line, last)).unwrap_or(line);
-        let place = last.fulls().next_back().map_or(&last.history.directory, |(_, full)| &full.name);
-        let epoch = last.head.position.epoch;
-        let branch = if epoch == 0 { String::new() } else { format!("branch {epoch:016x}, ") };
-        format!("{place} ({branch}up to revision {} at {})", last.head.revision, format_time(last.end_ms()))
-    });
+    let [one, other] = lines.map(|line| describe(timeline, line));
     let advice = "give a directory or a backup that only one of them has as the location, or use --branch";
     Failure::Ambiguous(format!("{what}: {one} and {other}; {advice}"))
 }
@@ -193,7 +212,11 @@ fn newest<'a>(timeline: &'a Timeline<'a>) -> Result<Route<'a>, Failure> {
     let last = branches().reduce(|last, line| if timeline.is_later(line, last) { line } else { last });
     let last = last.expect("there is a line");
     if let Some(rival) = branches().find(|line| !std::ptr::eq(*line, last) && !timeline.is_later(last, line)) {
-        return Err(ambiguous(timeline, "two different clusters match, because they ran at the same time", [last, rival]));
+        return Err(ambiguous(
+            timeline,
+            "two different clusters match, and neither began after the other had ended",
+            [last, rival],
+        ));
     }
     let end = last.points.len() - 1;
     if last.base(end).is_some() {
@@ -216,7 +239,7 @@ pub(super) fn gap(timeline: &Timeline<'_>, before: &Line<'_>, after: &Line<'_>) 
     } else {
         format!("the incremental file before revision {start} is missing")
     };
-    let (revision, time) = (before.head.revision, format_time(before.end_ms()));
+    let (revision, time) = (before.head.revision, before.format_end());
     format!("{cause}, and there is no newer full backup; revision {revision} can be restored, at {time}")
 }
 

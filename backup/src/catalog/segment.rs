@@ -34,7 +34,8 @@ impl Segment {
 
     /// Returns the name of `file`, whose content has `hash`.
     pub fn describe(file: &backup::Segment, hash: &[u8]) -> Self {
-        let position = file.deltas.last().and_then(|delta| delta.position.as_ref()).map(Position::of).unwrap_or_default();
+        let position =
+            file.deltas.last().and_then(|delta| delta.position.as_ref()).map(Position::of).unwrap_or_default().or_default();
         let (previous, own) = (Self::short_hash(&file.previous), Self::short_hash(hash));
         Self { revision: file.revision, own, after: file.after, time_ms: file.time_ms, previous, position }
     }
@@ -123,6 +124,14 @@ impl SegmentGraph {
             first: self.files[first as usize],
             last: self.files[last as usize],
             length,
+        })
+    }
+
+    /// Returns the positions of each two files between which a chain changes its epoch, the earlier one first.
+    pub fn epoch_changes(&self) -> impl Iterator<Item = [Position; 2]> {
+        self.files.iter().enumerate().filter(|(_, file)| file.position.is_known()).filter_map(|(index, file)| {
+            let before = self.walk(Some(index)).skip(1).map(|index| self.files[index].position).find(|before| before.is_known())?;
+            (before.epoch != file.position.epoch).then_some([before, file.position])
         })
     }
 

@@ -48,7 +48,7 @@ impl From<Catalog> for Summary {
                 .map(|line| Branch {
                     id: format!("{:016x}", line.head.position.epoch),
                     last_revision: line.head.revision,
-                    until: format_time(line.end_ms()),
+                    until: line.format_end(),
                 })
                 .collect();
             histories.push(HistorySummary {

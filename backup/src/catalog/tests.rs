@@ -1,5 +1,6 @@
-//! The files of these tests have no positions, as up to release 0.3.0. `tests/system/tests/system/backup/model.rs` covers the current format.
+//! The files of these tests have no positions, as up to release 0.3.0. `branches` covers the current format.
 
+mod branches;
 mod model;
 
 use std::collections::BTreeMap;

@@ -128,13 +128,17 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Returns true if the branch of `own` began after that of `other` had ended. The sequence numbers of full
-    /// backups override the clocks.
+    /// Returns true if the branch of `own` began after that of `other` had ended. The order that the agents saw in
+    /// the store overrides the clocks.
     pub fn is_later(&self, own: &Line<'_>, other: &Line<'_>) -> bool {
+        let has_abandoned = |own: &Line<'_>, other: &Line<'_>| {
+            other.chain.is_some_and(|chain| self.ancestries.has_abandoned(own.head.position, chain.last.position))
+        };
+        let by_files = Some(has_abandoned(own, other).cmp(&has_abandoned(other, own))).filter(|order| order.is_ne());
         let (own, other) = (self.divergence(own, other), self.divergence(other, own));
         let by_time = own.lifetime.zip(other.lifetime).map(|(own, other)| order(&own, &other));
         let by_sequence = own.sequences.zip(other.sequences).map(|(own, other)| order(&own, &other));
-        by_time != Some(None) && by_sequence.or(by_time) == Some(Some(Ordering::Greater))
+        by_time != Some(None) && by_sequence.or(by_files.map(Some)).or(by_time) == Some(Some(Ordering::Greater))
     }
 
     /// Returns the restorable periods of `history`, oldest first.

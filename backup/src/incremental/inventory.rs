@@ -42,7 +42,7 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
     let is_base =
         |full: &&FullBackup| full.is_usable() && first.is_some_and(|first| catalog.will_continue(history, full, first, &tip.file));
     let bases = history.fulls.iter().filter(is_base).map(|full| &full.manifest);
-    let newest = bases.max_by_key(|manifest| (manifest.sequence, manifest.revision));
+    let newest = bases.max_by_key(|manifest| (manifest.revision, manifest.position(), manifest.sequence));
     Ok(Inventory { tip, since: first.map(|first| first.after), started_ms, full_backup_ms: newest.map(|full| full.seen_ms()) })
 }
 

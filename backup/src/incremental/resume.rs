@@ -25,13 +25,12 @@ pub(super) struct MemberState {
 
 impl MemberState {
     pub fn position(&self) -> Position {
-        self.ancestry.last().copied().unwrap_or_default()
+        self.ancestry.last().map(|end| end.or_default()).unwrap_or_default()
     }
 
     /// Returns true if the member's history contains `file`, or, without recorded ancestry, may contain it.
     pub fn continues(&self, file: &Segment) -> bool {
-        let Position { term, epoch, index } = file.position;
-        let is_ancestor = || self.ancestry.iter().any(|end| (end.term, end.epoch) == (term, epoch) && end.index >= index);
+        let is_ancestor = || self.ancestry.iter().any(|end| end.covers(file.position));
         file.revision <= self.revision && (!file.position.is_known() || !self.position().is_known() || is_ancestor())
     }
 
@@ -60,8 +59,19 @@ pub(super) enum Found {
     Unusable,
 }
 
-/// Finds the file in `directory` after which `member` can continue.
-pub(super) async fn find(store: &Store, directory: &str, member: &MemberState) -> Result<Found, Error> {
+/// Finds the file in `directory` after which `member` can continue. Sets `abandoned` to the ends of other branches.
+pub(super) async fn find(
+    store: &Store,
+    directory: &str,
+    member: &MemberState,
+    abandoned: &mut Vec<Position>,
+) -> Result<Found, Error> {
+    let mut list = async |place: &str, after| {
+        let graph = store.segments(place, after).await?;
+        let others = graph.chains().map(|chain| chain.last).filter(|last| last.position.is_known() && !member.continues(last));
+        *abandoned = others.map(|last| last.position).collect();
+        Ok::<_, Error>(graph)
+    };
     let id = format!("{:016x}", member.cluster);
     let place = catalog::segment_directory(directory, &id);
     // The coverage record saves listing the files before it.
@@ -69,13 +79,13 @@ pub(super) async fn find(store: &Store, directory: &str, member: &MemberState) -
     let record = record.and_then(|json| serde_json::from_slice::<Coverage>(&json).ok());
     let mut found = None;
     if let Some((since, known)) = record.and_then(|record| Some((record.since, Segment::parse(&record.file)?))) {
-        let graph = store.segments(&place, known.after).await?;
+        let graph = list(&place, known.after).await?;
         let newest = member.newest_ancestor(&graph).filter(|(_, file)| graph.ancestors(*file).any(|file| *file == known));
         found = newest.map(|(_, file)| (since, file));
     }
     let (since, file) = match found {
         Some(found) => found,
-        None => match store.segments(&place, 0).await? {
+        None => match list(&place, 0).await? {
             graph if graph.files().is_empty() => return Ok(Found::Nothing),
             graph => match member.newest_ancestor(&graph) {
                 Some(found) => found,

@@ -1,0 +1,90 @@
+//! Situations that the model test with real members does not produce: upgrades, lost records and coinciding faults.
+
+use super::*;
+
+const SECOND: i64 = 1000;
+
+fn at(term: u64, epoch: u64, index: u64) -> Position {
+    Position { index, term, epoch }
+}
+
+impl Bucket {
+    /// Adds a backup whose last write was at `written`, and which was taken at `taken`, in seconds.
+    fn backup(mut self, name: &str, revision: i64, (written, taken): (i64, i64), ancestry: &[Position]) -> Self {
+        let sequence = self.0.keys().filter(|name| name.ends_with(".snapshot")).count() as u32 + 1;
+        let (cluster_id, schedule, ancestry) = ("a".into(), Some("n".into()), ancestry.to_vec());
+        let (time_ms, covered_ms) = (written * SECOND, taken * SECOND);
+        let manifest = Manifest { revision, time_ms, covered_ms, cluster_id, schedule, ancestry, sequence, ..Manifest::default() };
+        self.add_manifest(&format!("{DIR}{name}.snapshot"), &manifest);
+        self
+    }
+
+    /// Adds a file that ends at `second`. Its hash is `own`.
+    fn delta(mut self, (after, revision, second): (i64, i64, i64), (previous, own): (u64, u64), position: Position) -> Self {
+        let file = Segment { after, revision, time_ms: second * SECOND, previous, own, position };
+        self.0.insert(format!("{}{file}", segment_directory(DIR, "a")), Vec::new());
+        self
+    }
+
+    fn record(mut self, ancestry: &[Position], second: i64, abandons: &[Position]) -> Self {
+        let record = EpochRecord { ancestry: ancestry.to_vec(), seen_ms: second * SECOND, abandons: abandons.to_vec() };
+        let name = epoch_record_name(&segment_directory(DIR, "a"), ancestry[ancestry.len() - 1]);
+        self.0.insert(name, serde_json::to_vec(&record).unwrap());
+        self
+    }
+}
+
+/// Returns a backup at revision 2, and a file of the same epoch up to revision 4.
+fn start() -> Bucket {
+    Bucket::default().backup("n1", 2, (1000, 1001), &[at(2, 0xa, 2)]).delta((2, 4, 1010), (0, 1), at(2, 0xa, 4))
+}
+
+#[test]
+fn chain_survives_a_lost_record_a_dropped_epoch_and_a_downgrade() {
+    let next = |bucket: Bucket| bucket.delta((4, 6, 1020), (1, 2), at(3, 0xb, 7));
+    next(start()).check(DIR, Newest, "n1 [4, 6] None []");
+    let upgraded = next(start()).record(&[at(2, 0, 5), at(3, 0xb, 6)], 1015, &[]).backup("n2", 5, (1012, 1013), &[at(2, 0xa, 5)]);
+    upgraded.check(DIR, Newest, "n2 [6] None []");
+    let downgraded = start().delta((4, 5, 1015), (1, 2), Position::default()).delta((5, 6, 1020), (2, 3), at(4, 0xc, 9));
+    downgraded.record(&[at(3, 0, 7), at(4, 0xc, 8)], 1018, &[]).check(DIR, Time(1010 * SECOND), "n1 [4, 5] None []");
+}
+
+#[test]
+fn files_with_positions_do_not_continue_an_older_releases_backup_by_themselves() {
+    let rolled_back = Bucket::default().backup("old", 5, (1000, 1001), &[]).delta((2, 2, 990), (0, 1), at(3, 0xb, 3));
+    let rolled_back = rolled_back.delta((2, 7, 1020), (1, 2), at(3, 0xb, 8)).record(&[at(2, 0, 2), at(3, 0xb, 3)], 1010, &[]);
+    rolled_back.check(DIR, Newest, "no newer full backup");
+    rolled_back.backup("new", 3, (1012, 1013), &[at(2, 0, 2), at(3, 0xb, 4)]).check(DIR, Newest, "new [7] None []");
+}
+
+#[test]
+fn branch_that_abandoned_another_is_newer_although_its_clock_is_behind() {
+    let abandoned = start().delta((4, 9, 1020), (1, 2), at(3, 0xb, 10)).record(&[at(2, 0xa, 4), at(3, 0xb, 5)], 1015, &[]);
+    let both = abandoned.delta((4, 6, 430), (1, 3), at(3, 0xc, 7)).record(&[at(2, 0xa, 4), at(3, 0xc, 5)], 425, &[at(3, 0xb, 10)]);
+    both.check(DIR, Newest, "n1 [4, 6] None []");
+    assert!(both.catalog().resolve(Newest, Choice::None).unwrap().warnings[0].contains("up to revision 9"));
+    assert_eq!(both.catalog().resolve(Newest, Choice::Branch(0xb)).unwrap().segments[1].revision, 9);
+}
+
+#[test]
+fn clock_that_is_behind_claims_no_earlier_time() {
+    let first = || Bucket::default().backup("n1", 2, (1000, 1001), &[at(2, 0xa, 2)]);
+    first().backup("n2", 4, (400, 1020), &[at(2, 0xa, 4)]).check(DIR, Time(1010 * SECOND), "no backup holds");
+    start().delta((4, 6, 420), (1, 2), at(2, 0xa, 6)).check(
+        DIR,
+        Time(1005 * SECOND),
+        "n1 [4] None [\"the clock later stepped back",
+    );
+}
+
+#[test]
+fn restore_skips_the_files_that_its_backup_includes() {
+    start().backup("n2", 4, (1010, 1020), &[at(2, 0xa, 4)]).check(DIR, Newest, "n2 [] None []");
+}
+
+#[test]
+fn backup_from_the_future_does_not_stop_pruning() {
+    let bucket = start().backup("n2", 4, (1010, 9000), &[at(2, 0xa, 4)]).delta((4, 6, 1020), (1, 2), at(2, 0xa, 6));
+    let bucket = bucket.backup("n3", 6, (1020, 1021), &[at(2, 0xa, 6)]).backup("n4", 6, (1020, 1031), &[at(2, 0xa, 6)]);
+    assert_eq!(expired(&mut bucket.catalog(), "n", Some(1025 * SECOND)), [4]);
+}
