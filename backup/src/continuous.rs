@@ -82,23 +82,22 @@ impl Settings {
         (expired.into_iter().map(|full| full.name.clone()).collect(), regular.fold(start_ms, i64::min))
     }
 
-    async fn take_full_backup(&self, store: &Store, directory: &str, endpoint: &str) -> Result<String, Error> {
+    async fn take_full_backup(&self, store: &Store, directory: &str, endpoint: &str) -> Result<(), Error> {
         let time = Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
         let object = format!("{directory}{time}-{:08x}-{SCHEDULE}.snapshot", rand::random::<u32>());
         let manifest = full_backup::backup(store, &object, &[endpoint.into()], None, Some(SCHEDULE.into()), false).await?;
         tracing::info!(object, revision = manifest.revision, bytes = manifest.size, "took a full backup");
-        Ok(object)
+        Ok(())
     }
 
     /// Deletes the expired objects. A failure is logged, and the next full backup tries again.
-    async fn apply_retention(&self, store: &Store, newest: &str) {
-        let directory = catalog::folder(newest);
+    async fn apply_retention(&self, store: &Store, directory: &str) {
         let (expired, since_ms) = match store.catalog(directory).await {
             Ok(catalog) if catalog.unreachable_manifests.is_empty() => self.expired(&catalog, directory, now_ms()),
             Ok(catalog) => return tracing::warn!(unreadable = ?catalog.unreachable_manifests, "cannot delete old backups"),
             Err(error) => return tracing::warn!(%error, "cannot delete old backups"),
         };
-        full_backup::tidy(store, newest, &expired, Some(SCHEDULE), true, Some(since_ms)).await;
+        full_backup::tidy(store, directory, &expired, Some(SCHEDULE), true, Some(since_ms)).await;
     }
 
     /// Returns true if the chain has no full backup, or the newest one is too old. A clock that went back makes it so too.
@@ -120,6 +119,12 @@ pub async fn run(
     stop: watch::Receiver<bool>,
 ) -> Result<(), Error> {
     let (store, directory) = settings.open()?;
+    if !settings.url.contains("://") && !settings.url.starts_with('/') {
+        tracing::warn!(
+            directory = format!("/{directory}"),
+            "--backup-url is a relative path; a bucket needs a scheme, such as s3://"
+        );
+    }
     let agent = incremental::Settings {
         store: StoreFlags::default(),
         object_folder: directory.clone(),
@@ -127,6 +132,7 @@ pub async fn run(
         endpoints: vec![endpoint.into()],
         tls: None,
         interval: INTERVAL_SECONDS,
+        keeps_encryption: true,
     };
     let (chain, refresh, failure) = (Arc::<Mutex<Report>>::default(), Notify::new(), RefCell::new(None));
     let read_chain = || chain.lock().expect("no holder panics").clone();
@@ -147,20 +153,30 @@ pub async fn run(
             }
             let before = read_chain();
             let taken = settings.take_full_backup(&store, &directory, endpoint).await;
-            failure.replace(taken.as_ref().err().map(|error| format!("cannot take a full backup: {error}")));
-            match taken {
-                Ok(object) => settings.apply_retention(&store, &object).await,
-                Err(error) => tracing::warn!(%error, "cannot take a full backup"),
-            }
+            let error = taken.err().map(|error| format!("cannot take a full backup: {error}"));
+            error.iter().for_each(|error| tracing::warn!("{error}"));
+            let has_failed = error.is_some();
+            failure.replace(error);
+            // This also follows a failure, because the store may be full.
+            settings.apply_retention(&store, &directory).await;
+            let finished_ms = now_ms();
             refresh.notify_one();
-            let is_seen = async {
-                while [0, before.full_backup_ms].contains(&read_chain().full_backup_ms) {
-                    tokio::time::sleep(POLL_INTERVAL).await;
+            // The chain may have had a gap meanwhile, so only the next inventory shows whether the backup is a base.
+            let is_base = async {
+                loop {
+                    match read_chain() {
+                        chain if chain.no_full_backup_ms >= Some(finished_ms) => return false,
+                        chain if ![0, before.full_backup_ms].contains(&chain.full_backup_ms) => return true,
+                        _ => tokio::time::sleep(POLL_INTERVAL).await,
+                    }
                 }
             };
-            // A listing of many files is slow, so a success always gets the longest wait.
-            let limit = if failure.borrow().is_some() { pause } else { MAX_PAUSE };
-            pause = if tokio::time::timeout(limit, is_seen).await.is_ok() { MIN_PAUSE } else { MAX_PAUSE.min(pause * 2) };
+            if !has_failed && tokio::time::timeout(MAX_PAUSE, is_base).await == Ok(true) {
+                pause = MIN_PAUSE;
+            } else {
+                tokio::time::sleep(pause).await;
+                pause = MAX_PAUSE.min(pause * 2);
+            }
         }
     };
     let never: Infallible = tokio::select! {

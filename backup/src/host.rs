@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::catalog::{Summary, directory, folder};
+use super::catalog::{RestoreTarget, Summary, directory, folder};
 use super::restore::{self, Member};
 use super::restore_plan::RestorePlan;
 use super::store::Store;
@@ -136,19 +136,28 @@ pub fn main(command: &BackupsCommand, server: &Path) -> Result<String, (String, 
     // The proxy variables are meant for the backup store, not for a temporary server.
     quorate_client::proxy::disable();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| (error.to_string(), 1))?;
-    runtime.block_on(run(command, server)).map_err(|error| (error.to_string(), if error.refutes() { REFUTED } else { 1 }))
-}
-
-async fn run(command: &BackupsCommand, server: &Path) -> Result<String, Error> {
     let (BackupsCommand::List { location, common }
     | BackupsCommand::Verify { state: State { location, .. }, common }
     | BackupsCommand::Restore { state: State { location, .. }, common, .. }) = command;
-    let (flags, location) = bucket::resolve_location(location, &common.store)?;
-    let store = Store::open(&flags)?;
-    let mut work = Box::pin(unless_stopped(execute(command, &store, &location, server), told_to_stop()));
+    let (flags, location) = bucket::resolve_location(location, &common.store).map_err(|error| (error.to_string(), 1))?;
+    // A path is a name in the store `/`. Users may copy it from a message.
+    let top = format!("{}/", location.split('/').next().unwrap_or_default());
+    let is_path = flags.folder != common.store.folder && top != "/";
+    let add_root = |word: &str| if is_path && word.starts_with(&top) { format!("/{word}") } else { word.into() };
+    let show = |text: String| text.split_inclusive([' ', '\n']).map(add_root).collect::<String>();
+    match runtime.block_on(run(command, &flags, &location, server)) {
+        Ok((json, _)) if common.output == "json" => Ok(format!("{json:#}")),
+        Ok((_, text)) => Ok(show(text)),
+        Err(error) => Err((show(error.to_string()), if error.refutes() { REFUTED } else { 1 })),
+    }
+}
+
+async fn run(command: &BackupsCommand, flags: &StoreFlags, location: &str, server: &Path) -> Result<(Value, String), Error> {
+    let store = Store::open(flags)?;
+    let mut work = Box::pin(unless_stopped(execute(command, &store, location, server), told_to_stop()));
     loop {
         if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
-            return result.map(|(json, text)| if common.output == "json" { format!("{json:#}") } else { text });
+            return result;
         }
         let (objects, bytes) = store.progress();
         eprintln!("listed {objects} objects, read {} MiB", bytes >> 20);
@@ -173,7 +182,8 @@ async fn execute(command: &BackupsCommand, store: &Store, location: &str, server
             let data_dir = member.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", member.name).into());
             let plan = member.restore(store, &state.source(location), &data_dir, state.server.as_deref().unwrap_or(server)).await?;
             let bump = member.bump_revision.unwrap_or_else(|| restore::revision_bump(&plan, 0));
-            let (shown, warnings, next) = (data_dir.display(), warnings(&plan), member.next_step(&data_dir, bump));
+            let newest = plan.revision.filter(|_| state.source(location).target() == Some(RestoreTarget::Newest));
+            let (shown, warnings, next) = (data_dir.display(), warnings(&plan), member.next_step(&data_dir, bump, newest));
             Ok((
                 json!({"plan": plan, "dataDir": data_dir.to_string_lossy(), "bumpRevision": bump}),
                 format!("restored into {shown}: {plan}{warnings}\n{next}"),
@@ -202,16 +212,18 @@ impl MemberFlags {
             .unwrap_or_default())
     }
 
-    fn next_step(&self, data_dir: &Path, bump: i64) -> String {
+    /// `newest` is the revision that was the newest one. Later backups must not change it for the other members.
+    fn next_step(&self, data_dir: &Path, bump: i64, newest: Option<i64>) -> String {
         let mut names =
             self.initial_cluster.iter().flat_map(|members| members.split(',')).filter_map(|member| member.split_once('='));
         let (name, directory) = (&self.name, data_dir.display());
         if names.all(|(other, _)| other == name) {
             return format!("next: start the member with --name {name} --data-dir {directory}, and then add the other members");
         }
+        let revision = newest.map(|revision| format!("--revision {revision} ")).unwrap_or_default();
         format!(
             "next: before you start any member, run this command on each other member, with its own --name and \
-             --initial-advertise-peer-urls, and with --bump-revision {bump}. Then start all members on the restored directories"
+             --initial-advertise-peer-urls, and with {revision}--bump-revision {bump}. Then start all members on the restored directories"
         )
     }
 }

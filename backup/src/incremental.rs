@@ -63,6 +63,9 @@ pub struct Settings {
     /// Seconds between uploads while there are changes
     #[arg(long, default_value_t = 5, value_name = "N")]
     pub interval: u64,
+    /// Fail without keys if the stored files are encrypted, instead of starting an unencrypted chain
+    #[arg(skip)]
+    pub keeps_encryption: bool,
 }
 
 type ChangePage = Arc<Mutex<Report>>;
@@ -95,6 +98,7 @@ pub async fn keep(
         stop,
         last: None,
         distrusts: false,
+        keeps_encryption: settings.keeps_encryption,
         tips,
         inventories,
         recorded: None,
@@ -145,6 +149,7 @@ struct IncrementalWriter<'a> {
     last: Option<ChainEnd>,
     /// The member that sent the last files was found to be corrupt, so a new chain must start.
     distrusts: bool,
+    keeps_encryption: bool,
     tips: watch::Sender<Option<Tip>>,
     inventories: mpsc::Receiver<Inventory>,
     /// The last coverage record that was written.
@@ -261,6 +266,9 @@ impl IncrementalWriter<'_> {
             Some(last) if state.continues(&last.file) => Found::End(last),
             _ => resume::find(self.store, self.folder, state, &mut self.abandoned).await?,
         };
+        if self.keeps_encryption && matches!(found, Found::Encrypted) {
+            return Err(Error::Refused("the stored backups are encrypted: set --backup-keys, or use another prefix".into()));
+        }
         if let Found::End(last) = &found {
             let after = last.file.revision;
             if self.holds(member, after).await? {
@@ -275,7 +283,7 @@ impl IncrementalWriter<'_> {
             // A compaction has overtaken the question, which is then asked again by the caller; or too many others ask.
             return Err(Error::Refused(format!("the member does not hold back compaction from revision {newest} on")));
         }
-        let needs_mark = matches!(found, Found::Unusable) && !state.position().is_known();
+        let needs_mark = matches!(found, Found::Unusable | Found::Encrypted) && !state.position().is_known();
         let hash = if needs_mark { FOLLOWS_NONE.to_vec() } else { Vec::new() };
         let stream = self.stream(member, cluster, newest).await?;
         Ok((stream, ChainEnd { cluster, since: newest, file: Segment { revision: newest, ..Segment::default() }, hash }))
@@ -347,7 +355,10 @@ impl IncrementalWriter<'_> {
         let name = catalog::coverage_name(self.folder, &format!("{:016x}", tip.cluster));
         match tokio::time::timeout(COVERAGE_TIMEOUT, self.store.put_json(&name, &record)).await {
             Ok(Ok(())) => self.recorded = record,
-            failure => tracing::warn!(object = name, ?failure, "cannot write the coverage record"),
+            // A write-once bucket rejects every record after the first.
+            Ok(Err(error)) if error.is_rejection() => tracing::debug!(object = name, %error, "cannot replace the coverage record"),
+            Ok(Err(error)) => tracing::warn!(object = name, %error, "cannot write the coverage record"),
+            Err(_) => tracing::warn!(object = name, "writing the coverage record timed out"),
         }
     }
 

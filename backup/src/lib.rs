@@ -84,7 +84,9 @@ pub fn now_ms() -> i64 {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The flags do not name a store.
-    #[error("choose a backup store with --folder, --bucket, --gcs-bucket or --azure-container")]
+    #[error(
+        "choose a backup store with a URL such as s3://BUCKET/PREFIX, a path, --folder, --bucket, --gcs-bucket or --azure-container"
+    )]
     NoStore,
     /// The store refused.
     #[error("store: {}", sentence(&.0.to_string()))]

@@ -347,7 +347,7 @@ fn restore_command(member: &Member<'_>, source: &Path, flags: &[impl AsRef<std::
 /// What the program said: the revision, or why it made nothing.
 fn outcome(output: &std::process::Output) -> Result<Option<i64>, Error> {
     if !output.status.success() {
-        let words = String::from_utf8_lossy(&output.stderr).trim().to_string();
+        let words = String::from_utf8_lossy(&output.stderr).trim().trim_start_matches("quorate: ").to_string();
         return Err(match output.status.code() {
             Some(WRONG_DATA) => Error::Refuted(words),
             _ => Error::Refused(words),

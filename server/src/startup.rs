@@ -210,7 +210,7 @@ impl Server {
         }
         self.hub.close();
         self.client_listeners.close(self.drain_timeout).await;
-        // Clients are gone, so the last upload includes every acknowledged write.
+        // The last upload includes every write that was acknowledged while this member led.
         if let Some(backups) = &mut self.backups {
             backups.stop().await;
         }

@@ -106,6 +106,9 @@ fn resolve_bucket(scheme: &str, rest: &str, flags: &StoreFlags) -> Result<(Store
         }
         seen.push(parameter);
     }
+    if name.split('/').any(|part| part == "..") || name.contains(char::is_control) {
+        return Err(invalid("must not contain .. or control characters"));
+    }
     Ok((flags, name.trim_start_matches('/').into()))
 }
 

@@ -25,7 +25,7 @@ const MAX_WAIT: Duration = Duration::from_secs(600);
 const MAX_WRITTEN_BYTES: u64 = 512 << 20;
 const MAX_BACKUPS: usize = 16;
 
-/// How long a sweep waits when at most 5% of the quota is free. Shorter than
+/// How long a sweep waits when at most 5% of the quota is free, or the wait has used half of the free quota. Shorter than
 /// [`MAX_COMPACT_RESPONSE_DELAY`], so that a physical compaction of a full store frees its space.
 const MAX_WAIT_WHEN_FULL: Duration = Duration::from_secs(1);
 
@@ -175,11 +175,12 @@ impl ReadHolds {
             }
             let waited = now.saturating_sub(wait.started_at);
             let is_full = is_nearly_full(usage, quota);
-            let max_growth = self.limits.max_written_bytes.min(quota.saturating_sub(wait.usage_at_start) / 2);
+            let (growth, half_free) = (usage.saturating_sub(wait.usage_at_start), quota.saturating_sub(wait.usage_at_start) / 2);
             let is_within_reader_limits = now.saturating_sub(wait.progressed_at) < self.limits.max_idle
                 && waited < self.limits.max_wait
-                && usage.saturating_sub(wait.usage_at_start) <= max_growth;
-            if (has_backup || is_within_reader_limits) && !(is_full && waited >= MAX_WAIT_WHEN_FULL) {
+                && growth <= self.limits.max_written_bytes.min(half_free);
+            let lacks_space = is_full || growth > half_free;
+            if (has_backup || is_within_reader_limits) && !(lacks_space && waited >= MAX_WAIT_WHEN_FULL) {
                 return false;
             }
             paths::hit(Path::ReadHoldExpired);
@@ -301,6 +302,14 @@ mod tests {
         assert!(!may_sweep(13, MAX_WRITTEN_BYTES - 1, 0) && may_sweep(13, MAX_WRITTEN_BYTES, 0));
         assert!(holds.hold_for_backup("agent", 13, 0, seconds(0)) && !may_sweep(20, 0, 0) && !may_sweep(20, 0, 599));
         assert!(may_sweep(20, 0, 600));
+    }
+
+    #[test]
+    fn stalled_backup_uses_at_most_half_of_the_free_quota() {
+        let holds = ReadHolds::new(-1, LIMITS);
+        assert!(holds.hold_for_backup("agent", 10, 0, seconds(0)));
+        let may_sweep = |(usage, now)| holds.try_begin_sweep(20, usage, 1000, seconds(now));
+        assert_eq!([(200, 0), (601, 0), (600, 5), (601, 5)].map(may_sweep), [false, false, false, true]);
     }
 
     #[test]

@@ -23,10 +23,12 @@ use crate::config::BackupSettings;
 use crate::net::{ChildSocket, ListenerConfig, ListenerSet, NetThreads};
 use crate::node::NodeHandle;
 
-/// How long a member that stops as the leader waits for the last upload.
+/// How long the agent gets for its last upload, when the member stops or loses its leadership.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The part of [`STOP_TIMEOUT`] in which the agent receives the last writes. The member sends them every 250 ms.
 const CATCH_UP: Duration = Duration::from_millis(400);
+/// A new leader's agent starts this late, so that it usually continues the former leader's last upload.
+const START_DELAY: Duration = Duration::from_secs(1);
 /// The delay before a restart doubles between these bounds.
 const MIN_RESTART_DELAY: Duration = Duration::from_secs(1);
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(30);
@@ -85,10 +87,23 @@ impl Context {
         let (own, mut leader, mut socket) = (self.node.status().member_id, self.node.leader_changes(), None);
         while let Some(true) = self.stop.run_until_cancelled(async { leader.wait_for(|id| *id == own).await.is_ok() }).await {
             self.state.begin_leadership();
-            // Dropping `keep_agent_running` kills the agent. A last upload would race with the next leader's.
+            let stop = self.stop.child_token();
+            let agent = async {
+                if self.node.shared().members().len() > 1 {
+                    stop.run_until_cancelled(sleep(START_DELAY)).await;
+                }
+                self.keep_agent_running(&mut socket, &stop).await;
+            };
+            let deposed = async {
+                drop(leader.wait_for(|id| *id != own).await);
+                tracing::info!("stopping the backup agent, because this member is no longer the leader");
+                stop.cancel();
+                sleep(STOP_TIMEOUT).await;
+            };
+            // Dropping `agent` kills the process.
             tokio::select! {
-                () = self.keep_agent_running(&mut socket) => {}
-                _ = leader.wait_for(|id| *id != own) => tracing::info!("stopped the backup agent, because this member is no longer the leader"),
+                () = agent => {}
+                () = deposed => {}
             }
             socket.iter().for_each(|socket| socket.admit(None));
             self.state.end_leadership();
@@ -98,14 +113,14 @@ impl Context {
         }
     }
 
-    /// Restarts the agent whenever it exits. Returns when the member stops.
-    async fn keep_agent_running(&self, socket: &mut Option<ChildSocket>) {
+    /// Restarts the agent whenever it exits. Returns after `stop`.
+    async fn keep_agent_running(&self, socket: &mut Option<ChildSocket>, stop: &CancellationToken) {
         let mut delay = MIN_RESTART_DELAY;
-        while !self.stop.is_cancelled() {
+        while !stop.is_cancelled() {
             let (started, mut reported) = (Instant::now(), None);
-            let result = self.run_agent(socket, &mut reported).await;
+            let result = self.run_agent(socket, &mut reported, stop).await;
             let error = match (result, reported) {
-                (Ok(status), _) if status.success() && self.stop.is_cancelled() => return,
+                (Ok(status), _) if status.success() && stop.is_cancelled() => return,
                 (Ok(status), Some(error)) if status.code().is_some() => redact(&error),
                 (Ok(status), _) => format!("the backup agent exited ({status})"),
                 (Err(error), _) => format!("cannot run the backup agent: {error}"),
@@ -115,14 +130,19 @@ impl Context {
             }
             tracing::error!(error, retry_in = ?delay, "backups have stopped");
             self.state.record_error(error);
-            self.stop.run_until_cancelled(sleep(delay)).await;
+            stop.run_until_cancelled(sleep(delay)).await;
             delay = (delay * 2).min(MAX_RESTART_DELAY);
         }
     }
 
     /// Runs one agent until it exits, and sets `reported` to the error in its last report. Opens
     /// `socket` if necessary.
-    async fn run_agent(&self, socket: &mut Option<ChildSocket>, reported: &mut Option<String>) -> io::Result<ExitStatus> {
+    async fn run_agent(
+        &self,
+        socket: &mut Option<ChildSocket>,
+        reported: &mut Option<String>,
+        stop: &CancellationToken,
+    ) -> io::Result<ExitStatus> {
         let socket = match socket {
             Some(socket) => socket,
             None => socket.insert(self.listeners.open_for_child(self.services.clone())?),
@@ -159,7 +179,7 @@ impl Context {
             Err(error) => tracing::warn!(%error, "cannot read the backup agent's report"),
         });
         let exit = async {
-            if self.stop.run_until_cancelled(child.wait()).await.is_none() && timeout(CATCH_UP, child.wait()).await.is_err() {
+            if stop.run_until_cancelled(child.wait()).await.is_none() && timeout(CATCH_UP, child.wait()).await.is_err() {
                 // The process is not reaped yet, so the PID is still its own.
                 let _ = kill_process(pid, Signal::TERM);
             }

@@ -825,6 +825,13 @@ spec:
           annotations:
             summary: "The recent writes of {{ $labels.namespace }}/{{ $labels.job }} are not backed up"
             description: Members have --backup-url, but none reports a backup of the last five minutes. Check the leader's status page and log, and that every member has the flag.
+        - alert: QuorateBackupAgentFails
+          expr: max by (namespace, job) (quorate_backup_failing) == 1
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: "The backups of {{ $labels.namespace }}/{{ $labels.job }} report an error"
+            description: Full backups can fail while incremental backups continue. Read the error on the leader's status page.
         - alert: QuorateBackupClockWrong
           expr: max by (namespace, job) (quorate_backup_clock_error) == 1
           for: 5m

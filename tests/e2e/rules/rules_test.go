@@ -220,6 +220,10 @@ var examples = map[string][]example{
 		{"the clock was corrected", members + series(covered, "9000000x20 1260+60x40", "0x60", "0x60"), 30, 0},
 		{"turned off", members + series(covered, "0+60x20 stale", "0x20 stale", "0x20 stale"), 30, 0},
 	},
+	"QuorateBackupAgentFails": {
+		{"recovered", members + series("quorate_backup_failing", "1x20 0x40", "0x60"), 30, 0},
+		{"fails", members + series("quorate_backup_failing", "1x60", "0x60"), 30, 1},
+	},
 	"QuorateBackupClockWrong": {
 		{"corrected", members + series("quorate_backup_clock_error", "1x20 0x40", "0x60"), 30, 0},
 		{"wrong", members + series("quorate_backup_clock_error", "1x60", "0x60"), 30, 1},

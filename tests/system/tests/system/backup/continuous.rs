@@ -121,6 +121,30 @@ async fn backups_follow_the_leader_with_authentication_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn cluster_that_stops_at_once_backs_up_its_last_write() {
+    let store = tempfile::tempdir().unwrap();
+    let mut members = Member::start_cluster(harness::quorate(), 3, &["--backup-url", text(store.path())]);
+    backed_up(&members).await;
+    put(&members, "last").await;
+    members.iter().for_each(|member| member.signal(Signal::TERM));
+    members.iter_mut().for_each(|member| assert!(member.wait().success()));
+    assert_eq!(restored_keys(store.path()).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn member_without_keys_does_not_continue_encrypted_backups() {
+    let mut members = [Member::new(harness::quorate(), "single")];
+    let (store, key) = (members[0].scratch_dir().join("store"), members[0].scratch_dir().join("key"));
+    std::fs::write(&key, "ab".repeat(32)).unwrap();
+    members[0].args(["--backup-url", text(&store), "--backup-keys", text(&key)]).start().assert_ready();
+    backed_up(&members).await;
+    members[0].stop();
+    members[0].flags.truncate(2);
+    members[0].start().assert_ready();
+    member_with(&members, |backup| backup["error"].as_str().is_some_and(|error| error.contains("set --backup-keys"))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn single_member_restarts_its_agent_and_backs_up_its_last_write() {
     let mut members = [Member::new(harness::quorate(), "single")];
     let (store, program) = (members[0].scratch_dir().join("store"), members[0].scratch_dir().join("etcd"));
