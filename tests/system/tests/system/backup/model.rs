@@ -186,7 +186,7 @@ impl Model {
                 Self::stop(clone);
             }
             Event::WrongClock => {
-                let shift = [31_536_000, 28_800, 30, -30, -28_800, -31_536_000][choice % 6].to_string();
+                let shift = [31_536_000, 28_800, 900, -900, -28_800, -31_536_000][choice % 6].to_string();
                 let wrong = &vec![("LD_PRELOAD", self.dir.join("clock.so").display().to_string()), ("CLOCK_SHIFT", shift)];
                 let (data, directory) = Self::stop(node);
                 node = self.start(data, directory, wrong).await;
