@@ -22,6 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause after a full backup doubles between these limits, until the store shows a usable one.
 const MIN_PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
+/// Limits the pause after a failure while nothing new can be restored.
+const MAX_URGENT_PAUSE: Duration = Duration::from_secs(60);
 
 /// The member's settings.
 #[derive(Clone, Debug)]
@@ -107,11 +109,24 @@ impl Settings {
     }
 }
 
+/// Fails if the store has no keys although its newest backup is encrypted. One member may lack the flag by mistake.
+async fn check_encryption(store: &Store, directory: &str) -> Result<(), Error> {
+    if store.key_id().is_some() {
+        return Ok(());
+    }
+    let newest =
+        store.manifests(directory).await?.into_iter().flatten().max_by_key(|manifest| (manifest.sequence, manifest.seen_ms()));
+    match newest.and_then(|manifest| manifest.key) {
+        Some(_) => Err(Error::Refused("the stored backups are encrypted: set --backup-keys, or use another prefix".into())),
+        None => Ok(()),
+    }
+}
+
 /// Backs up the member at `endpoint` until `stop` is set, and updates `report` meanwhile. The report shows no coverage
 /// while the incremental files continue no full backup.
 ///
 /// # Errors
-/// If the settings cannot be used. Failures of the member or of the store are reported and retried.
+/// If the settings cannot be used, or cannot be checked against the store. Later failures are reported and retried.
 pub async fn run(
     settings: &Settings,
     endpoint: &str,
@@ -125,6 +140,11 @@ pub async fn run(
             "--backup-url is a relative path; a bucket needs a scheme, such as s3://"
         );
     }
+    let mut stopped = stop.clone();
+    tokio::select! {
+        result = check_encryption(&store, &directory) => result?,
+        _ = stopped.wait_for(|stop| *stop) => return Ok(()),
+    }
     let agent = incremental::Settings {
         store: StoreFlags::default(),
         object_folder: directory.clone(),
@@ -132,7 +152,6 @@ pub async fn run(
         endpoints: vec![endpoint.into()],
         tls: None,
         interval: INTERVAL_SECONDS,
-        keeps_encryption: true,
     };
     let (chain, refresh, failure) = (Arc::<Mutex<Report>>::default(), Notify::new(), RefCell::new(None));
     let read_chain = || chain.lock().expect("no holder panics").clone();
@@ -146,6 +165,8 @@ pub async fn run(
         }
     };
     let take_full_backups = async {
+        // A full store accepts no upload until this has freed some space.
+        settings.apply_retention(&store, &directory).await;
         let mut pause = MIN_PAUSE;
         loop {
             while !settings.needs_full_backup(&read_chain()) {
@@ -174,7 +195,13 @@ pub async fn run(
             if !has_failed && tokio::time::timeout(MAX_PAUSE, is_base).await == Ok(true) {
                 pause = MIN_PAUSE;
             } else {
-                tokio::time::sleep(pause).await;
+                let is_urgent = async {
+                    tokio::time::sleep(MAX_URGENT_PAUSE).await;
+                    while !has_failed || read_chain().no_full_backup_ms.is_none() {
+                        tokio::time::sleep(POLL_INTERVAL).await;
+                    }
+                };
+                let _ = tokio::time::timeout(pause, is_urgent).await;
                 pause = MAX_PAUSE.min(pause * 2);
             }
         }

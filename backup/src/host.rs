@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::catalog::{RestoreTarget, Summary, directory, folder};
+use super::catalog::{Summary, directory, folder};
 use super::restore::{self, Member};
 use super::restore_plan::RestorePlan;
 use super::store::Store;
@@ -166,7 +166,14 @@ async fn run(command: &BackupsCommand, flags: &StoreFlags, location: &str, serve
 
 /// Returns the result as JSON and as text.
 async fn execute(command: &BackupsCommand, store: &Store, location: &str, server: &Path) -> Result<(Value, String), Error> {
-    let warnings = |plan: &RestorePlan| plan.warnings.iter().map(|warning| format!("\nwarning: {warning}")).collect::<String>();
+    let warnings = |plan: &RestorePlan| {
+        let shortfall = plan.shortfall.as_ref().map(|_| "this is a shortfall: the state may differ from the requested one");
+        shortfall
+            .into_iter()
+            .chain(plan.warnings.iter().map(String::as_str))
+            .map(|text| format!("\nwarning: {text}"))
+            .collect::<String>()
+    };
     match command {
         BackupsCommand::List { .. } => {
             let directory = if location.ends_with(".snapshot") { folder(location).into() } else { directory(location) };
@@ -182,8 +189,7 @@ async fn execute(command: &BackupsCommand, store: &Store, location: &str, server
             let data_dir = member.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", member.name).into());
             let plan = member.restore(store, &state.source(location), &data_dir, state.server.as_deref().unwrap_or(server)).await?;
             let bump = member.bump_revision.unwrap_or_else(|| restore::revision_bump(&plan, 0));
-            let newest = plan.revision.filter(|_| state.source(location).target() == Some(RestoreTarget::Newest));
-            let (shown, warnings, next) = (data_dir.display(), warnings(&plan), member.next_step(&data_dir, bump, newest));
+            let (shown, warnings, next) = (data_dir.display(), warnings(&plan), member.next_step(&data_dir, bump));
             Ok((
                 json!({"plan": plan, "dataDir": data_dir.to_string_lossy(), "bumpRevision": bump}),
                 format!("restored into {shown}: {plan}{warnings}\n{next}"),
@@ -212,18 +218,16 @@ impl MemberFlags {
             .unwrap_or_default())
     }
 
-    /// `newest` is the revision that was the newest one. Later backups must not change it for the other members.
-    fn next_step(&self, data_dir: &Path, bump: i64, newest: Option<i64>) -> String {
+    fn next_step(&self, data_dir: &Path, bump: i64) -> String {
         let mut names =
             self.initial_cluster.iter().flat_map(|members| members.split(',')).filter_map(|member| member.split_once('='));
         let (name, directory) = (&self.name, data_dir.display());
         if names.all(|(other, _)| other == name) {
             return format!("next: start the member with --name {name} --data-dir {directory}, and then add the other members");
         }
-        let revision = newest.map(|revision| format!("--revision {revision} ")).unwrap_or_default();
         format!(
-            "next: before you start any member, run this command on each other member, with its own --name and \
-             --initial-advertise-peer-urls, and with {revision}--bump-revision {bump}. Then start all members on the restored directories"
+            "next: while all members are stopped, run this command on each other member, with its own --name and \
+             --initial-advertise-peer-urls, and with --bump-revision {bump}. Then start all members on the restored directories"
         )
     }
 }

@@ -63,9 +63,6 @@ pub struct Settings {
     /// Seconds between uploads while there are changes
     #[arg(long, default_value_t = 5, value_name = "N")]
     pub interval: u64,
-    /// Fail without keys if the stored files are encrypted, instead of starting an unencrypted chain
-    #[arg(skip)]
-    pub keeps_encryption: bool,
 }
 
 type ChangePage = Arc<Mutex<Report>>;
@@ -98,7 +95,6 @@ pub async fn keep(
         stop,
         last: None,
         distrusts: false,
-        keeps_encryption: settings.keeps_encryption,
         tips,
         inventories,
         recorded: None,
@@ -149,7 +145,6 @@ struct IncrementalWriter<'a> {
     last: Option<ChainEnd>,
     /// The member that sent the last files was found to be corrupt, so a new chain must start.
     distrusts: bool,
-    keeps_encryption: bool,
     tips: watch::Sender<Option<Tip>>,
     inventories: mpsc::Receiver<Inventory>,
     /// The last coverage record that was written.
@@ -266,9 +261,6 @@ impl IncrementalWriter<'_> {
             Some(last) if state.continues(&last.file) => Found::End(last),
             _ => resume::find(self.store, self.folder, state, &mut self.abandoned).await?,
         };
-        if self.keeps_encryption && matches!(found, Found::Encrypted) {
-            return Err(Error::Refused("the stored backups are encrypted: set --backup-keys, or use another prefix".into()));
-        }
         if let Found::End(last) = &found {
             let after = last.file.revision;
             if self.holds(member, after).await? {
@@ -283,7 +275,7 @@ impl IncrementalWriter<'_> {
             // A compaction has overtaken the question, which is then asked again by the caller; or too many others ask.
             return Err(Error::Refused(format!("the member does not hold back compaction from revision {newest} on")));
         }
-        let needs_mark = matches!(found, Found::Unusable | Found::Encrypted) && !state.position().is_known();
+        let needs_mark = matches!(found, Found::Unusable) && !state.position().is_known();
         let hash = if needs_mark { FOLLOWS_NONE.to_vec() } else { Vec::new() };
         let stream = self.stream(member, cluster, newest).await?;
         Ok((stream, ChainEnd { cluster, since: newest, file: Segment { revision: newest, ..Segment::default() }, hash }))

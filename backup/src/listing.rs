@@ -44,24 +44,24 @@ impl Store {
         Ok(listing.finish(now_ms()))
     }
 
+    /// Returns the manifests directly in `directory`, with `None` for each unreadable one.
+    pub(super) async fn manifests(&self, directory: &str) -> Result<Vec<Option<Manifest>>, Error> {
+        let mut names = Vec::new();
+        self.list_directory(directory, |name| names.extend(name.ends_with(".snapshot.json").then(|| name.to_string()))).await?;
+        let read = async |name: &String| {
+            let mut manifest = Manifest::parse(&self.small(name).await.ok()??).ok()?;
+            manifest.keep_only_position();
+            Some(manifest)
+        };
+        Ok(futures::stream::iter(&names).map(read).buffered(CONCURRENT_READS).collect().await)
+    }
+
     /// Returns the sequence number of the next full backup in `directory`, or 0 if that cannot be listed.
     pub(super) async fn next_sequence(&self, directory: &str) -> u32 {
-        let mut names = Vec::new();
-        let listed =
-            self.list_directory(directory, |name| names.extend(name.ends_with(".snapshot.json").then(|| name.to_string())));
-        if listed.await.is_err() {
-            return 0;
-        }
-        let mut manifests = futures::stream::iter(&names).map(|name| self.small(name)).buffered(CONCURRENT_READS);
+        let Ok(manifests) = self.manifests(directory).await else { return 0 };
+        let highest = manifests.iter().flatten().map(|manifest| manifest.sequence).max().unwrap_or(0);
         // The unreadable manifests may be the newest ones.
-        let (mut highest, mut unreadable) = (0, 0);
-        while let Some(content) = manifests.next().await {
-            match content.ok().flatten().and_then(|json| Manifest::parse(&json).ok()) {
-                Some(manifest) => highest = manifest.sequence.max(highest),
-                None => unreadable += 1,
-            }
-        }
-        highest.saturating_add(unreadable + 1)
+        manifests.iter().filter(|manifest| manifest.is_none()).fold(highest.saturating_add(1), |next, _| next.saturating_add(1))
     }
 
     /// Lists the incremental files in `directory` that start after revision `after` or later.

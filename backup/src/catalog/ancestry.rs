@@ -30,10 +30,10 @@ impl Position {
         if self.is_known() { self } else { Self::default() }
     }
 
-    /// Returns true if the epoch that ends here contains `earlier`. An unknown ID matches any ID of its term,
-    /// because a member forgets the ID while it runs an older release.
+    /// Returns true if the epoch that ends here contains `earlier`. An unknown ID proves nothing, because an older
+    /// release may have reused the term after a rollback.
     pub fn covers(self, earlier: Self) -> bool {
-        self.term == earlier.term && [0, earlier.epoch].contains(&self.epoch) && self.index >= earlier.index
+        earlier.is_known() && self.epoch == earlier.epoch && self.index >= earlier.index
     }
 
     pub fn is_known(self) -> bool {
@@ -84,8 +84,6 @@ pub struct EpochRecord {
 pub struct Ancestries {
     /// The end of the nearest known epoch before each epoch.
     parents: HashMap<u64, Position>,
-    /// The end of the epoch just before an epoch, if its ID is unknown.
-    unknown_parents: HashMap<u64, Position>,
     seen_ms: HashMap<u64, i64>,
     /// Each abandoned file's position, with that of the epoch which abandoned it.
     abandoned: Vec<(Position, Position)>,
@@ -99,8 +97,6 @@ impl Ancestries {
             let nearest = self.parents.entry(child.epoch).or_insert(*parent);
             *nearest = (*nearest).max(*parent);
         }
-        let pairs = ancestry.windows(2).filter(|pair| !pair[0].is_known() && pair[1].is_known());
-        self.unknown_parents.extend(pairs.map(|pair| (pair[1].epoch, pair[0])));
         if let Some(own) = ancestry.last().filter(|own| own.is_known() && seen_ms > 0) {
             let first = self.seen_ms.entry(own.epoch).or_insert(seen_ms);
             *first = seen_ms.min(*first);
@@ -122,20 +118,18 @@ impl Ancestries {
 
     /// Returns true if the file at `position` was already in the store when an epoch before `later` began without it.
     pub fn has_abandoned(&self, later: Position, position: Position) -> bool {
-        self.abandoned.iter().any(|(file, epoch)| *file == position && self.contains(later, *epoch, false))
+        self.abandoned.iter().any(|(file, epoch)| *file == position && self.contains(later, *epoch))
     }
 
-    /// Returns true if the log up to `later` contains `earlier`. Unknown IDs match only within one cluster.
-    fn contains(&self, later: Position, earlier: Position, is_same_cluster: bool) -> bool {
+    /// Returns true if the log up to `later` is proved to contain `earlier`.
+    fn contains(&self, later: Position, earlier: Position) -> bool {
         // Terms must fall, so that damaged records cannot form a cycle.
         let parent = |child: &Position| self.parents.get(&child.epoch).copied().filter(|parent| parent.term < child.term);
-        let ends = std::iter::successors(Some(later), parent).take_while(|end| end.term >= earlier.term);
-        let unknown = |end: Position| self.unknown_parents.get(&end.epoch).copied().filter(|_| is_same_cluster);
-        ends.flat_map(|end| [Some(end), unknown(end)]).flatten().any(|end| end.covers(earlier))
+        std::iter::successors(Some(later), parent).find(|end| end.term <= earlier.term).is_some_and(|end| end.covers(earlier))
     }
 
-    /// Returns true if one of two known positions descends from the other.
-    pub fn are_related(&self, one: Position, other: Position, is_same_cluster: bool) -> bool {
-        self.contains(one, other, is_same_cluster) || self.contains(other, one, is_same_cluster)
+    /// Returns true if one of the positions descends from the other.
+    pub fn are_related(&self, one: Position, other: Position) -> bool {
+        self.contains(one, other) || self.contains(other, one)
     }
 }

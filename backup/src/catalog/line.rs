@@ -21,7 +21,7 @@ impl Ancestries {
     pub(super) fn precedes(&self, earlier: State<'_>, later: State<'_>) -> bool {
         if earlier.position.is_known() && later.position.is_known() {
             return (earlier.revision, earlier.position) <= (later.revision, later.position)
-                && self.are_related(earlier.position, later.position, earlier.cluster_id == later.cluster_id);
+                && self.are_related(earlier.position, later.position);
         }
         // Older releases record no ancestry. These conditions are necessary, but not sufficient.
         earlier.cluster_id == later.cluster_id
@@ -117,10 +117,10 @@ impl<'a> Line<'a> {
     /// Adds `full` and returns true, if the files pass through it or no key changed between the head and it.
     fn insert(&mut self, full: &'a FullBackup, ancestries: &Ancestries) -> bool {
         let (history, state) = (self.history, Point::Full(full).state(self.history));
-        // A backup without ancestry may have been abandoned before the first file that has one.
-        let is_unrecorded = |point: &Point<'a>| !point.state(history).position.is_known();
+        // Nothing relates an object that has a position to one that has none, and a rollback may lie between them.
+        let is_comparable = |point: &Point<'a>| point.state(history).position.is_known() == state.position.is_known();
         let from = self.points.partition_point(|point| point.state(history).revision < state.revision);
-        if !state.position.is_known() && !self.points[from..].iter().any(is_unrecorded) {
+        if !self.points[from..].iter().any(is_comparable) {
             return false;
         }
         if state.revision == self.head.revision && ancestries.precedes(self.head, state) {
@@ -226,8 +226,8 @@ impl Catalog {
         // Without ancestry, a backup that is ahead of a restarted chain may be an abandoned one.
         let is_ahead = self.ancestries.precedes(tip, state) && (tip.position.is_known() || first.previous != RESTART);
         let chain = Chain { first: *first, last: *last, length: 0 };
-        // After an upgrade, a new backup makes the ancestry complete.
-        (state.position.is_known() || !tip.position.is_known())
+        // An upgrade or a downgrade needs a new backup.
+        state.position.is_known() == tip.position.is_known()
             && (is_ahead || passes_through(history, &chain, state, &self.ancestries))
     }
 }

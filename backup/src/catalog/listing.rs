@@ -102,7 +102,7 @@ impl Listing {
         for ((directory, cluster_id), (mut history, files)) in self.histories {
             history.fulls.sort_by_key(|full| (full.manifest.seen_ms(), full.manifest.revision, full.name.clone()));
             let graph = SegmentGraph::new(files);
-            // The agent checked these links, so they replace a lost record, and epochs that an older release dropped.
+            // The agent checked these links, so they replace a lost record.
             graph.epoch_changes().for_each(|change| catalog.ancestries.add(&change, 0));
             catalog.histories.push(History { directory, cluster_id, graph, ..history });
         }

@@ -218,6 +218,10 @@ fn newest<'a>(timeline: &'a Timeline<'a>) -> Result<Route<'a>, Failure> {
             [last, rival],
         ));
     }
+    // A host whose clock is behind has discarded the times that show an overlap.
+    if let Some(rival) = branches().find(|line| !std::ptr::eq(*line, last) && timeline.ends_in_the_future(last)) {
+        return Err(ambiguous(timeline, "cannot order two histories, because this host's clock is behind theirs", [last, rival]));
+    }
     let end = last.points.len() - 1;
     if last.base(end).is_some() {
         return Ok(Route { line: last, reached: end, end });

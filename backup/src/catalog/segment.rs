@@ -19,8 +19,8 @@ pub struct Segment {
     pub after: i64,
     /// The entry clock at the file's end, in Unix milliseconds. 0 if it disagreed with the agent's clock.
     pub time_ms: i64,
-    /// The `own` of the preceding file, [`RESTART`], or 0 for none. Any file that reaches `after` may
-    /// precede a file that has neither a predecessor nor a position.
+    /// The `own` of the preceding file, [`RESTART`], or 0 for none. Among files without positions, 0
+    /// means any file that reaches `after`.
     pub previous: u64,
     /// The member's position when it sent the file's last delta.
     pub position: Position,
@@ -148,6 +148,7 @@ fn parent(files: &[Segment], file: &Segment) -> Option<usize> {
     let order = |file: &Segment| (file.after, file.revision, file.time_ms);
     (files.partition_point(|other| other.revision < file.after)..files.len())
         .take_while(|index| files[*index].revision <= file.revision)
+        .filter(|index| !files[*index].position.is_known())
         .filter(|index| order(&files[*index]) < order(file) && files[*index].time_ms <= file.time_ms)
         .min_by_key(|index| (files[*index].revision, -files[*index].time_ms))
 }

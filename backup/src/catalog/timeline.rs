@@ -70,6 +70,10 @@ impl<'a> Timeline<'a> {
             && (line.history.directory == last.history.directory || !was_idle_beside_it())
     }
 
+    pub fn ends_in_the_future(&self, line: &Line<'_>) -> bool {
+        line.head.time_ms > self.now_ms.saturating_add(MAX_CLOCK_SKEW_MS)
+    }
+
     /// Keeps the branches that pass through `state`.
     pub fn choose(&mut self, state: State<'_>) {
         let chosen = || self.branches.iter().map(|at| &self.lines[*at]).filter(|last| self.ancestries.precedes(state, last.head));

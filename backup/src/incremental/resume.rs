@@ -28,17 +28,16 @@ impl MemberState {
         self.ancestry.last().map(|end| end.or_default()).unwrap_or_default()
     }
 
-    /// Returns true if the member's history contains `file`, or, without recorded ancestry, may contain it.
+    /// Returns true if the member's history contains `file`, or may contain one that has no position.
     pub fn continues(&self, file: &Segment) -> bool {
         let is_ancestor = || self.ancestry.iter().any(|end| end.covers(file.position));
-        file.revision <= self.revision && (!file.position.is_known() || !self.position().is_known() || is_ancestor())
+        file.revision <= self.revision && (!file.position.is_known() || is_ancestor())
     }
 
     /// Returns the newest file that the member continues, and the start of its chain.
     fn newest_ancestor(&self, graph: &SegmentGraph) -> Option<(i64, Segment)> {
-        let is_recorded = |file: &Segment| file.position.is_known() && self.position().is_known();
         let proved = graph.chains().filter_map(|chain| {
-            let mut files = graph.ancestors(chain.last).take_while(|file| is_recorded(file)).enumerate();
+            let mut files = graph.ancestors(chain.last).take_while(|file| file.position.is_known()).enumerate();
             let (skipped, file) = files.find(|(_, file)| self.continues(file))?;
             Some(((file.revision, file.position, chain.length as usize - skipped), chain.first.after, *file))
         });
@@ -53,12 +52,10 @@ impl MemberState {
 /// The result of [`find`].
 pub(super) enum Found {
     End(ChainEnd),
-    /// The store has no file of this cluster.
+    /// The store has no file that the member could be mistaken to continue.
     Nothing,
     /// The store's files are of another branch, or the one to continue is damaged.
     Unusable,
-    /// The file to continue is encrypted, and the agent has no keys.
-    Encrypted,
 }
 
 /// Finds the file in `directory` after which `member` can continue. Sets `abandoned` to the ends of other branches.
@@ -92,15 +89,17 @@ pub(super) async fn find(
             graph => match member.newest_ancestor(&graph) {
                 Some(found) => found,
                 None => {
-                    tracing::warn!("the cluster does not continue the incremental files: it was restored to an earlier state");
-                    return Ok(Found::Unusable);
+                    tracing::warn!(
+                        "the cluster does not continue the incremental files: it was restored to an earlier state, or ran an older release"
+                    );
+                    let is_mistakable = |file: &Segment| !file.position.is_known() && file.revision > member.revision;
+                    return Ok(if graph.files().iter().any(is_mistakable) { Found::Unusable } else { Found::Nothing });
                 }
             },
         },
     };
     match store.segment(&format!("{place}{file}")).await {
         Ok((_, hash)) => Ok(Found::End(ChainEnd { cluster: member.cluster, since, file, hash: hash.to_vec() })),
-        Err(Error::Sealed { .. }) if store.key_id().is_none() => Ok(Found::Encrypted),
         Err(error) if error.refutes() => {
             tracing::warn!(%error, "cannot read the newest incremental file: starting a new chain, which needs a full backup");
             Ok(Found::Unusable)

@@ -14,7 +14,6 @@ fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: wat
         stop,
         last: None,
         distrusts: false,
-        keeps_encryption: false,
         tips: watch::channel(None).0,
         inventories: mpsc::channel(1).1,
         recorded: None,
@@ -53,7 +52,7 @@ async fn add_full_backup(store: &Store, state: MemberState) {
 async fn resume(store: &Store, member: MemberState) -> Option<Segment> {
     match resume::find(store, "f/", &member, &mut Vec::new()).await.unwrap() {
         Found::End(end) => Some(end.file),
-        Found::Nothing | Found::Unusable | Found::Encrypted => None,
+        Found::Nothing | Found::Unusable => None,
     }
 }
 
@@ -75,8 +74,9 @@ async fn agent_resumes_at_the_newest_readable_file_in_the_members_ancestry() {
         assert_eq!(resume(&store, member(20, &[(0xa, last_index), (0xb, 20)])).await, expected, "rolled back to {last_index}");
     }
     assert_eq!(resume(&store, member(20, &[(0xc, 20)])).await, None);
-    assert_eq!(resume(&store, member(20, &[(0, 10), (0xb, 20)])).await, Some(files[3]), "an older release dropped the ID");
-    assert_eq!([resume(&store, member(10, &[])).await, resume(&store, member(9, &[])).await], [Some(files[3]), None]);
+    assert_eq!(resume(&store, member(20, &[(0, 10), (0xb, 20)])).await, None, "an older release may have reused the term");
+    assert_eq!(resume(&store, member(20, &[])).await, None);
+    assert_eq!(resume(&store, member(20, &[(0xa, 10), (0, 20)])).await, Some(files[3]), "the leader runs an older release");
     store.put(&format!("{DIRECTORY}{}", files[3]), b"cut".to_vec()).await.unwrap();
     assert_eq!(resume(&store, member(20, &[(0xa, 20)])).await, None);
 }

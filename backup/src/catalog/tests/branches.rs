@@ -40,13 +40,24 @@ fn start() -> Bucket {
 }
 
 #[test]
-fn chain_survives_a_lost_record_a_dropped_epoch_and_a_downgrade() {
-    let next = |bucket: Bucket| bucket.delta((4, 6, 1020), (1, 2), at(3, 0xb, 7));
-    next(start()).check(DIR, Newest, "n1 [4, 6] None []");
-    let upgraded = next(start()).record(&[at(2, 0, 5), at(3, 0xb, 6)], 1015, &[]).backup("n2", 5, (1012, 1013), &[at(2, 0xa, 5)]);
-    upgraded.check(DIR, Newest, "n2 [6] None []");
-    let downgraded = start().delta((4, 5, 1015), (1, 2), Position::default()).delta((5, 6, 1020), (2, 3), at(4, 0xc, 9));
-    downgraded.record(&[at(3, 0, 7), at(4, 0xc, 8)], 1018, &[]).check(DIR, Time(1010 * SECOND), "n1 [4, 5] None []");
+fn chain_survives_a_lost_record_and_a_leader_of_an_older_release() {
+    start().delta((4, 6, 1020), (1, 2), at(3, 0xb, 7)).check(DIR, Newest, "n1 [4, 6] None []");
+    let mixed = start().delta((4, 5, 1015), (1, 2), Position::default()).delta((5, 6, 1020), (2, 3), at(4, 0xc, 9));
+    mixed.record(&[at(3, 0, 7), at(4, 0xc, 8)], 1018, &[]).check(DIR, Time(1010 * SECOND), "n1 [4, 5] None []");
+}
+
+#[test]
+fn files_after_a_downgrade_need_their_own_backup() {
+    let downgraded = start().backup("n2", 4, (1010, 1011), &[at(2, 0xa, 4)]).delta((4, 6, 1020), (0, 2), Position::default());
+    downgraded.check(DIR, Newest, "no newer full backup");
+    downgraded.backup("n3", 5, (1015, 1016), &[]).check(DIR, Newest, "n3 [6] None []");
+}
+
+#[test]
+fn host_whose_clock_is_behind_does_not_choose_between_clusters() {
+    let both = start().backup("clone", 3, (1005, 1006), &[at(2, 0xa, 2), at(3, 0xb, 4)]);
+    let both = both.backup("n2", 4, (1010, 1011), &[at(2, 0xa, 4)]);
+    assert!(Catalog { now_ms: 1, ..both.catalog() }.resolve(Newest, Choice::None).unwrap_err().contains("this host's clock"));
 }
 
 #[test]
