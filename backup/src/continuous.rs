@@ -114,11 +114,11 @@ async fn check_encryption(store: &Store, directory: &str) -> Result<(), Error> {
     if store.key_id().is_some() {
         return Ok(());
     }
-    let newest =
-        store.manifests(directory).await?.into_iter().flatten().max_by_key(|manifest| (manifest.sequence, manifest.seen_ms()));
-    match newest.and_then(|manifest| manifest.key) {
-        Some(_) => Err(Error::Refused("the stored backups are encrypted: set --backup-keys, or use another prefix".into())),
-        None => Ok(()),
+    let (read, failed): (Vec<_>, Vec<_>) = store.manifests(directory).await?.into_iter().partition(Result::is_ok);
+    match read.into_iter().flatten().flatten().max_by_key(|manifest| (manifest.sequence, manifest.seen_ms())) {
+        Some(newest) if newest.key.is_some() => Err(Error::KeysMissing),
+        Some(_) => Ok(()),
+        None => failed.into_iter().try_for_each(|result| result.map(drop)),
     }
 }
 
@@ -152,6 +152,7 @@ pub async fn run(
         endpoints: vec![endpoint.into()],
         tls: None,
         interval: INTERVAL_SECONDS,
+        keeps_encryption: true,
     };
     let (chain, refresh, failure) = (Arc::<Mutex<Report>>::default(), Notify::new(), RefCell::new(None));
     let read_chain = || chain.lock().expect("no holder panics").clone();

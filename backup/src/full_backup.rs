@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::catalog::{self, Manifest, Position};
 use super::compression::Compressor;
+use super::members::should_avoid;
 use super::store::Store;
 use super::{DigestTrailer, Error, client, io, now_ms, told_to_stop, unless_stopped};
 use crate::restore_plan::RestoreWindow;
@@ -80,11 +81,15 @@ pub async fn backup(
         tracing::warn!(%error, "cannot remove the leftovers of interrupted uploads");
     }
     let sequence = store.next_sequence(catalog::folder(object)).await;
+    let all = endpoints.chunks(1).map(|endpoint| client(endpoint, tls)).collect::<Result<Vec<_>, _>>()?;
     // A rollout can interrupt every member in turn, so the first one gets a second attempt.
-    let members = endpoints.chunks(1).chain(endpoints.chunks(1).take(usize::from(endpoints.len() > 1)));
+    let members = all.iter().chain(all.first().filter(|_| all.len() > 1));
     let (mut stop, mut failure) = (pin!(told_to_stop()), Error::Refused("no endpoint was given".into()));
-    for member in members {
-        let copied = match copy_and_hash(&client(member, tls)?, store, object, &mut stop).await {
+    for (attempt, member) in members.enumerate() {
+        if attempt < all.len() && should_avoid(member, &all).await {
+            continue;
+        }
+        let copied = match copy_and_hash(member, store, object, &mut stop).await {
             // A write-once bucket keeps the object of an attempt that ended before its manifest.
             Err(error) if error.is_rejection() => describe_stored(store, object).await.map_err(|_| error),
             result => result,
@@ -96,7 +101,7 @@ pub async fn backup(
                 return Ok(manifest);
             }
             Err(error @ Error::Member(_)) => {
-                tracing::warn!(endpoint = member[0], %error, "cannot take the backup from this member");
+                tracing::warn!(endpoint = member.endpoints().next(), %error, "cannot take the backup from this member");
                 failure = error;
             }
             Err(error) => return Err(error),

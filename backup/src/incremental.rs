@@ -27,6 +27,7 @@ use self::pending::{Pending, Witness, has_changes};
 use self::resume::{ChainEnd, Found, MemberState};
 use super::bucket::StoreFlags;
 use super::catalog::{Coverage, EpochRecord, Position, Segment};
+use super::members::should_avoid;
 use super::store::Store;
 use super::{Error, Report, catalog, client, io, now_ms};
 
@@ -63,6 +64,9 @@ pub struct Settings {
     /// Seconds between uploads while there are changes
     #[arg(long, default_value_t = 5, value_name = "N")]
     pub interval: u64,
+    /// Fail without keys if the stored files are encrypted, instead of starting an unencrypted chain
+    #[arg(skip)]
+    pub keeps_encryption: bool,
 }
 
 type ChangePage = Arc<Mutex<Report>>;
@@ -95,6 +99,7 @@ pub async fn keep(
         stop,
         last: None,
         distrusts: false,
+        keeps_encryption: settings.keeps_encryption,
         tips,
         inventories,
         recorded: None,
@@ -111,7 +116,7 @@ async fn follow_in_turn(mut keeper: IncrementalWriter<'_>, members: &[Client]) -
     let mut pause = BACKOFF.0;
     for member in members.iter().cycle() {
         let began = Instant::now();
-        let outcome = keeper.follow(member).await;
+        let outcome = if should_avoid(member, members).await { Ok(()) } else { keeper.follow(member, members).await };
         keeper.record_coverage().await;
         if keeper.stopping() {
             return Ok(());
@@ -145,6 +150,7 @@ struct IncrementalWriter<'a> {
     last: Option<ChainEnd>,
     /// The member that sent the last files was found to be corrupt, so a new chain must start.
     distrusts: bool,
+    keeps_encryption: bool,
     tips: watch::Sender<Option<Tip>>,
     inventories: mpsc::Receiver<Inventory>,
     /// The last coverage record that was written.
@@ -164,8 +170,8 @@ impl IncrementalWriter<'_> {
         change(&mut self.page.lock().expect("no one panics in there"));
     }
 
-    /// Reads from one member until it fails or the agent is stopped.
-    async fn follow(&mut self, member: &Client) -> Result<(), Error> {
+    /// Reads from one member until it fails, another one of `all` is better, or the agent is stopped.
+    async fn follow(&mut self, member: &Client, all: &[Client]) -> Result<(), Error> {
         let (state, mut witness) = observe(member).await?;
         let (mut stream, last) = self.open(member, &state).await?;
         self.tell(|report| {
@@ -245,6 +251,9 @@ impl IncrementalWriter<'_> {
                     recorded = Instant::now();
                     self.record_coverage().await;
                     witness = self.confirm(member, witness.has_jumped(now_ms(), recorded)).await?;
+                    if !last.position.is_known() && should_avoid(member, all).await {
+                        return Ok(());
+                    }
                 }
                 if let Ok(inventory) = self.inventories.try_recv() {
                     self.apply_inventory(&inventory)?;
@@ -261,6 +270,9 @@ impl IncrementalWriter<'_> {
             Some(last) if state.continues(&last.file) => Found::End(last),
             _ => resume::find(self.store, self.folder, state, &mut self.abandoned).await?,
         };
+        if self.keeps_encryption && matches!(found, Found::Encrypted) {
+            return Err(Error::KeysMissing);
+        }
         if let Found::End(last) = &found {
             let after = last.file.revision;
             if self.holds(member, after).await? {
@@ -275,7 +287,7 @@ impl IncrementalWriter<'_> {
             // A compaction has overtaken the question, which is then asked again by the caller; or too many others ask.
             return Err(Error::Refused(format!("the member does not hold back compaction from revision {newest} on")));
         }
-        let needs_mark = matches!(found, Found::Unusable) && !state.position().is_known();
+        let needs_mark = matches!(found, Found::Unusable | Found::Encrypted) && !state.position().is_known();
         let hash = if needs_mark { FOLLOWS_NONE.to_vec() } else { Vec::new() };
         let stream = self.stream(member, cluster, newest).await?;
         Ok((stream, ChainEnd { cluster, since: newest, file: Segment { revision: newest, ..Segment::default() }, hash }))

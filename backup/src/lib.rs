@@ -17,6 +17,7 @@ pub mod host;
 pub mod incremental;
 mod listing;
 pub mod loose_files;
+mod members;
 pub mod patience;
 mod plan;
 pub mod restore;
@@ -116,6 +117,9 @@ pub enum Error {
     /// The keys cannot be used.
     #[error("{0}")]
     Keys(#[from] encryption::Error),
+    /// A member would write unencrypted objects beside encrypted ones.
+    #[error("the stored backups are encrypted: set --backup-keys, or use another prefix")]
+    KeysMissing,
     /// The member refused.
     #[error("member: {0}")]
     Member(#[from] quorate_client::Error),

@@ -44,14 +44,13 @@ impl Store {
         Ok(listing.finish(now_ms()))
     }
 
-    /// Returns the manifests directly in `directory`, with `None` for each unreadable one.
-    pub(super) async fn manifests(&self, directory: &str) -> Result<Vec<Option<Manifest>>, Error> {
+    /// Returns the result of reading each manifest directly in `directory`, with `None` for an invalid one.
+    pub(super) async fn manifests(&self, directory: &str) -> Result<Vec<Result<Option<Manifest>, Error>>, Error> {
         let mut names = Vec::new();
         self.list_directory(directory, |name| names.extend(name.ends_with(".snapshot.json").then(|| name.to_string()))).await?;
         let read = async |name: &String| {
-            let mut manifest = Manifest::parse(&self.small(name).await.ok()??).ok()?;
-            manifest.keep_only_position();
-            Some(manifest)
+            let manifest = self.small(name).await?.and_then(|json| Manifest::parse(&json).ok());
+            Ok(manifest.map(|manifest| Manifest { ancestry: Vec::new(), ..manifest }))
         };
         Ok(futures::stream::iter(&names).map(read).buffered(CONCURRENT_READS).collect().await)
     }
@@ -59,9 +58,10 @@ impl Store {
     /// Returns the sequence number of the next full backup in `directory`, or 0 if that cannot be listed.
     pub(super) async fn next_sequence(&self, directory: &str) -> u32 {
         let Ok(manifests) = self.manifests(directory).await else { return 0 };
-        let highest = manifests.iter().flatten().map(|manifest| manifest.sequence).max().unwrap_or(0);
+        let sequences = || manifests.iter().flatten().flatten().map(|manifest| manifest.sequence);
         // The unreadable manifests may be the newest ones.
-        manifests.iter().filter(|manifest| manifest.is_none()).fold(highest.saturating_add(1), |next, _| next.saturating_add(1))
+        let unreadable = u32::try_from(manifests.len() - sequences().count()).unwrap_or(u32::MAX);
+        sequences().max().unwrap_or(0).saturating_add(unreadable).saturating_add(1)
     }
 
     /// Lists the incremental files in `directory` that start after revision `after` or later.

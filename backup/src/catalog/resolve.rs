@@ -144,8 +144,13 @@ impl Catalog {
                 "the clock later stepped back to {step}: if it was ahead before that, the state is older than requested"
             ));
         }
+        let mut others =
+            timeline.branches.iter().map(|at| &timeline.lines[*at]).filter(|other| wants_newest && !std::ptr::eq(*other, line));
+        if let Some(other) = others.clone().find(|other| timeline.ends_in_the_future(other)) {
+            shortfalls
+                .push(format!("another history ends after this host's clock, and may be newer: {}", describe(timeline, other)));
+        }
         // A member that lost its disk starts an empty history, which is then the newest one.
-        let mut others = timeline.branches.iter().map(|at| &timeline.lines[*at]).filter(|_| wants_newest);
         if let Some(other) = others.find(|other| other.head.revision > line.head.revision) {
             warnings.push(format!("an earlier history reached a higher revision: {}", describe(timeline, other)));
         }
@@ -236,6 +241,8 @@ pub(super) fn gap(timeline: &Timeline<'_>, before: &Line<'_>, after: &Line<'_>) 
     let start = after.chain.map_or(after.head.revision, |chain| chain.first.after);
     let cause = if after.head.cluster_id != before.head.cluster_id {
         format!("the cluster continued with ID {}", after.head.cluster_id)
+    } else if after.head.position.is_known() != before.head.position.is_known() {
+        format!("an upgrade or a downgrade of the members separates the files after revision {start} from the full backup")
     } else if !timeline.is_on(before, after) {
         format!("the cluster continued from another state at revision {start}, as after a disk rollback")
     } else if start > before.head.revision {

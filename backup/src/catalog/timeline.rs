@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
 
 use super::line::{Line, State};
-use super::{Ancestries, Catalog, FullBackup, History, format_time};
+use super::{Ancestries, Catalog, FullBackup, History, Segment, format_time};
 use crate::restore_plan::RestoreWindow;
 
 pub(super) struct Timeline<'a> {
@@ -70,8 +70,13 @@ impl<'a> Timeline<'a> {
             && (line.history.directory == last.history.directory || !was_idle_beside_it())
     }
 
+    /// Returns true if the last recorded time of `line` is later than this host's clock.
     pub fn ends_in_the_future(&self, line: &Line<'_>) -> bool {
-        line.head.time_ms > self.now_ms.saturating_add(MAX_CLOCK_SKEW_MS)
+        let record =
+            line.history.coverage.iter().filter(|record| Segment::parse(&record.file) == line.chain.map(|chain| chain.last));
+        let full = line.points.last().and_then(|point| point.full()).map(|full| full.manifest.covered_ms);
+        record.map(|record| record.covered_ms).chain(full).fold(line.head.time_ms, i64::max)
+            > self.now_ms.saturating_add(MAX_CLOCK_SKEW_MS)
     }
 
     /// Keeps the branches that pass through `state`.

@@ -56,6 +56,8 @@ pub(super) enum Found {
     Nothing,
     /// The store's files are of another branch, or the one to continue is damaged.
     Unusable,
+    /// The file to continue is encrypted, and the agent has no keys.
+    Encrypted,
 }
 
 /// Finds the file in `directory` after which `member` can continue. Sets `abandoned` to the ends of other branches.
@@ -100,6 +102,7 @@ pub(super) async fn find(
     };
     match store.segment(&format!("{place}{file}")).await {
         Ok((_, hash)) => Ok(Found::End(ChainEnd { cluster: member.cluster, since, file, hash: hash.to_vec() })),
+        Err(Error::Sealed { .. }) if store.key_id().is_none() => Ok(Found::Encrypted),
         Err(error) if error.refutes() => {
             tracing::warn!(%error, "cannot read the newest incremental file: starting a new chain, which needs a full backup");
             Ok(Found::Unusable)

@@ -58,6 +58,9 @@ fn host_whose_clock_is_behind_does_not_choose_between_clusters() {
     let both = start().backup("clone", 3, (1005, 1006), &[at(2, 0xa, 2), at(3, 0xb, 4)]);
     let both = both.backup("n2", 4, (1010, 1011), &[at(2, 0xa, 4)]);
     assert!(Catalog { now_ms: 1, ..both.catalog() }.resolve(Newest, Choice::None).unwrap_err().contains("this host's clock"));
+    let stray = start().backup("stray", 2, (1003, 1004), &[at(2, 0xc, 2)]).delta((4, 6, 1020), (1, 2), at(2, 0xa, 6));
+    let selection = Catalog { now_ms: 1005 * SECOND, ..stray.catalog() }.resolve(Newest, Choice::None).unwrap();
+    assert!(selection.shortfalls[0].contains("ends after this host's clock"));
 }
 
 #[test]
