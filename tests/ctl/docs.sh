@@ -270,6 +270,21 @@ backup_and_restore() {
   done
   within 30 shows backup secure 2 get from && added_member_agrees && stop restored1 restored2 restored3
 }
+# Backs up one member continuously, and restores a time to three members. A directory stands for the user's bucket.
+restore_to_a_time() {
+  local i time bump store="s#s3://my-backups/kv#$work/bucket#"
+  serve continuous docs/backup.md "quorate --backup-url" "$store; s#\$# --data-dir continuous#" &&
+    within 30 shows "restorable  " run docs/backup.md "backups list" "$store" && quoratectl put state wanted &&
+    sleep 0.3 && time=$(date -u +%FT%T.%3NZ) && quoratectl put state damaged && stop continuous || return 1
+  store+="; s/--time [^ ]*/--time $time/"
+  shows "verified 1 keys" run docs/backup.md "backups verify" "$store" || return 1
+  for i in 1 2 3; do
+    run docs/backup.md "backups restore" "$store; $(member timed$i $i); s/m([123]=)/timed\\1/g; s/\$/ ${bump:-}/" >restore.log &&
+      bump=$(grep -oE -- '--bump-revision [0-9]+' restore.log) || return 1
+  done
+  for i in 1 2 3; do three timed$i $i "s/m([123]=)/timed\\1/g" || return 1; done
+  within 30 shows wanted secure 3 get state && stop timed1 timed2 timed3
+}
 # Every build command of the quick start must name the image that its `helm install` selects.
 quick_start_image() {
   local page=$here/../../docs/kubernetes.md chart=$here/../../charts/quorate-operator registry repository version
@@ -307,6 +322,7 @@ check "traces" traced
 check "what fills a store, and who writes" insight
 check "etcdctl through a forwarded port" forwarded_port
 check "a snapshot is saved and restored" backup_and_restore
+check "continuous backups are restored to a time" restore_to_a_time
 check "from etcd, by a snapshot" from_etcd
 check "from one cluster to another while it runs" live
 check "a standby takes over" standby
