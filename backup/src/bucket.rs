@@ -8,6 +8,7 @@ mod environment;
 mod gcs;
 mod listing_guard;
 mod location;
+mod resolved;
 mod s3;
 mod settings;
 #[cfg(test)]
@@ -27,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use super::{Error, io};
 pub(crate) use listing_guard::InvalidListing;
 pub use location::resolve_location;
-pub(crate) use settings::Settings;
+pub(crate) use resolved::Settings;
 
 /// Where a bucket's name is in its URL.
 #[derive(JsonSchema, Serialize, Deserialize, ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]

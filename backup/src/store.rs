@@ -8,6 +8,7 @@
 mod fault_tests;
 mod folder;
 mod list;
+mod names;
 mod probe;
 mod put;
 
@@ -29,7 +30,7 @@ use super::patience::{Patience, time_for};
 use super::upload::{PART, Parts, Upload};
 use super::{Error, io};
 pub(crate) use folder::remove_staging_files;
-pub use probe::is_probe;
+pub use names::is_probe;
 pub(crate) use put::put_idempotent;
 
 /// Objects that are deleted at the same time.
@@ -150,7 +151,7 @@ impl Store {
     /// a service, where a lifecycle rule removes incomplete uploads.
     pub async fn remove_stale_uploads(&self, directory: &str) -> Result<(), Error> {
         let Place::Folder { root, .. } = &self.place else { return Ok(()) };
-        let prefix = list::name_prefix(directory)?;
+        let prefix = names::name_prefix(directory)?;
         let what = format!("cannot remove incomplete uploads from {}", root.join(&prefix).display());
         folder::remove_stale_staging_files(root, &prefix).await.map_err(io(what))
     }

@@ -4,7 +4,7 @@ use object_store::azure::{AzureConfigKey as Key, MicrosoftAzureBuilder};
 
 use super::StoreFlags;
 use super::environment::{Environment, Setting};
-use super::settings::{Builder, Settings};
+use super::resolved::{Builder, Settings};
 use crate::Error;
 
 const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";

@@ -4,7 +4,7 @@ use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey as Key};
 
 use super::StoreFlags;
 use super::environment::{Environment, Setting};
-use super::settings::{Builder, Settings};
+use super::resolved::{Builder, Settings};
 use crate::Error;
 
 const EMULATOR_VARIABLE: &str = "STORAGE_EMULATOR_HOST";

@@ -4,7 +4,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use reqwest::Url;
 
 use super::environment::{Environment, Setting, is_url};
-use super::settings::{Builder, Settings};
+use super::resolved::{Builder, Settings};
 use super::{Addressing, Checksum, StoreFlags};
 use crate::Error;
 

@@ -4,31 +4,14 @@
 
 use std::sync::Arc;
 
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{ClientOptions, RetryConfig};
 
 use super::environment::{Environment, Setting};
 use super::listing_guard::GuardedConnector;
+use super::resolved::{Builder, Settings};
 use super::{Service, StoreFlags, azure, gcs, s3};
 use crate::Error;
 use crate::store_tls::StoreConnector;
-
-/// The validated settings of one service.
-pub(crate) struct Settings {
-    pub(super) builder: Builder,
-    /// `None` selects the provider's own service.
-    pub(super) endpoint: Option<String>,
-    /// The credentials and options that `object_store` validates further.
-    pub(super) variables: Vec<Setting>,
-}
-
-pub(super) enum Builder {
-    S3(Box<AmazonS3Builder>),
-    Gcs(Box<GoogleCloudStorageBuilder>),
-    Azure(Box<MicrosoftAzureBuilder>),
-}
 
 impl Settings {
     /// Resolves the service that `flags` name. Reads nothing but its arguments.

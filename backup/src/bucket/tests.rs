@@ -7,7 +7,7 @@ use object_store::aws::AmazonS3ConfigKey;
 use object_store::azure::AzureConfigKey;
 use object_store::gcp::GoogleConfigKey;
 
-use super::settings::Builder;
+use super::resolved::Builder;
 use super::*;
 
 fn locate(location: &str) -> (StoreFlags, String) {

@@ -13,8 +13,7 @@ use object_store::path::PathPart;
 use rustix::io::Errno;
 use tokio::sync::mpsc;
 
-use super::is_probe;
-use super::list::Depth;
+use super::names::{Depth, is_probe};
 
 /// A staging file that was not modified for this long has no writer.
 const STALE_AFTER: Duration = Duration::from_secs(3600);

@@ -8,25 +8,13 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path as ObjectPath;
 
-use super::{Store, folder, is_probe, path};
+use super::names::{Depth, is_probe, name_prefix};
+use super::{Store, folder, path};
 use crate::bucket::Place;
 use crate::patience::is_transient;
 use crate::{Error, io};
 
 const MAX_LISTING_TIME: Duration = Duration::from_secs(3600);
-
-/// Whether a listing includes subdirectories.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Depth {
-    Direct,
-    Recursive,
-}
-
-/// Returns the prefix that the names in `directory` share: empty, or ending in one slash.
-pub(super) fn name_prefix(directory: &str) -> Result<String, Error> {
-    let directory = path(directory.trim_end_matches('/'))?;
-    Ok(if directory.as_ref().is_empty() { String::new() } else { format!("{directory}/") })
-}
 
 impl Store {
     /// Passes the name of each object below `prefix` that sorts after `offset` to `visit`.

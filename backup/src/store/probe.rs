@@ -1,15 +1,8 @@
 //! Proves that a store shows its own writes, so that an empty listing means an empty directory.
 
 use super::Store;
-use super::list::name_prefix;
+use super::names::{PROBE_PREFIX, name_prefix};
 use crate::Error;
-
-const PROBE_PREFIX: &str = ".quorate-probe-";
-
-/// Returns whether `name` is a probe object. Probes remain in a store that rejects deletions.
-pub fn is_probe(name: &str) -> bool {
-    name.rsplit('/').next().is_some_and(|file| file.starts_with(PROBE_PREFIX))
-}
 
 impl Store {
     /// Writes a probe object into `directory`, finds it in a listing, reads it and deletes it.

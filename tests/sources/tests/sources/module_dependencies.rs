@@ -156,7 +156,7 @@ fn dependencies_are_those_of_the_table() {
 /// Of two modules of a program at most one knows the other, by however many steps.
 #[test]
 fn there_are_no_circles() {
-    for name in ["core", "http2", "insight", "server", "operator", "cli", "ctl", "kubectl", "client"] {
+    for name in ["backup", "core", "http2", "insight", "server", "operator", "cli", "ctl", "kubectl", "client"] {
         let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (module, _, text) in modules_of(name).into_iter().filter(|(module, ..)| module != "main") {
             known.entry(module).or_default().extend(named(&text));
@@ -180,7 +180,7 @@ fn circle(mut known: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTr
 #[test]
 fn sibling_modules_have_no_import_cycle() {
     let mut cycles = Vec::new();
-    for program in ["core", "http2", "insight", "server", "operator", "ctl", "kubectl", "client"] {
+    for program in ["backup", "core", "http2", "insight", "server", "operator", "ctl", "kubectl", "client"] {
         let all = modules_of(program);
         let directories = all.iter().flat_map(|(_, file, _)| file.match_indices('/').map(|(at, _)| &file[..=at]));
         for directory in directories.collect::<BTreeSet<_>>() {

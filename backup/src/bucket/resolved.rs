@@ -1,0 +1,22 @@
+//! The result of resolving one service's settings.
+
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+
+use super::environment::Setting;
+
+/// The validated settings of one service.
+pub(crate) struct Settings {
+    pub(super) builder: Builder,
+    /// `None` selects the provider's own service.
+    pub(super) endpoint: Option<String>,
+    /// The credentials and options that `object_store` validates further.
+    pub(super) variables: Vec<Setting>,
+}
+
+pub(super) enum Builder {
+    S3(Box<AmazonS3Builder>),
+    Gcs(Box<GoogleCloudStorageBuilder>),
+    Azure(Box<MicrosoftAzureBuilder>),
+}
