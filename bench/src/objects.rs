@@ -122,7 +122,7 @@ fn measure(options: &Options, program: &Program, corpus: &[Bytes]) -> Result<Fig
         eprintln!("{}: {}: {per_item:.1} µs of CPU per {}, {took:.2?} in total", program.name, phase.name, phase.item);
         figures.push((format!("{}, µs of CPU per {}", phase.name, phase.item), per_item));
         if phase.name == phases::LIST {
-            figures.push((format!("{}, s", phase.name), took.as_secs_f64()));
+            figures.push((format!("{}, s", phase.name), took.as_secs_f64() * options.objects as f64 / items as f64));
         }
     }
     figures.push(("Put p99 during compaction, ms".into(), workload.compaction_p99.as_secs_f64() * 1000.0));

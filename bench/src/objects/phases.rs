@@ -18,8 +18,8 @@ const CLIENTS: u64 = 64;
 const CONNECTIONS: usize = 3;
 const PAGE: i64 = 500;
 const NAMESPACES: u64 = 200;
-/// How often a phase repeats a single request that may read the whole range.
-const REPEATS: u64 = 20;
+/// How long a phase repeats a short request. The kernel reports CPU time in steps of 10 ms.
+const REPEAT_FOR: Duration = Duration::from_secs(1);
 const PODS: &str = "/registry/pods/";
 /// The interval of the puts whose latency is measured during the compaction.
 const PUT_INTERVAL: Duration = Duration::from_millis(20);
@@ -64,16 +64,16 @@ phases! {
     COMMON, "Update, with a `prev_kv` watch", "object", |w| w.update();
     LARGE, "Update", "object", |w| w.write(1);
     COMMON, "Get of a random key", "object", |w| w.get();
-    ALL, LIST, "object", |w| w.list(0, false);
-    COMMON, "List at the revision before the updates", "object", |w| w.list(w.created, false);
+    ALL, LIST, "object", |w| repeated(async || w.list(0, false).await);
+    COMMON, "List at the revision before the updates", "object", |w| repeated(async || w.list(w.created, false).await);
     COMMON, "Watch from that revision", "event", |w| w.watch(PODS.into(), w.objects, false);
-    SHAPES, "List without values", "key", |w| w.list(0, true);
-    SHAPES, "List without values at the old revision", "key", |w| w.list(w.created, true);
+    SHAPES, "List without values", "key", |w| repeated(async || w.list(0, true).await);
+    SHAPES, "List without values at the old revision", "key", |w| repeated(async || w.list(w.created, true).await);
     SHAPES, "Count", "request", |w| w.repeat(pb::RangeRequest { count_only: true, ..all(PODS) });
     SHAPES, "Count at the old revision", "request", |w| w.repeat(pb::RangeRequest { count_only: true, revision: w.created, ..all(PODS) });
     SHAPES, "Newest 10 by sorting", "request", |w| w.repeat(pb::RangeRequest { sort_target: 3, sort_order: 2, limit: 10, ..all(PODS) });
     SHAPES, "Newest 10 by a filter", "request", |w| w.repeat(pb::RangeRequest { min_mod_revision: w.created + w.objects as i64 - 9, ..all(PODS) });
-    SHAPES, "Watch of one namespace from the old revision", "event", |w| w.watch(format!("{PODS}0/"), w.objects.div_ceil(NAMESPACES), false);
+    SHAPES, "Watch of one namespace from the old revision", "event", |w| repeated(async || w.watch(format!("{PODS}0/"), w.objects.div_ceil(NAMESPACES), false).await);
     SHAPES, "HashKV", "object", |w| w.hash();
     ALL, COMPACTION, "object", |w| w.compact();
     SHAPES, "Put to one hot key", "put", |w| w.put_hot_key();
@@ -99,6 +99,15 @@ fn shuffled(n: u64, count: u64) -> u64 {
 
 fn check(is_right: bool, what: &str) -> Result<(), Failure> {
     is_right.then_some(()).ok_or_else(|| format!("wrong response: {what}").into())
+}
+
+/// Repeats `run` for [`REPEAT_FOR`], and returns the sum of its items.
+async fn repeated(run: impl AsyncFn() -> Items) -> Items {
+    let (began, mut items) = (Instant::now(), 0);
+    while began.elapsed() < REPEAT_FOR {
+        items += run().await?;
+    }
+    Ok(items)
 }
 
 pub struct Workload {
@@ -211,10 +220,7 @@ impl Workload {
     }
 
     async fn repeat(&self, request: pb::RangeRequest) -> Items {
-        for _ in 0..REPEATS {
-            self.kv(0).range(request.clone()).await?;
-        }
-        Ok(REPEATS)
+        repeated(async || Ok(self.kv(0).range(request.clone()).await.map(|_| 1)?)).await
     }
 
     async fn hash(&self) -> Items {
