@@ -155,7 +155,8 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
     opts.set_max_compaction_bytes(128 << 20);
     match family {
         ColumnFamilyId::Log => {
-            table.set_block_size(16 << 10);
+            // A read decompresses a whole block for one value. Smaller blocks compress less.
+            table.set_block_size(8 << 10);
             opts.set_compression_type(DBCompressionType::Lz4);
             opts.set_bottommost_compression_type(DBCompressionType::Lz4);
             // A tombstone file then covers about one file of values. `reclaim` adapts the sizes to
@@ -200,6 +201,18 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
     opts
 }
 
+/// Returns the column families with their block caches.
+///
+/// Values get a small cache of their own, because a list reads each of them once. In a shared cache
+/// they would displace the keys, and fill the whole budget even in a small store.
+fn families(o: &RocksOptions) -> impl Iterator<Item = ColumnFamilyDescriptor> {
+    let [values, keys] = [o.block_cache / 4, o.block_cache / 4 * 3].map(Cache::new_lru_cache);
+    ColumnFamilyId::ALL.into_iter().map(move |family| {
+        let cache = if family == ColumnFamilyId::Log { &values } else { &keys };
+        ColumnFamilyDescriptor::new(family.name(), family_options(family, o, cache, Writer::Database))
+    })
+}
+
 /// RocksDB's own value; LZ4 has none.
 const WINDOW_BITS: i32 = -14;
 
@@ -224,12 +237,9 @@ fn read_only(dir: &Path, o: RocksOptions) -> Result<(DB, Option<ManifestPreview>
     let mut options = Options::default();
     options.set_max_open_files(512);
     options.set_paranoid_checks(true);
-    let cache = Cache::new_lru_cache(o.block_cache);
-    let families =
-        ColumnFamilyId::ALL.iter().map(|f| ColumnFamilyDescriptor::new(f.name(), family_options(*f, &o, &cache, Writer::Database)));
     let view = rocksdb_manifest::torn(dir).map_err(fail_io(dir))?.map(|torn| torn.view()).transpose().map_err(fail_io(dir))?;
     let at = view.as_ref().map_or(dir, |view| &view.path);
-    let db = DB::open_cf_descriptors_read_only(&options, at, families, false).map_err(|e| in_dir(e, dir, view.as_ref()))?;
+    let db = DB::open_cf_descriptors_read_only(&options, at, families(&o), false).map_err(|e| in_dir(e, dir, view.as_ref()))?;
     Ok((db, view))
 }
 
@@ -314,16 +324,11 @@ impl RocksEngine {
         db.set_stats_persist_period_sec(0);
         db.set_avoid_unnecessary_blocking_io(true);
         db.set_paranoid_checks(true);
-        let cache = Cache::new_lru_cache(o.block_cache);
+        let cache = Cache::new_lru_cache(0);
         // Nothing is written to this one. After a full disk RocksDB waits for as much free space as the largest write buffer takes.
         let mut unused = Options::default();
         unused.set_write_buffer_size(64 << 10);
-        let mut families = vec![ColumnFamilyDescriptor::new("default", unused)];
-        families.extend(
-            ColumnFamilyId::ALL
-                .iter()
-                .map(|f| ColumnFamilyDescriptor::new(f.name(), family_options(*f, &o, &cache, Writer::Database))),
-        );
+        let families = std::iter::once(ColumnFamilyDescriptor::new("default", unused)).chain(families(&o));
         if rocksdb_manifest::torn(dir).map_err(fail_io(dir))?.is_some() {
             let locked = || EngineError::Locked(format!("{}: another process has this database open", dir.display()));
             let _alone = rocksdb_manifest::alone(dir).map_err(fail_io(dir))?.ok_or_else(locked)?;
@@ -389,7 +394,8 @@ struct RocksCursor<'a> {
 
 impl RocksCursor<'_> {
     fn check(&self) -> Result<(), EngineError> {
-        self.it.status().map_err(|e| self.db.read_error(e))
+        // An iterator with an error is never valid, and `status` visits every file of the merge.
+        if self.it.valid() { Ok(()) } else { self.it.status().map_err(|e| self.db.read_error(e)) }
     }
 }
 
@@ -413,8 +419,13 @@ impl Cursor for RocksCursor<'_> {
 /// Rows that RocksDB looks up together. It holds all of them in memory, however large they are.
 const AT_ONCE: usize = 8;
 
+/// A list of larger rows does not fill the block cache, because few of them share a block.
+const MAX_CACHED_ROW_BYTES: usize = 2 << 10;
+
 /// Bytes read ahead of a long walk.
 const READ_AHEAD: usize = 2 << 20;
+/// Bytes read ahead of any other pass over values.
+const MIN_READ_AHEAD: usize = 64 << 10;
 
 impl Engine for RocksEngine {
     fn get(&self, family: ColumnFamilyId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
@@ -441,8 +452,13 @@ impl Engine for RocksEngine {
         let (mut rows, mut bytes) = (vec![None; keys.len()], 0);
         let mut read = ReadOptions::default();
         self.use_snapshot(&mut read);
-        for places in order.chunks(AT_ONCE) {
+        // The first read always fills the cache, which would otherwise never get the blocks of the index.
+        let (first, rest) = order.split_at(order.len().min(1));
+        let mut rows_read = 0;
+        for places in std::iter::once(first).chain(rest.chunks(AT_ONCE)).filter(|places| !places.is_empty()) {
             scheduling::give_way();
+            read.fill_cache(bytes <= rows_read * MAX_CACHED_ROW_BYTES);
+            rows_read += places.len();
             let wanted = places.iter().map(|place| &keys[*place]);
             let found = self.db.slow_reads.observe(|| self.db.batched_multi_get_cf_opt(self.cf(family), wanted, true, &read));
             for (place, row) in places.iter().zip(found) {
@@ -476,6 +492,8 @@ impl Engine for RocksEngine {
         read.fill_cache(false);
         if self.snapshot.is_some() && upper.is_none() {
             read.set_readahead_size(READ_AHEAD);
+        } else if family == ColumnFamilyId::Log {
+            read.set_readahead_size(MIN_READ_AHEAD);
         }
         self.cursor_with(read, family, lower, upper)
     }

@@ -161,7 +161,7 @@ impl StoreVersion {
                 }
             }
             let end = durable_end(to, memory.first().map(|row| row.0));
-            let mut cursor = self.base.cursor(ColumnFamilyId::Log, &next, Some(&log::key(end, false)))?;
+            let mut cursor = self.base.passing_cursor(ColumnFamilyId::Log, &next, Some(&log::key(end, false)))?;
             let mut bytes = 0;
             let mut cut = false;
             while let Some((k, v)) = cursor.row() {
