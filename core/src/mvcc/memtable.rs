@@ -34,7 +34,7 @@ pub struct Row {
 }
 
 impl Row {
-    fn found(&self) -> VersionRef {
+    pub fn found(&self) -> VersionRef {
         VersionRef {
             rev: self.rev,
             tombstone: self.tombstone,
@@ -154,20 +154,11 @@ impl Memtable {
         self.rows(place).find(|row| row.rev.main <= at).map(Row::found)
     }
 
-    /// Visits the first `max` keys of `[from, upper)` and adds those with a row at or before `at` to `out`.
-    /// Returns the next key, if there is one.
-    pub fn scan(
-        &self,
-        from: &[u8],
-        upper: Option<&[u8]>,
-        at: i64,
-        max: usize,
-        out: &mut Vec<(Bytes, VersionRef)>,
-    ) -> Option<Bytes> {
-        let mut places = self.keys.places(from).take_while(|place| upper.is_none_or(|upper| self.keys.key(*place) < upper));
-        let visible = places.by_ref().take(max).filter_map(|place| self.rows(place).find(|row| row.rev.main <= at));
-        out.extend(visible.map(|row| (row.key.clone(), row.found())));
-        places.next().map(|place| Bytes::copy_from_slice(self.keys.key(place)))
+    /// Returns the keys of `[from, upper)` in order, each with its newest row at or before `at`, if it has one.
+    pub fn scan(&self, from: &[u8], upper: Option<&[u8]>, at: i64) -> impl Iterator<Item = (&[u8], Option<&Row>)> + use<'_> {
+        let past = upper.and_then(|upper| self.keys.places(upper.max(from)).next());
+        let places = self.keys.places(from).take_while(move |place| Some(*place) != past);
+        places.map(move |place| (self.keys.key(place), self.rows(place).find(|row| row.rev.main <= at)))
     }
 
     /// Rows from main revision `from` on, ascending.
@@ -265,7 +256,7 @@ mod tests {
     proptest! {
         /// Lookups by hash, by order and by chain all find what a plain list of the writes says.
         #[test]
-        fn every_way_to_a_row_agrees(keys in prop::collection::vec(0u8..40, 0..200), at in 0i64..200) {
+        fn every_way_to_a_row_agrees(keys in prop::collection::vec(0u8..40, 0..200), at in 0i64..200, lower in 0u8..20, upper in 0u8..50) {
             let mut table = Memtable::default();
             for (main, key) in (1..).zip(&keys) {
                 table.push(row(*key, main));
@@ -275,10 +266,9 @@ mod tests {
             for key in 0..40 {
                 prop_assert_eq!(table.get(Hashed::of(&[key; 3]), at).map(|found| found.rev.main), newest(key, at));
             }
-            let mut scanned = Vec::new();
-            table.scan(b"", None, at, usize::MAX, &mut scanned);
-            let scanned: Vec<_> = scanned.iter().map(|(key, found)| (key[0], found.rev.main)).collect();
-            let expected: Vec<_> = (0..40).filter_map(|key| Some((key, newest(key, at)?))).collect();
+            let scanned = table.scan(&[lower], Some(&[upper]), at).filter_map(|(key, row)| Some((key[0], row?.rev.main)));
+            let scanned: Vec<_> = scanned.collect();
+            let expected: Vec<_> = (lower..upper).filter_map(|key| Some((key, newest(key, at)?))).collect();
             prop_assert_eq!(scanned, expected);
             let mut sorted = written.clone();
             sorted.sort_unstable_by_key(|(key, main)| (*key, -main));

@@ -10,7 +10,8 @@ use crate::engine::schema::latest::Latest;
 use crate::engine::{ColumnFamilyId, Cursor, EngineError};
 use crate::types::KeyRange;
 use bytes::Bytes;
-use std::collections::VecDeque;
+use std::cmp::Ordering;
+use std::ops::Range;
 
 const FIRST_CHUNK: usize = 64;
 /// The writer waits while a chunk is read.
@@ -24,7 +25,10 @@ pub(super) struct Scan<'a> {
     upper: Option<Bytes>,
     cursor: Option<(Box<dyn Cursor + 'a>, OldVersions<'a>)>,
     dropped: u64,
-    chunk: VecDeque<(Bytes, VersionRef)>,
+    /// The keys of `chunk`, side by side.
+    keys: Vec<u8>,
+    /// Keys from the memtables in order, each with its version unless that is a deletion.
+    chunk: Vec<(Range<usize>, Option<VersionRef>)>,
     chunk_size: usize,
     done: bool,
 }
@@ -43,7 +47,8 @@ impl<'a> Scan<'a> {
             upper: range.upper(),
             cursor: None,
             dropped: 0,
-            chunk: VecDeque::new(),
+            keys: Vec::new(),
+            chunk: Vec::new(),
             chunk_size: FIRST_CHUNK,
             done: range.is_empty(),
         }
@@ -58,7 +63,7 @@ impl<'a> Scan<'a> {
                 return Ok(());
             }
             match bound {
-                Some(bound) => self.from = bound.to_vec(),
+                Some(bound) => self.from = bound,
                 None => self.done = true,
             }
         }
@@ -66,25 +71,33 @@ impl<'a> Scan<'a> {
     }
 
     /// Reads the next chunk of the deltas and returns the key before which it is complete; `None`: to the end of the interval.
-    fn fill(&mut self) -> Result<Option<Bytes>, EngineError> {
-        let upper = self.upper.as_deref();
-        let mut bound: Option<Bytes> = None;
-        let mut rows = Vec::new();
-        let dropped;
-        {
+    fn fill(&mut self) -> Result<Option<Vec<u8>>, EngineError> {
+        let (upper, keys, chunk) = (self.upper.as_deref(), &mut self.keys, &mut self.chunk);
+        let (mut bound, mut sources) = (None::<Vec<u8>>, 0);
+        keys.clear();
+        let dropped = {
             let layers = self.store.layers.read();
-            dropped = layers.dropped;
-            for delta in layers.deltas() {
-                let next = delta.scan(&self.from, upper, self.at, self.chunk_size, &mut rows);
-                bound = bound.into_iter().chain(next).min();
+            for delta in layers.deltas().rev() {
+                let (mut rows, before) = (delta.scan(&self.from, bound.as_deref().or(upper), self.at), chunk.len());
+                for (key, row) in rows.by_ref().take(self.chunk_size).filter_map(|(key, row)| Some((key, row?))) {
+                    keys.extend_from_slice(key);
+                    chunk.push((keys.len() - key.len()..keys.len(), (!row.tombstone).then(|| row.found())));
+                }
+                bound = rows.next().map(|(key, _)| key.to_vec()).or(bound);
+                sources += usize::from(chunk.len() > before);
             }
-        }
+            layers.dropped
+        };
         self.chunk_size = (self.chunk_size * 4).min(LARGEST_CHUNK);
-        // The sort is stable: of a key's versions that of the newest delta comes first, and stays.
-        rows.reverse();
-        rows.sort_by(|(a, _), (b, _)| a.cmp(b));
-        rows.dedup_by(|(a, _), (b, _)| a == b);
-        self.chunk = rows.into_iter().take_while(|(k, _)| bound.as_ref().is_none_or(|b| k < b)).collect();
+        let key = |place: &Range<usize>| &keys[place.clone()];
+        if sources > 1 {
+            // The sort is stable, so the version of the newest memtable comes first, and stays.
+            chunk.sort_by_key(|(place, _)| key(place));
+            chunk.dedup_by_key(|(place, _)| key(place));
+        }
+        if let Some(bound) = &bound {
+            chunk.truncate(chunk.partition_point(|(place, _)| key(place) < bound.as_slice()));
+        }
         if self.cursor.is_none() || self.dropped != dropped {
             let old_versions = OldVersions::new(self.store.base.as_ref(), upper.map(|upper| upper.to_vec().into()));
             self.cursor = Some((self.store.base.cursor(ColumnFamilyId::Latest, &self.from, upper)?, old_versions));
@@ -96,21 +109,20 @@ impl<'a> Scan<'a> {
     /// Walks both sources up to `bound`; false when `visit` wants no more.
     fn merge(&mut self, bound: Option<&[u8]>, visit: &mut impl FnMut(&[u8], VersionRef) -> bool) -> Result<bool, EngineError> {
         let (cursor, old_versions) = self.cursor.as_mut().expect("fill made a cursor");
+        let mut chunk = self.chunk.drain(..).map(|(place, found)| (&self.keys[place], found)).peekable();
         loop {
-            let row = cursor.row().filter(|(k, _)| bound.is_none_or(|b| *k < b));
-            let newer = self.chunk.front();
-            let take_newer = match (&row, newer) {
-                (None, None) => return Ok(true),
-                (None, Some(_)) => true,
-                (Some(_), None) => false,
-                (Some((k, _)), Some((n, _))) => n.as_ref() <= *k,
+            let row = cursor.row();
+            let order = match (chunk.peek(), row) {
+                (Some((newer, _)), Some((key, _))) => newer.cmp(&key),
+                (Some(_), None) => Ordering::Less,
+                (None, Some((key, _))) if bound.is_none_or(|bound| key < bound) => Ordering::Greater,
+                (None, _) => return Ok(true),
             };
-            if take_newer {
-                let (key, found) = self.chunk.pop_front().expect("front was there");
-                if row.is_some_and(|(k, _)| k == key.as_ref()) {
+            if let Some((key, found)) = chunk.next_if(|_| order.is_le()) {
+                if order.is_eq() {
                     cursor.advance()?;
                 }
-                if !found.tombstone && !visit(&key, found) {
+                if found.is_some_and(|found| !visit(key, found)) {
                     return Ok(false);
                 }
                 continue;
