@@ -61,6 +61,8 @@ paths! {
     WatchQueueOverflow,
     /// A watcher outside the keys of a large write stayed live.
     WatcherSkippedLargeWrite,
+    /// A lagging watcher read only the revisions that changed its keys.
+    WatcherSkippedHistory,
     /// A lagging watcher delayed a sweep instead of being canceled.
     WatcherHeldHistory,
     /// A long revision was read from the history while it was sent.

@@ -13,6 +13,7 @@
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
 //! durable rows; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
 
+mod changed_revisions;
 mod checkpoint;
 mod compact;
 mod counts;
@@ -45,6 +46,7 @@ mod versions;
 mod view;
 mod write;
 
+pub use changed_revisions::ChangedRevisions;
 pub use compact::CompactionScan;
 pub use events::{Event, EventPage, EventSink, RevisionEvents};
 pub use hash::HashKv;

@@ -6,8 +6,8 @@
 use super::compact::CompactionScan;
 use super::meta_changes::{MetaChangeCursor, MetaChangeLog};
 use super::{
-    Caches, EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, ReadHold, RevisionReader,
-    Sizes, Stats, StoreVersion, Thresholds, VersionRef, WriteTxn,
+    Caches, ChangedRevisions, EventPage, FlushPolicy, HashKv, History, HistoryRow, Keep, Page, RangeResult, ReadError, ReadHold,
+    RevisionReader, Sizes, Stats, StoreVersion, Thresholds, VersionRef, WriteTxn,
 };
 use crate::engine::schema::sys;
 use crate::engine::{Engine, EngineError, ReclaimScope, ReclaimStep};
@@ -306,6 +306,18 @@ impl Store {
     /// `max_bytes`. Compacted events stay readable until they are swept.
     pub fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {
         self.rows.load_full().events(from, to, max_bytes)
+    }
+
+    /// Returns the revisions from `from` on that changed a key of `range`, up to at most `to`. Returns
+    /// `None` if reading all events once for `readers` watchers is cheaper.
+    pub fn changed_revisions(
+        &self,
+        range: &KeyRange,
+        from: i64,
+        to: i64,
+        readers: usize,
+    ) -> Result<Option<ChangedRevisions>, ReadError> {
+        self.rows.load_full().changed_revisions(range, from, to, readers)
     }
 
     /// Hashes the history up to `rev`; 0 means the newest revision.

@@ -18,6 +18,8 @@ pub struct Thresholds {
     pub first_read_pairs: usize,
     /// The target number of keys in a counted interval. An interval is split at twice as many.
     pub interval_keys: i64,
+    /// The rows of `latest` and `hist` that a watcher may read for each revision that it might skip.
+    pub index_rows_per_revision: usize,
     pub holds: HoldLimits,
 }
 
@@ -27,7 +29,8 @@ impl Thresholds {
         max_small_lease_keys: 1000,
         max_applied_response_bytes: 1 << 20,
         first_read_pairs: 4,
-        interval_keys: 2048,
+        interval_keys: 256,
+        index_rows_per_revision: 1,
         holds: HoldLimits::DEFAULT,
     };
 }

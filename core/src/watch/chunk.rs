@@ -2,7 +2,7 @@
 
 use super::History;
 use super::message::OVERHEAD;
-use crate::mvcc::{Event, EventPage, ReadError, RevisionEvents};
+use crate::mvcc::{ChangedRevisions, Event, EventPage, ReadError, RevisionEvents};
 use crate::types::Revision;
 
 /// A revision is long from so many chunks on.
@@ -34,6 +34,24 @@ pub(super) fn read(history: &dyn History, from: i64, head: i64, bytes: usize) ->
         next = page.next;
     }
     Ok(Chunk::Revisions { revisions: by_revision(events), to })
+}
+
+/// Reads about `bytes` of the `changed` revisions, up to a long one. Returns them with the last revision that they cover.
+pub(super) fn read_changed(
+    history: &dyn History,
+    changed: ChangedRevisions,
+    bytes: usize,
+) -> Result<(Vec<RevisionEvents>, i64), ReadError> {
+    let (mut all, mut total) = (Vec::new(), 0);
+    for revision in changed.revisions {
+        let Chunk::Revisions { revisions, .. } = read(history, revision, revision, bytes)? else { return Ok((all, revision - 1)) };
+        total += revisions.iter().flat_map(|revision| &revision.events).map(|event| event.kv.0.len()).sum::<usize>();
+        all.extend(revisions);
+        if total >= bytes {
+            return Ok((all, revision));
+        }
+    }
+    Ok((all, changed.to))
 }
 
 fn by_revision(events: Vec<Event>) -> Vec<RevisionEvents> {

@@ -36,8 +36,8 @@ mod tests;
 
 use quorate_proto::RawKv;
 
-use crate::mvcc::{EventPage, ReadError, ReadHold, Store};
-use crate::types::Revision;
+use crate::mvcc::{ChangedRevisions, EventPage, ReadError, ReadHold, Store};
+use crate::types::{KeyRange, Revision};
 
 pub use self::core::Limits;
 pub use self::counters::Counters;
@@ -62,6 +62,20 @@ pub trait History: Send + Sync {
     /// Returns `Compacted` if a sweep has passed `from`.
     fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError>;
 
+    /// See [`Store::changed_revisions`].
+    ///
+    /// # Errors
+    /// Returns `Compacted` if a sweep has passed `from`.
+    fn changed_revisions(
+        &self,
+        _: &KeyRange,
+        _from: i64,
+        _to: i64,
+        _readers: usize,
+    ) -> Result<Option<ChangedRevisions>, ReadError> {
+        Ok(None)
+    }
+
     /// The pair as it stood just before the main revision `before`; none when there was none or it is compacted.
     /// With a `hold`, a compacted pair stays readable until it is swept.
     fn previous(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<RawKv>, ReadError>;
@@ -81,6 +95,16 @@ impl History for Store {
 
     fn events(&self, from: Revision, to: i64, max_bytes: usize) -> Result<EventPage, ReadError> {
         Store::events(self, from, to, max_bytes)
+    }
+
+    fn changed_revisions(
+        &self,
+        range: &KeyRange,
+        from: i64,
+        to: i64,
+        readers: usize,
+    ) -> Result<Option<ChangedRevisions>, ReadError> {
+        Store::changed_revisions(self, range, from, to, readers)
     }
 
     fn previous(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<RawKv>, ReadError> {

@@ -386,14 +386,34 @@ impl Shared {
 
     /// Gives the shards a chunk of the revisions `from..=head`; tells the last of them.
     fn read_history(&self, from: i64, head: i64) -> Result<i64, ReadError> {
+        if let Some(to) = self.read_changed(from, head)? {
+            return Ok(to);
+        }
         match chunk::read(&*self.history, from, head, self.chunk_bytes)? {
             Chunk::Revisions { revisions, to } => {
                 let chunk = Batch::new(revisions);
-                self.each_shard(|core| core.catch_up(&chunk, from, to));
+                self.each_shard(|core| core.catch_up(&chunk, from, to, None));
                 Ok(to)
             }
             Chunk::Long => self.pass_long(from).map(|()| from),
         }
+    }
+
+    /// Serves the watchers of one range with only the revisions that changed it, and returns the last revision
+    /// covered. Returns `None` if reading every revision is cheaper, or if `from` is a long revision.
+    fn read_changed(&self, from: i64, head: i64) -> Result<Option<i64>, ReadError> {
+        let Some(range) = self.shards.iter().find_map(|shard| shard.lock().core.begin_search(from)) else { return Ok(None) };
+        let Some(changed) = self.history.changed_revisions(&range, from, head, self.counters.lagging() as usize)? else {
+            return Ok(None);
+        };
+        let (revisions, to) = chunk::read_changed(&*self.history, changed, self.chunk_bytes)?;
+        if to < from {
+            return Ok(None);
+        }
+        paths::hit(Path::WatcherSkippedHistory);
+        let chunk = Batch::new(revisions);
+        self.each_shard(|core| core.catch_up(&chunk, from, to, Some(&range)));
+        Ok(Some(to))
     }
 
     /// Walks over a long revision once for all, so that each watcher has to read only the part that concerns it.

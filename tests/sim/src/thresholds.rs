@@ -22,6 +22,7 @@ pub fn for_store(rng: &mut Rng) -> Thresholds {
         max_applied_response_bytes: draw(rng, default.max_applied_response_bytes, 0, 150),
         first_read_pairs: draw(rng, default.first_read_pairs, 1, 3),
         interval_keys: draw(rng, default.interval_keys as usize, 1, 4) as i64,
+        index_rows_per_revision: draw(rng, default.index_rows_per_revision, 5, 500),
         holds: if rng.chance(50) { short_holds } else { default.holds },
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use super::{Batch, WatchShard};
 use crate::mvcc::{Event, ReadHold};
-use crate::types::Revision;
+use crate::types::{KeyRange, Revision};
 use crate::watch::LongRevision;
 use crate::watch::index::{GroupId, WatcherId};
 use crate::watch::message::WatchMessage;
@@ -35,14 +35,30 @@ impl WatchShard {
         self.serial
     }
 
-    /// Takes in the history of revisions `from..=to`.
-    pub fn catch_up(&mut self, chunk: &Batch, from: i64, to: i64) {
+    /// Returns the keys of the first watcher that resumes at `from`, if it may search for their revisions.
+    /// It may search again only after [`WatchShard::catch_up`] has got the result.
+    pub fn begin_search(&mut self, from: i64) -> Option<KeyRange> {
+        let (_, id) = self.resumable.range((from, 0)..(from + 1, 0)).next()?;
+        let watcher = self.watchers[*id as usize].as_mut().expect("resumable holds watchers that exist");
+        std::mem::take(&mut watcher.may_search).then(|| self.index.group(watcher.group).range.clone())
+    }
+
+    /// Takes in the history of revisions `from..=to`. A chunk that is complete `only` for one range serves no other watchers.
+    pub fn catch_up(&mut self, chunk: &Batch, from: i64, to: i64, only: Option<&KeyRange>) {
         // History may be ahead of the batches published here. Those revisions will come that way.
         let to = to.min(self.published);
         if to < from {
             return;
         }
-        let cohort: Vec<_> = self.resumable.range((from, 0)..(to + 1, 0)).copied().collect();
+        let mut cohort: Vec<_> = self.resumable.range((from, 0)..(to + 1, 0)).copied().collect();
+        if let Some(range) = only {
+            cohort.retain(|(_, id)| {
+                let watcher = self.watchers[*id as usize].as_mut().expect("resumable holds watchers that exist");
+                let is_served = self.index.group(watcher.group).range == *range;
+                watcher.may_search |= is_served;
+                is_served
+            });
+        }
         if cohort.is_empty() {
             return;
         }

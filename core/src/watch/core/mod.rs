@@ -124,6 +124,8 @@ struct Watcher {
     /// Events below are not for this watcher: it had them or never wanted them.
     from: i64,
     lagging: bool,
+    /// No search for the revisions of its keys has been in vain.
+    may_search: bool,
     prev_kv: bool,
     /// Set while the watcher lags behind a compaction.
     hold: Option<WatcherHold>,
@@ -398,6 +400,7 @@ impl WatchShard {
             from,
             lagging: false,
             prev_kv: wish.prev_kv,
+            may_search: true,
             hold: None,
             fragment: wish.fragment,
             quiet_until,

@@ -6,6 +6,7 @@ mod long_revisions;
 mod model;
 mod previous_pairs;
 mod rules;
+mod sparse;
 
 use std::sync::Arc;
 
