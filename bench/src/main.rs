@@ -9,6 +9,7 @@
 //! table    the markdown table of kept results
 //! proxy    what many clients cost a member, directly and through a proxy
 //! kube     the load of Kubernetes' API servers for so many nodes
+//! kubernetes  a real kube-apiserver on each server: CPU, latency, restart and requests
 //! fairness what others' puts take while somebody does something large
 //! memory   what limit was set, and what peak was seen
 //! size     what grows with the data, and what does not
@@ -22,6 +23,7 @@ mod compare;
 mod fairness;
 mod keys;
 mod kube;
+mod kubernetes;
 mod link;
 mod load;
 mod member;
@@ -74,6 +76,8 @@ enum BenchCommand {
     Proxy(proxy::Options),
     /// The load of Kubernetes' API servers: how many nodes does a core carry?
     Kube(kube::Options),
+    /// Measures each server under a real kube-apiserver, or records the requests that it sends
+    Kubernetes(kubernetes::Options),
     /// What do others' puts take while one client does something large?
     Fairness(fairness::Options),
     /// Does a member keep to its memory limit, whatever clients do?
@@ -95,6 +99,7 @@ fn main() -> ExitCode {
         BenchCommand::Order(options) => order::run(&options),
         BenchCommand::Proxy(options) => proxy::run(&options),
         BenchCommand::Kube(options) => kube::run(&options),
+        BenchCommand::Kubernetes(options) => kubernetes::run(&options),
         BenchCommand::Fairness(options) => fairness::run(&options),
         BenchCommand::Memory(options) => memory::run(&options),
         BenchCommand::Size(options) => size::run(&options),
