@@ -10,9 +10,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 case ${1:-} in
 timings) table=kubernetes options=() ;;
-# The run includes one consistency check of the watch cache, which comes every 5 minutes. With the
-# default interval, the first compaction would come only after 10 minutes.
-requests) table=kubernetes-requests options=(--requests --pods 25000 --seconds 330 --api-flag=--etcd-compaction-interval=2m) ;;
+# The run includes each watch cache's first consistency check, which comes after 300 to 450 s. With
+# the default interval, the first compaction would come only after 10 minutes.
+requests) table=kubernetes-requests options=(--requests --pods 25000 --seconds 460 --api-flag=--etcd-compaction-interval=2m) ;;
 *) echo "usage: kubernetes.sh timings|requests [OPTIONS]" >&2; exit 2 ;;
 esac
 # shellcheck source=bench/lib.sh

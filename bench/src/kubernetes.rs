@@ -122,26 +122,29 @@ fn run_once(
     begin_phase("Restart");
     let began = Instant::now();
     let api_server = start_api_server()?;
-    let (restart, api_cpu) = (began.elapsed(), api_server.cpu_us()?);
+    let (restart, restart_api_cpu) = (began.elapsed(), api_server.cpu_us()?);
     let restart_cpu = wait_until_idle(&cluster)? - cpu;
     let cached = runtime.block_on(api_server.count_cached_pods())?;
     if cached != options.pods {
         return Err(format!("the watch cache has {cached} pods instead of {}", options.pods).into());
     }
 
-    let cpu = wait_until_idle(&cluster)?;
+    runtime.block_on(api_server.collect_garbage())?;
+    let (cpu, api_cpu) = (wait_until_idle(&cluster)?, api_server.cpu_us()?);
     begin_phase("Workload");
     let writes = runtime.block_on(workload.run(&api_server))?;
+    let workload_api_cpu = api_server.cpu_us()? - api_cpu;
     let workload_cpu = wait_until_idle(&cluster)? - cpu;
     drop((api_server, runtime));
     cluster.remove()?;
     let figures = [
         ("Workload: store CPU, µs per API write", workload_cpu / writes.ops as f64),
+        ("Workload: API server CPU, µs per API write", workload_api_cpu / writes.ops as f64),
         ("Workload: API write p50, ms", f64::from(writes.p50_us) / 1e3),
         ("Workload: API write p99, ms", f64::from(writes.p99_us) / 1e3),
         ("API server restart: time until ready, s", restart.as_secs_f64()),
-        ("API server restart: store CPU, s", restart_cpu / 1e6),
-        ("API server restart: its own CPU, s", api_cpu / 1e6),
+        ("API server restart: store CPU, ms", restart_cpu / 1e3),
+        ("API server restart: API server CPU, ms", restart_api_cpu / 1e3),
     ];
     Ok(figures.map(|(label, value)| (label.to_owned(), value)).into())
 }

@@ -91,6 +91,13 @@ impl ApiServer {
         Ok(process::usage(self.process.id())?.cpu_us)
     }
 
+    /// Runs Go's garbage collector, which takes seconds with many pods. Otherwise the garbage of
+    /// the start would decide whether a collection falls into the workload.
+    pub async fn collect_garbage(&self) -> Result<(), Failure> {
+        self.connect().await?.open("/debug/pprof/heap?gc=1").await?.collect().await?;
+        Ok(())
+    }
+
     /// Returns the number of distinct pod names in the watch cache.
     pub async fn count_cached_pods(&self) -> Result<usize, Failure> {
         let request = Request::get("/api/v1/pods?resourceVersion=0&includeObject=None");

@@ -53,6 +53,7 @@ const LEASE_SECONDS: u32 = 10;
 const STEP: Duration = Duration::from_secs(1);
 /// The watches of all pods, like those of the scheduler and the controller manager.
 const CLUSTER_WATCHES: usize = 2;
+const MAX_WATCH_OPENS: usize = 100;
 /// The time after the schedule's end by which all responses and events must have arrived.
 const GRACE: Duration = Duration::from_secs(120);
 
@@ -105,8 +106,11 @@ impl Workload {
             watches.push((path, "DELETED", (pods - node).div_ceil(watching_nodes)));
         }
         for (path, event_type, count) in watches {
-            let events = server.connect().await?.open(&format!("{path}watch=true&resourceVersion={revision}")).await?;
-            tasks.spawn(expect_events(events, event_type, count));
+            let path = format!("{path}watch=true&resourceVersion=");
+            let client = server.connect().await?;
+            let events = client.open(&format!("{path}{revision}")).await?;
+            let watch = Watch { client, path, revision: revision.to_owned() };
+            tasks.spawn(watch.expect_events(events, event_type, count));
         }
 
         let (began, lease_period) = (Instant::now() + STEP, Duration::from_secs(LEASE_SECONDS.into()));
@@ -186,21 +190,45 @@ async fn run_pod(mut writer: Writer, mut pod: Value, n: u32, start: Instant) -> 
     Ok(writer.latencies)
 }
 
-/// Reads a watch until it has delivered `count` events of `event_type`.
-async fn expect_events(mut events: Body, event_type: &str, count: u32) -> Latencies {
-    let (wanted, mut line, mut seen) = (format!(r#"{{"type":"{event_type}""#), Vec::new(), 0);
-    while seen < count {
-        let frame = events.frame().await.ok_or_else(|| format!("a watch ended after {seen} of {count} {event_type} events"))??;
-        for part in frame.into_data().unwrap_or_default().split_inclusive(|byte| *byte == b'\n') {
-            line.extend_from_slice(part);
-            if line.ends_with(b"\n") {
-                if line.starts_with(br#"{"type":"ERROR""#) {
-                    return Err(format!("a watch failed: {}", String::from_utf8_lossy(&line)).into());
+struct Watch {
+    client: Client,
+    /// The request's path and query, up to the value of `resourceVersion`.
+    path: String,
+    /// The revision from which the watch was last opened.
+    revision: String,
+}
+
+impl Watch {
+    /// Reads `events` until `count` events of `event_type` have arrived. The API server closes a
+    /// watch whose short queue overflows, so this then resumes after the last event, as informers do.
+    async fn expect_events(mut self, mut events: Body, event_type: &str, count: u32) -> Latencies {
+        let (wanted, mut seen) = (format!(r#"{{"type":"{event_type}""#), 0);
+        for _ in 0..MAX_WATCH_OPENS {
+            let (mut line, mut last_line) = (Vec::new(), Vec::new());
+            while let Some(frame) = events.frame().await {
+                for part in frame?.into_data().unwrap_or_default().split_inclusive(|byte| *byte == b'\n') {
+                    line.extend_from_slice(part);
+                    if line.ends_with(b"\n") {
+                        if line.starts_with(br#"{"type":"ERROR""#) {
+                            return Err(format!("a watch failed: {}", String::from_utf8_lossy(&line)).into());
+                        }
+                        seen += u32::from(line.starts_with(wanted.as_bytes()));
+                        last_line = std::mem::take(&mut line);
+                    }
                 }
-                seen += u32::from(line.starts_with(wanted.as_bytes()));
-                line.clear();
+                if seen >= count {
+                    return Ok(Vec::new());
+                }
             }
+            if !last_line.is_empty() {
+                let event: Value = serde_json::from_slice(&last_line)?;
+                let revision = event["object"]["metadata"]["resourceVersion"].as_str();
+                self.revision = revision.ok_or("a watch event has no resourceVersion")?.to_owned();
+            }
+            let path = format!("{}{}", self.path, self.revision);
+            eprintln!("the API server closed a watch; resuming with {path}");
+            events = self.client.open(&path).await?;
         }
+        Err(format!("the API server closed a watch {MAX_WATCH_OPENS} times, after {seen} of {count} events").into())
     }
-    Ok(Vec::new())
 }
