@@ -192,6 +192,13 @@ pub trait Engine: Send + Sync + 'static {
             self.write(batch)?;
         }
     }
+    /// Adds rows to a new database. Each row must sort after all rows of its family, and `batch` must delete none.
+    ///
+    /// The rows can be read only after [`Engine::flush`]. Until then they are not ordered with other writes, so the
+    /// caller must discard the database after a crash or an error.
+    fn load(&self, batch: Batch) -> Result<(), EngineError> {
+        self.write(batch)
+    }
     /// Makes everything written so far durable.
     fn flush(&self) -> Result<(), EngineError>;
     fn sizes(&self) -> EngineSizes;

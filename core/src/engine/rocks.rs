@@ -1,6 +1,7 @@
 //! The durable rows in RocksDB: its own write-ahead log is off (raft's log is the only one), flushes are atomic over all families,
 //! so that what is on disk is always a prefix of the batches written.
 
+mod bulk_load;
 mod reclaim;
 mod table_properties;
 mod view;
@@ -59,6 +60,7 @@ pub struct RocksEngine {
     options: RocksOptions,
     cache: Cache,
     staging: Option<Staging>,
+    bulk_load: Mutex<bulk_load::BulkLoad>,
     /// Set in a view.
     snapshot: Option<view::OwnedSnapshot>,
 }
@@ -333,7 +335,8 @@ impl RocksEngine {
             }
         }
         let db = DB::open_cf_descriptors(&db, dir, families).map_err(fail)?;
-        let engine = Self { db: Database::new(db, dir, None), options: o, cache, staging: Staging::open(dir), snapshot: None };
+        let (db, staging) = (Database::new(db, dir, None), Staging::open(dir));
+        let engine = Self { db, options: o, cache, staging, bulk_load: Mutex::default(), snapshot: None };
         engine.start_compactions();
         Ok(engine)
     }
@@ -344,7 +347,8 @@ impl RocksEngine {
     /// `Corrupt` when it is damaged or no folder of rows.
     pub fn open_read_only(dir: &Path, o: RocksOptions) -> Result<Self, EngineError> {
         let (db, preview) = read_only(dir, o)?;
-        Ok(Self { db: Database::new(db, dir, preview), options: o, cache: Cache::new_lru_cache(0), staging: None, snapshot: None })
+        let (db, cache) = (Database::new(db, dir, preview), Cache::new_lru_cache(0));
+        Ok(Self { db, options: o, cache, staging: None, bulk_load: Mutex::default(), snapshot: None })
     }
 
     fn cf(&self, family: ColumnFamilyId) -> &ColumnFamily {
@@ -511,7 +515,12 @@ impl Engine for RocksEngine {
         Ok(())
     }
 
+    fn load(&self, batch: Batch) -> Result<(), EngineError> {
+        self.bulk_load.lock().append(self, batch)
+    }
+
     fn flush(&self) -> Result<(), EngineError> {
+        self.bulk_load.lock().finish(self)?;
         // After a full disk, RocksDB resumes only once no flush is scheduled, and each failed flush stays
         // scheduled for a second. An empty write returns the pending error without scheduling one.
         self.write(Batch::default())?;

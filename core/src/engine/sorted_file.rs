@@ -20,6 +20,7 @@ pub(super) struct SortedFile(OwnedFd);
 /// than RocksDB's copy, which reads 4 KiB at a time.
 ///
 /// Invariant: nothing is written to a file that is found there. After a crash it may be another name of a table in use.
+#[derive(Clone)]
 pub(super) struct Staging(PathBuf);
 
 impl Staging {
@@ -40,7 +41,7 @@ impl SortedFile {
         Path::new(&file.path()).exists().then_some(file)
     }
 
-    fn path(&self) -> String {
+    pub fn path(&self) -> String {
         format!("/proc/self/fd/{}", self.0.as_raw_fd())
     }
 

@@ -25,6 +25,9 @@ pub(super) const UNKNOWN: Revision = Revision::new(0, 0);
 /// Rows being loaded.
 pub struct HistoryImport<'a> {
     base: &'a dyn Engine,
+    /// The rows of `log`. They arrive sorted, so they bypass RocksDB's memtable.
+    log: Batch,
+    /// The rows of the other families.
     batch: Batch,
     /// The newest versions of the keys in the batch.
     newest: BTreeMap<Bytes, Latest>,
@@ -40,7 +43,8 @@ impl<'a> HistoryImport<'a> {
     /// Begins with rows that hold no history.
     pub fn new(base: &'a dyn Engine) -> Self {
         let (newest, recent) = (BTreeMap::new(), HashMap::new());
-        Self { base, batch: Batch::default(), newest, recent, seen: SeenKeys::new(), usage: 0, max_swept: i64::MAX }
+        let (log, batch) = (Batch::default(), Batch::default());
+        Self { base, log, batch, newest, recent, seen: SeenKeys::new(), usage: 0, max_swept: i64::MAX }
     }
 
     /// Returns the highest revision at which a compaction would remove none of the rows so far.
@@ -66,8 +70,8 @@ impl<'a> HistoryImport<'a> {
         let (create, version, lease) = numbers;
         self.newest.insert(found.key.clone(), Latest { rev: revision, tombstone, create, version, lease, kv_bytes: kv_bytes(&kv) });
         self.usage += row_usage(tombstone, kv.len());
-        self.batch.put(ColumnFamilyId::Log, log::key(revision, tombstone), kv);
-        if self.batch.size() >= BATCH { self.write() } else { Ok(()) }
+        self.log.put(ColumnFamilyId::Log, log::key(revision, tombstone), kv);
+        if self.log.size() + self.batch.size() >= BATCH { self.write() } else { Ok(()) }
     }
 
     /// The newest version of a key so far, which counts as seen from now on.
@@ -81,6 +85,7 @@ impl<'a> HistoryImport<'a> {
     }
 
     fn write(&mut self) -> Result<(), EngineError> {
+        self.base.load(std::mem::take(&mut self.log))?;
         let mut batch = std::mem::take(&mut self.batch);
         if self.recent.len() + self.newest.len() > RECENT {
             self.recent.clear();
@@ -118,7 +123,8 @@ impl<'a> HistoryImport<'a> {
         for (tag, number) in marks.chain([(sys::USAGE, self.usage), (sys::LIVE, live)]) {
             self.batch.put(ColumnFamilyId::Sys, sys::single(tag), Bytes::copy_from_slice(&number.to_be_bytes()));
         }
-        self.write()
+        self.write()?;
+        self.base.flush()
     }
 }
 

@@ -116,17 +116,19 @@ pub(super) fn is_ours(path: &Path) -> Result<bool, SnapshotError> {
     Ok(start == MAGIC)
 }
 
-/// Hashes what is read through it, and counts it.
+/// Counts the bytes that are read through it, and hashes them if it has a `hash`.
 struct Hashing<R> {
     from: R,
-    hash: Context,
+    hash: Option<Context>,
     count: u64,
 }
 
 impl<R: Read> Read for Hashing<R> {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
         let n = self.from.read(buffer)?;
-        self.hash.update(&buffer[..n]);
+        if let Some(hash) = &mut self.hash {
+            hash.update(&buffer[..n]);
+        }
         self.count += n as u64;
         count_read(n);
         Ok(n)
@@ -185,7 +187,8 @@ fn read_frames(
         0 => return Err(damaged(NO_HASH)),
         _ => return Err(damaged(format!("it is truncated: no snapshot has only {length} bytes"))),
     };
-    let mut input = Hashing { from: BufReader::with_capacity(1 << 20, file), hash: Context::new(&SHA256), count: 0 };
+    let hash = (!skip_hash).then(|| Context::new(&SHA256));
+    let mut input = Hashing { from: BufReader::with_capacity(1 << 20, file), hash, count: 0 };
     let mut start = [0; 12];
     input.read_exact(&mut start).map_err(fail)?;
     check_format(&start)?;
@@ -246,11 +249,10 @@ fn read_frames(
     if rest.iter().any(|b| *b != 0) || !matches!(told.len() as u64, 0 | HASH) {
         return Err(damaged("there is data after its end"));
     }
-    match told.is_empty() {
-        _ if skip_hash => {}
-        true => return Err(damaged(NO_HASH)),
-        false if told != hash.finish().as_ref() => return Err(damaged(WRONG_HASH)),
-        false => {}
+    match hash.map(Context::finish) {
+        Some(_) if told.is_empty() => return Err(damaged(NO_HASH)),
+        Some(digest) if told != digest.as_ref() => return Err(damaged(WRONG_HASH)),
+        _ => {}
     }
     Ok(Contents { header: header.expect("a trailer comes after a header"), rows: count, checksum, size })
 }

@@ -176,11 +176,16 @@ impl Staging {
         Ok(state)
     }
 
+    /// Runs `write` on the new database. A failure can lose acknowledged chunks, so it ends the transfer.
+    fn store(&self, state: &mut State, write: impl FnOnce(&dyn Engine) -> Result<(), EngineError>) -> Result<(), EngineError> {
+        write(state.base.as_deref().expect("checked by writable")).inspect_err(|_| self.end(state))
+    }
+
     /// Accounts for `bytes` more, or returns a no-space error if they exceed the allowance.
     fn reserve(&self, state: &mut State, bytes: u64) -> Result<(), SnapshotError> {
         if state.unflushed_bytes + bytes > self.folders.snapshot_allowance(state.received_bytes) {
             // Only a flush shows how much space the buffered rows take after compression.
-            state.base.as_ref().expect("checked by writable").flush()?;
+            self.store(state, |base| base.flush())?;
             state.unflushed_bytes = 0;
             if bytes > self.folders.snapshot_allowance(state.received_bytes) {
                 return Err(EngineError::NoSpace("the snapshot would fill the volume".into()).into());
@@ -221,7 +226,7 @@ impl Staging {
             batch.rows.pop();
         }
         self.reserve(&mut state, chunk.len() as u64)?;
-        state.base.as_ref().expect("checked by writable").write(batch)?;
+        self.store(&mut state, |base| base.load(batch))?;
         self.chunks.fetch_add(1, Ordering::Relaxed);
         state.rows += count;
         state.checksum = crc32c::crc32c_append(state.checksum, chunk);
@@ -249,6 +254,7 @@ impl Staging {
         if (state.rows, state.checksum) != (rows, checksum) {
             return Err(SnapshotError::Damaged(format!("received {} of {rows} rows, or different ones", state.rows)));
         }
+        self.store(state, |base| base.flush())?;
         let base = state.base.as_ref().expect("checked by writable");
         let applied = base.get(ColumnFamilyId::Sys, &sys::single(sys::APPLIED))?.unwrap_or_default();
         let index = Applied::decode(applied).map_err(|e| SnapshotError::Damaged(format!("applied position: {e}")))?.index;
@@ -258,7 +264,6 @@ impl Staging {
                 self.index
             )));
         }
-        base.flush()?;
         // Closed before it is marked: whoever takes it up opens it anew.
         state.base = None;
         self.folders.mark_ready(&self.name, self.index)
@@ -432,6 +437,21 @@ mod tests {
         assert_eq!([now, now + RETRY_INTERVAL].map(|now| receiver.should_wait_for_space(now)), [true, false]);
         receiver.begin(2, 6).unwrap();
         assert_eq!(receiver.index_without_space(), None);
+    }
+
+    #[test]
+    fn transfer_that_lost_acknowledged_chunks_starts_from_the_first_row() {
+        use crate::snapshot::data_dirs::RocksDataDirs;
+        let member = tempfile::tempdir().unwrap();
+        let receiver = Receiver::new(Arc::new(RocksDataDirs { member: member.path().into(), rocks: Default::default() }));
+        let (staging, attempt, _) = receiver.begin(1, 5).unwrap();
+        // No file can be ingested while this name is taken.
+        std::fs::create_dir(member.path().join(&staging.name).join("ingest.tmp")).unwrap();
+        assert!(matches!(send(&staging, attempt, 5), Err(SnapshotError::Base(_))));
+
+        let (staging, attempt, place) = receiver.begin(1, 5).unwrap();
+        assert_eq!(place, ReadCursor::default());
+        send(&staging, attempt, 5).unwrap();
     }
 
     /// Rows that are not those which were announced give their place free as well.

@@ -229,8 +229,9 @@ fn own_rows(path: &Path, base: &dyn Engine, skip_hash: bool) -> Result<(u64, App
             }
             Ok(())
         })?;
-        Ok(base.write(batch)?)
+        Ok(base.load(batch)?)
     })?;
+    base.flush()?;
     Ok((contents.header.cluster, applied))
 }
 

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 const MAX_BATCH_LEASES: usize = 4096;
 
-/// Writes the rows of a snapshot into `base`; nothing is durable yet. The position names the revision alone: there is no log.
+/// Writes the rows of a snapshot into `base`. The position names the revision alone: there is no log.
 ///
 /// # Errors
 /// When the snapshot is damaged. With `without_auth` users and roles are left behind, and everybody may do everything.
