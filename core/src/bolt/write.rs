@@ -34,7 +34,7 @@ pub struct Writer<W> {
     buckets: Vec<(Vec<u8>, u64)>,
     /// The pages of the open tree that are not full yet, from the leaf upwards.
     levels: Vec<Level>,
-    /// A page on its way out.
+    /// The head and the elements of the page that is being written.
     page: Vec<u8>,
 }
 
@@ -95,8 +95,7 @@ impl<W: Write> Writer<W> {
             self.add(0, [IS_BUCKET, 0, name.len() as u32, value.len() as u32], &name, &value)?;
         }
         let root = self.tree()?;
-        self.page.extend_from_slice(&head(self.pages, FREELIST, 0, 0));
-        self.write_page()?;
+        self.pages += write_page(&mut self.out, &head(self.pages, FREELIST, 0, 0), &[])?;
         Ok((self.out, Layout { root, pages: self.pages }))
     }
 
@@ -138,17 +137,10 @@ impl<W: Write> Writer<W> {
             element[position] += ((count - n) * ELEMENT) as u32;
             element.iter().for_each(|number| self.page.extend_from_slice(&number.to_le_bytes()));
         }
-        self.page.append(bytes);
-        self.write_page()?;
-        Ok(id)
-    }
-
-    fn write_page(&mut self) -> io::Result<()> {
-        self.page.resize(self.page.len().next_multiple_of(SIZE), 0);
-        self.pages += (self.page.len() / SIZE) as u64;
-        self.out.write_all(&self.page)?;
+        self.pages += write_page(&mut self.out, &self.page, bytes)?;
         self.page.clear();
-        Ok(())
+        bytes.clear();
+        Ok(id)
     }
 
     /// Writes out what is left of the open tree: the page where it begins.
@@ -166,6 +158,14 @@ impl<W: Write> Writer<W> {
         self.levels.clear();
         Ok(root)
     }
+}
+
+/// Writes `head`, `body` and zeros up to the end of a page. Returns the number of pages.
+fn write_page(out: &mut impl Write, head: &[u8], body: &[u8]) -> io::Result<u64> {
+    let bytes = head.len() + body.len();
+    let padding = &[0; SIZE][..bytes.next_multiple_of(SIZE) - bytes];
+    [head, body, padding].into_iter().try_for_each(|part| out.write_all(part))?;
+    Ok(bytes.div_ceil(SIZE) as u64)
 }
 
 /// Bytes that a page of a level takes at most, and which number of its elements is a position; the length of the key follows it.

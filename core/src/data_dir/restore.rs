@@ -18,7 +18,7 @@ use quorate_proto::state::Applied;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Reads a snapshot file through before anything is made of it; it need not be hashed again after that.
+/// Checks a snapshot file before a restore with the same `options`. See [`snapshot::verify_for_restore`].
 ///
 /// # Errors
 /// When it is damaged, or of a newer program than this one.
@@ -28,9 +28,7 @@ pub fn verify_snapshot(file: &Path, options: &mut RestoreOptions) -> Result<(), 
     if is_member(file) || snapshot::is_pipe(file) {
         return Ok(());
     }
-    snapshot::verify(file, options.skip_hash, FEATURE_LEVEL)?;
-    options.skip_hash = true;
-    Ok(())
+    Ok(snapshot::verify_for_restore(file, options, FEATURE_LEVEL)?)
 }
 
 /// Makes a member of a new cluster whose store is that of a snapshot file, or of a member that does not run, by its data directory. Each

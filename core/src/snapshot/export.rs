@@ -10,16 +10,17 @@ use tokio::sync::mpsc;
 
 /// Rows in one frame, in bytes.
 const CHUNK: usize = 256 << 10;
-/// Largest piece handed out at once; etcd's.
-pub(super) const BLOB: usize = 32 << 10;
+/// The largest piece of the stream. grpc-go clears a 1 MiB buffer for each message above 32 KiB, so
+/// few large ones are cheapest. A migration forwards each piece, and every member accepts 512 KiB.
+pub const BLOB: usize = 480 << 10;
 /// Pieces that may wait for a slow reader.
-pub(super) const WAITING: usize = 16;
+pub(super) const WAITING: usize = 2;
 
 /// A snapshot being read. Dropping it lets go of the view.
 pub struct Export {
     /// The exact number of bytes that come, a multiple of 512.
     pub total_bytes: u64,
-    /// The bytes in order, in pieces of at most 32 KiB; a slow reader slows the source.
+    /// The bytes in order, in pieces of at most [`BLOB`] bytes; a slow reader slows the source.
     pub blobs: mpsc::Receiver<Result<Bytes, String>>,
 }
 

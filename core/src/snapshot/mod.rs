@@ -33,7 +33,7 @@ pub use pinned::{Chunk, PinnedSnapshot};
 pub use receive::{Receiver, Staging};
 pub use replay::{ChangeFiles, ReplayResult, ReplayTarget};
 pub use restore::Restoring;
-pub use restore::{FileStatus, RestoreOptions, status, verify};
+pub use restore::{FileStatus, RestoreOptions, status, verify, verify_for_restore};
 pub use rows::ReadCursor;
 pub use salvage::salvage;
 

@@ -103,6 +103,19 @@ pub fn verify(path: &Path, skip_hash: bool, known_level: u32) -> Result<(), Snap
     read.map(drop)
 }
 
+/// Works like [`verify`] for a file that [`Restoring::begin`] reads next, so that only one of them hashes it.
+///
+/// # Errors
+/// As [`verify`]. For etcd's format, a wrong SHA-256 may fail only the restore, which hashes while it loads.
+pub fn verify_for_restore(path: &Path, options: &mut RestoreOptions, known_level: u32) -> Result<(), SnapshotError> {
+    if !file::is_ours(path)? && etcd::has_hash(path) && verify(path, true, known_level).is_ok() {
+        return Ok(());
+    }
+    verify(path, options.skip_hash, known_level)?;
+    options.skip_hash = true;
+    Ok(())
+}
+
 /// Rows that are on their way from a snapshot to a new cluster.
 pub struct Restoring {
     pub base: Arc<dyn Engine>,
@@ -144,9 +157,11 @@ impl Restoring {
             let (cluster, applied) = own_rows(path, base.as_ref(), options.skip_hash)?;
             return Ok(Self { base, applied, cluster, requests: Vec::new(), folder: None });
         }
-        let source = etcd::Source::open(path, options.skip_hash)?;
-        let base = open()?;
-        let applied = etcd::load(&source, base.as_ref(), options.without_auth)?;
+        let (source, base, applied) = etcd::Source::read_while_hashing(path, options.skip_hash, |source| {
+            let base = open()?;
+            let applied = etcd::load(&source, base.as_ref(), options.without_auth)?;
+            Ok((source, base, applied))
+        })?;
         let requests = source.requests()?;
         let origin = source.origin(applied.revision)?.filter(|_| requests.is_empty());
         if origin.is_none() && !options.deltas.files.is_empty() {

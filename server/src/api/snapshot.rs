@@ -4,9 +4,6 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tonic::{Status, metadata::MetadataMap};
 
-/// Largest blob sent at once, in bytes; sources cut theirs no larger. The same as etcd's.
-pub const BLOB_BYTES: usize = 32 * 1024;
-
 /// The metadata by which a caller names a form: `etcd` or `quorate`.
 pub const FORMAT: &str = "quorate-snapshot-format";
 /// The metadata by which a caller requests a summary. Releases up to 0.2.0 ignore it.
@@ -56,7 +53,7 @@ pub trait SnapshotSource: Send + Sync {
 pub struct OpenSnapshot {
     /// The exact number of bytes that `blobs` will bring, the closing checksum not counted.
     pub total_bytes: u64,
-    /// The bytes in order, in pieces of at most [`BLOB_BYTES`], or why there are no more; a bounded channel, so that a slow client slows
+    /// The bytes in order, in pieces of at most [`crate::snapshot::export::BLOB`] bytes, or why there are no more; a bounded channel, so that a slow client slows
     /// the source.
     pub blobs: mpsc::Receiver<Result<Bytes, String>>,
 }

@@ -131,7 +131,7 @@ impl Inner {
     }
 }
 
-/// Reads a file through, then gives its rows in order, those beside the key space last. Says how far the state goes, and its compaction mark.
+/// Checks and loads a file, then gives its rows in order, those beside the key space last. Says how far the state goes, and its compaction mark.
 fn read(
     file: &Path,
     folder: &Path,

@@ -97,10 +97,8 @@ impl BulkLoad {
         writer.with_dependent_mut(|_, writer| writer.finish()).map_err(fail)?;
         self.wait_for_ingestion()?;
         let (db, staging) = (engine.db.clone(), engine.staging.clone());
-        let ingest = move || {
-            scheduling::run_as_batch();
-            file.add_to(&db, db.cf_handle(family.name()).expect("every family was opened"), staging.as_ref())
-        };
+        // The thread inherits the caller's scheduling policy. An offline restore has no requests to yield to.
+        let ingest = move || file.add_to(&db, db.cf_handle(family.name()).expect("every family was opened"), staging.as_ref());
         let thread = std::thread::Builder::new().name("ingest".into()).spawn(ingest);
         self.ingestion = Some(thread.map_err(|error| EngineError::Io(format!("cannot start a thread: {error}")))?);
         Ok(())

@@ -78,6 +78,27 @@ impl Source {
         Ok(Self { log: Some(path.join("member/wal")), ..Self::of_file(&database, true)? })
     }
 
+    /// Works like [`Source::open`] followed by `read`, but checks the SHA-256 on another thread meanwhile.
+    /// After an error, the caller must discard what `read` has written.
+    ///
+    /// # Errors
+    /// As [`Source::open`], and otherwise what `read` returns.
+    pub fn read_while_hashing<T>(
+        path: &Path,
+        skip_hash: bool,
+        read: impl FnOnce(Self) -> Result<T, SnapshotError>,
+    ) -> Result<T, SnapshotError> {
+        if skip_hash || !has_hash(path) {
+            return read(Self::open(path, skip_hash)?);
+        }
+        std::thread::scope(|scope| {
+            let check = std::thread::Builder::new().name("sha256".into()).spawn_scoped(scope, || Self::open(path, false).map(drop));
+            let check = check.map_err(|error| SnapshotError::Io { path: path.to_path_buf(), error })?;
+            let result = Self::open(path, true).and_then(read);
+            check.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).and(result)
+        })
+    }
+
     fn of_file(path: &Path, skip_hash: bool) -> Result<Self, SnapshotError> {
         let fail = |error: std::io::Error| SnapshotError::Io { path: path.to_path_buf(), error };
         let mut file = File::open(path).map_err(fail)?;
@@ -212,18 +233,20 @@ fn in_file(path: &Path, e: BoltError) -> SnapshotError {
     }
 }
 
+/// Returns true if `path` is a file whose length leaves room for a SHA-256.
+pub(super) fn has_hash(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.is_file() && file.len() % ALIGN == HASH)
+}
+
 /// Whether the sha256 behind the first `size` bytes is theirs.
 fn check_hash(file: &mut File, size: u64) -> std::io::Result<bool> {
     let mut hash = Context::new(&SHA256);
-    let mut piece = vec![0; 1 << 20];
+    let mut piece = vec![0; 256 << 10];
     let mut input = file.take(size);
     loop {
         match input.read(&mut piece)? {
             0 => break,
-            n => {
-                hash.update(&piece[..n]);
-                count_read(n);
-            }
+            n => hash.update(&piece[..n]),
         }
     }
     let mut told = [0; HASH as usize];
