@@ -24,6 +24,6 @@ storage:
 # resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 4Gi}}
 # scheduling: {antiAffinity: Required}
 # inheritedMetadata: {labels: {team: platform}}
-# config: {quotaBackendBytes: 8589934592}
+# config: {quotaBackendBytes: 2147483648}
 # tls: {extraSANs: [kv.example.com]}
 # service: {type: LoadBalancer}

@@ -18,7 +18,7 @@ image:
   pullSecrets: []             # names, or [{name: ...}]; added to global.imagePullSecrets
 
 persistence:
-  size: 8Gi                   # at least twice the quota, which is 2 GiB by default
+  size: 8Gi                   # at least four times the quota, which is 2 GiB by default
   storageClass: ""            # defaults to global.storageClass or global.defaultStorageClass
   labels: {}
   annotations: {}

@@ -19,6 +19,7 @@ endurance_cluster() {
   k apply -f "$here/objects/s3.yaml" &&
     install_operator "$charts" "$tag" &&
     helm install kv "$charts/quorate-cluster" -n demo \
+      --set "config.quotaBackendBytes=$((${VOLUME_GIB:-1} << 29))" \
       --set "storage.size=${VOLUME_GIB:-1}Gi,storage.storageClassName=limited,resources.limits.memory=512Mi,resources.requests.cpu=$cpu" &&
     k wait --for=condition=Ready quoratecluster/kv pod/s3 --timeout=180s
 }

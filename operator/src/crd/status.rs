@@ -62,8 +62,8 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub volume_size: Option<String>,
-    /// Quota in bytes that applies without `spec.config.quotaBackendBytes`: half of
-    /// `spec.storage.size` at creation, and at least 2 GiB for existing data. Not set for a
+    /// Quota in bytes that applies without `spec.config.quotaBackendBytes`: 25% of
+    /// `spec.storage.size` at creation, or 50% and at least 2 GiB for existing data. Not set for a
     /// cluster that operator 0.1.0 created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_quota_bytes: Option<i64>,

@@ -5166,8 +5166,8 @@ spec:
                 type: string
               defaultQuotaBytes:
                 description: |-
-                  Quota in bytes that applies without `spec.config.quotaBackendBytes`: half of
-                  `spec.storage.size` at creation, and at least 2 GiB for existing data. Not set for a
+                  Quota in bytes that applies without `spec.config.quotaBackendBytes`: 25% of
+                  `spec.storage.size` at creation, or 50% and at least 2 GiB for existing data. Not set for a
                   cluster that operator 0.1.0 created.
                 format: int64
                 nullable: true

@@ -57,15 +57,18 @@ type lab struct {
 // resource has the fields that the checks read from Quorate's resources.
 type resource struct {
 	Metadata meta.ObjectMeta
-	// Verify is a boolean in a backup, and an object in a schedule.
-	Spec   struct{ Verify any }
+	Spec     struct {
+		// Verify is a boolean in a backup, and an object in a schedule.
+		Verify any
+		Config struct{ QuotaBackendBytes int64 }
+	}
 	Status struct {
-		ObservedGeneration, DefaultQuotaBytes int64
-		Operation                             map[string]any
-		Conditions                            []meta.Condition
-		Members                               []struct{ Name, ID, Role, Phase string }
-		Incremental                           struct{ CoveredUntil meta.Time }
-		Windows                               []window
+		ObservedGeneration int64
+		Operation          map[string]any
+		Conditions         []meta.Condition
+		Members            []struct{ Name, ID, Role, Phase string }
+		Incremental        struct{ CoveredUntil meta.Time }
+		Windows            []window
 	}
 }
 
@@ -88,7 +91,7 @@ func connect(ctx context.Context, evaluator, rules string) (*lab, error) {
 	l := &lab{host: kubernetes.NewForConfigOrDie(host), guest: kubernetes.NewForConfigOrDie(guest), evaluator: evaluator, rules: rules}
 	var cluster resource
 	err = l.get(ctx, clusterPath, &cluster)
-	l.quota = cluster.Status.DefaultQuotaBytes
+	l.quota = cluster.Spec.Config.QuotaBackendBytes
 	return l, err
 }
 

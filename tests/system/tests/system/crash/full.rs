@@ -278,6 +278,67 @@ fn nearly_full_store_of_random_values_runs_on_a_volume_of_twice_its_quota() {
     assert!(!server.log().contains("disk is full") && !server.log().contains("cannot free"), "{}", server.log());
 }
 
+/// The follower stops with the largest database and WAL that its quota allows.
+#[test]
+#[ignore = "needs root to mount a tmpfs"]
+fn lagging_member_of_a_full_store_receives_a_snapshot_on_a_volume_of_four_times_its_quota() {
+    use quorate_proto::etcdserverpb::{CompactionRequest, PutRequest};
+    use rand::RngCore;
+    use system_tests::crash::client::{Client, revision_of};
+    const QUOTA: usize = 256 << 20;
+    const VALUE_BYTES: usize = 512 << 10;
+    // Quota protection admits Kubernetes Leases up to 110% of the quota. The flag stands in for that.
+    let (keys, quota) = (QUOTA / 100 * 110 / VALUE_BYTES, format!("--quota-backend-bytes={}", QUOTA / 100 * 112));
+    let (small, mut group) = (SmallDisk::new("1g"), Group::new(3));
+    group.places[2].dir = small.outside("data");
+    let list = group.list(&[0, 1, 2]);
+    let flags = ["--initial-cluster", &list, &quota];
+    for at in 0..3 {
+        group.places[at].env("QUORATE_TEST_SIZES", "");
+        group.spawn(at, &flags, None);
+    }
+    (0..3).for_each(|at| group.ready(at));
+    let (writer, follower) = (Client::new(&group.places[0].client), Client::new(&group.places[2].client));
+    let mut value = vec![0; VALUE_BYTES];
+    system_tests::crash::chance(1, "values").fill_bytes(&mut value);
+    let put = |key: String| {
+        let put = PutRequest { key: key.into(), value: value.clone().into(), ..Default::default() };
+        wait_for("a put", || writer.call(writer.kv().put(put.clone())).is_ok());
+    };
+    let remove = |prefix: &str| {
+        let revision = revision_of(writer.delete_prefix(prefix).expect("a deletion").header);
+        writer.call(writer.kv().compact(CompactionRequest { revision, physical: true })).expect("a compaction");
+    };
+    // Every twelfth value becomes garbage, which is just too little to be reclaimed.
+    (0..keys).for_each(|n| put(format!("{}/{n}", if n % 12 == 0 { "dead" } else { "old" })));
+    remove("dead/");
+    (0..keys).step_by(12).for_each(|n| put(format!("old/{n}")));
+    let has_caught_up = || {
+        let expected = writer.hash(0).expect("a hash").hash;
+        follower.hash(0).is_ok_and(|response| response.hash == expected)
+    };
+    wait_for("the follower's data", has_caught_up);
+    group.stop(2);
+    let [database, wal] = ["db", "wal"].map(|dir| {
+        let files = std::fs::read_dir(group.dir(2).join("member").join(dir)).expect("a directory");
+        files.map(|file| file.and_then(|file| file.metadata()).expect("a file").len() as usize).sum::<usize>() * 100 / QUOTA
+    });
+    println!("the database takes {database}% of the quota, and the WAL {wal}%");
+    assert!(database >= 115 && wal >= 70);
+
+    // The leader keeps about one store's worth of log.
+    for _ in 0..2 {
+        remove("old/");
+        (0..keys).for_each(|n| put(format!("old/{n}")));
+    }
+    group.spawn(2, &flags, None);
+    wait_for("the follower's data", || {
+        assert!(!group.log(2).contains("rejected a snapshot"), "{}", group.log(2));
+        has_caught_up()
+    });
+    assert!(group.log(2).contains("receiving a snapshot"), "{}", group.log(2));
+}
+
 #[test]
 #[ignore = "needs root to mount a tmpfs"]
 fn follower_reports_a_snapshot_that_does_not_fit_and_catches_up_once_it_has_space() {
