@@ -5,6 +5,7 @@
 //! compare  starts both servers itself, alternates runs, keeps raw results as JSON lines
 //! objects  the life of real Kubernetes objects, phase by phase, in several servers
 //! steady   disk writes, disk use and CPU of an old store under updates and compactions
+//! scale    the same work on a small and on a large Quorate store
 //! sizing   the cost of a pod update for each thread and the disk of a Quorate member
 //! table    the markdown table of kept results
 //! proxy    what many clients cost a member, directly and through a proxy
@@ -32,6 +33,7 @@ mod pause;
 mod process;
 mod proxy;
 mod sampler;
+mod scale;
 mod size;
 mod sizing;
 mod steady;
@@ -64,6 +66,8 @@ enum BenchCommand {
     Objects(objects::Options),
     /// Measures an old store over cycles of updates and compactions in each server
     Steady(steady::Options),
+    /// Measures the same work on Quorate stores of several sizes
+    Scale(scale::Options),
     /// Measures the cost of a pod update for each thread and the disk of a Quorate member
     Sizing(sizing::Options),
     /// Prints the markdown table of kept results
@@ -90,6 +94,7 @@ fn main() -> ExitCode {
         BenchCommand::Compare(options) => compare::run(&options),
         BenchCommand::Objects(options) => objects::run(&options),
         BenchCommand::Steady(options) => steady::run(&options),
+        BenchCommand::Scale(options) => scale::run(&options),
         BenchCommand::Sizing(options) => sizing::run(&options),
         BenchCommand::Table(options) => table::print(&options),
         BenchCommand::Order(options) => order::run(&options),

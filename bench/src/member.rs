@@ -7,7 +7,8 @@ use crate::link::Link;
 use crate::process::{self, Memory, Usage};
 use crate::{Failure, load};
 use quorate_proto::etcdserverpb::{
-    CompactionRequest, RangeRequest, StatusRequest, kv_client::KvClient, maintenance_client::MaintenanceClient,
+    CompactionRequest, MemberAddRequest, RangeRequest, StatusRequest, cluster_client::ClusterClient, kv_client::KvClient,
+    maintenance_client::MaintenanceClient,
 };
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -193,6 +194,16 @@ impl Cluster {
     pub fn start_one(&mut self, i: usize) -> Result<(), Failure> {
         self.members[i] = Some(self.command(i)?.spawn()?);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        self.wait_for(&runtime, i)
+    }
+
+    /// Adds a member with an empty data directory, and waits until it has caught up.
+    pub fn add_member(&mut self) -> Result<(), Failure> {
+        let (i, runtime) = (self.members.len(), tokio::runtime::Builder::new_current_thread().enable_all().build()?);
+        let request = MemberAddRequest { peer_urls: vec![self.peer_url(i)], is_learner: false };
+        runtime.block_on(ClusterClient::new(runtime.block_on(self.link().connect(0))?).member_add(request))?;
+        self.members.push(None);
+        self.members[i] = Some(self.command(i)?.arg("--initial-cluster-state=existing").spawn()?);
         self.wait_for(&runtime, i)
     }
 

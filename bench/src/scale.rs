@@ -1,0 +1,320 @@
+//! Measures the same work on stores of several sizes, with values that do not compress.
+//!
+//! Only a small store fits the page cache, so each read is measured in a defined state of that
+//! cache. Gets run once with the store evicted, and once more with the same keys. A snapshot, a
+//! restore and a catch-up each start with their input evicted.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+use clap::Args;
+use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient, request_op::Request};
+use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
+use tonic::transport::Channel;
+
+use crate::Failure;
+use crate::keys::{self, Random, scatter};
+use crate::member::{Cluster, Program};
+use crate::objects::{Figures, name_of, print_medians, wait_until_idle};
+use crate::process::{device_writes, evict};
+use crate::sampler::MemorySampler;
+use crate::summary::median;
+
+#[derive(Args, Debug)]
+pub struct Options {
+    /// Quorate's server binary
+    server: PathBuf,
+    /// Sizes of the values in MiB, at 250,000 keys per GiB; ratios are relative to the first
+    #[arg(long, value_delimiter = ',', default_value = "2048,20480", value_parser = clap::value_parser!(u64).range(64..=1 << 24))]
+    sizes: Vec<u64>,
+    /// The member's --memory-limit in MiB, for all sizes
+    #[arg(long, default_value_t = 2048)]
+    memory_limit: u64,
+    /// Skip the snapshot, the restore and the catch-up, which need space for a second copy
+    #[arg(long)]
+    no_copies: bool,
+    /// Keep the stores, and reuse those of an earlier run
+    #[arg(long, requires = "no_copies")]
+    keep: bool,
+    /// A directory on a block device that nothing else writes to
+    #[arg(long)]
+    data: PathBuf,
+    #[arg(long, default_value_t = 23_880)]
+    port: u16,
+}
+
+const PREFIX: &str = "/registry/secrets/";
+const KEYS_PER_GIB: u64 = 250_000;
+const VALUE_BYTES: u64 = (1 << 30) / KEYS_PER_GIB / 8 * 8;
+/// The updates that age a store, relative to its keys. A new store has no garbage to reclaim.
+const AGEING_PERCENT: u64 = 25;
+const HOT_KEYS: u64 = 1000;
+const CYCLE_UPDATES: u64 = 3000;
+const CYCLES: u64 = 20;
+/// The compactions during the measured updates of random keys.
+const UPDATE_ROUNDS: u64 = 10;
+const RESTARTS: usize = 5;
+const MAX_IN_FLIGHT: usize = 64;
+/// Writes that are not measured go in transactions of this size, which is faster.
+const PUTS_PER_TXN: usize = 16;
+
+pub fn run(options: &Options) -> Result<(), Failure> {
+    let keys_of = |mib: &u64| mib * KEYS_PER_GIB / 1024;
+    // Every store gets the same number of measured requests.
+    let requests = options.sizes.iter().map(keys_of).min().unwrap_or(0) / 4;
+    let (mut columns, mut runs) = (Vec::new(), Vec::new());
+    for mib in &options.sizes {
+        let extra = vec![format!("--quota-backend-bytes={}", 1_u64 << 45), format!("--memory-limit={}MiB", options.memory_limit)];
+        let program = Program { name: name_of(&options.server), path: options.server.clone(), extra };
+        let directory = std::path::absolute(&options.data)?.join(format!("scale-{mib}"));
+        if !options.keep {
+            let _ = fs::remove_dir_all(&directory);
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let cluster = Cluster::start(&program, &directory, 1, options.port, None)?;
+        let kv = KvClient::new(runtime.block_on(cluster.link().connect(0))?);
+        let mut bench = Bench { cluster, directory, runtime, kv, keys: 0, random: Random::new(1), figures: Figures::new() };
+        bench.prepare(keys_of(mib) - requests)?;
+        bench.measure_requests(requests)?;
+        bench.measure_restart()?;
+        if !options.no_copies {
+            bench.measure_copies(&options.server)?;
+        }
+        let Bench { mut cluster, runtime, figures, .. } = bench;
+        drop(runtime);
+        if options.keep { cluster.stop() } else { cluster.remove() }?;
+        columns.push(PathBuf::from(if mib % 1024 == 0 { format!("{} GiB", mib / 1024) } else { format!("{mib} MiB") }));
+        runs.push(vec![figures]);
+    }
+    print_medians(&columns, &runs);
+    Ok(())
+}
+
+struct Bench {
+    cluster: Cluster,
+    directory: PathBuf,
+    runtime: Runtime,
+    kv: KvClient<Channel>,
+    /// The store has the keys with a number below this.
+    keys: u64,
+    random: Random,
+    figures: Figures,
+}
+
+impl Bench {
+    /// Fills the store to `keys` keys and ages it, unless an earlier run has done that.
+    fn prepare(&mut self, keys: u64) -> Result<(), Failure> {
+        self.keys = self.count()?;
+        if self.keys >= keys {
+            return Ok(());
+        }
+        let began = Instant::now();
+        self.put((self.keys..keys).collect(), PUTS_PER_TXN)?;
+        eprintln!("{keys} keys: filled after {:.0?}", began.elapsed());
+        self.keys = keys;
+        for _ in 0..AGEING_PERCENT {
+            self.cycle(keys / 100, keys, PUTS_PER_TXN)?;
+        }
+        eprintln!("{keys} keys: aged after {:.0?}", began.elapsed());
+        Ok(())
+    }
+
+    fn measure_requests(&mut self, requests: u64) -> Result<(), Failure> {
+        wait_until_idle(&self.cluster)?;
+        let (sampler, round) = (MemorySampler::start(self.cluster.pids()), requests / UPDATE_ROUNDS);
+        self.measure_writes("Update of any key, with compactions", ("put", round * UPDATE_ROUNDS), 1, |bench| {
+            (0..UPDATE_ROUNDS).try_for_each(|_| bench.cycle(round, bench.keys, 1))
+        })?;
+        // The first cycles remove the history of the updates above.
+        (0..3).try_for_each(|_| self.cycle(CYCLE_UPDATES, HOT_KEYS, 1))?;
+        self.measure_writes("Compaction cycle", ("cycle", CYCLES), CYCLE_UPDATES, |bench| {
+            (0..CYCLES).try_for_each(|_| bench.cycle(CYCLE_UPDATES, HOT_KEYS, 1))
+        })?;
+        self.measure_writes("Create", ("put", requests), 1, |bench| bench.put((bench.keys..bench.keys + requests).collect(), 1))?;
+        self.keys += requests;
+
+        let numbers = self.choose(requests, self.keys);
+        self.evict()?;
+        let from_disk = self.cpu_us(|bench| bench.get(&numbers))?;
+        self.record("Get of any key from the disk, µs of CPU", from_disk / requests as f64);
+        let cached = self.cpu_us(|bench| (0..2).try_for_each(|_| bench.get(&numbers)))?;
+        self.record("Get of any key from the page cache, µs of CPU", cached / (2 * requests) as f64);
+        self.record("Peak anonymous memory, MiB", sampler.finish()? as f64 / 1024.0);
+        Ok(())
+    }
+
+    /// Records the cost of `work`, which does `count` items of `puts_per_item` puts.
+    fn measure_writes(
+        &mut self,
+        name: &str,
+        (item, count): (&str, u64),
+        puts_per_item: u64,
+        work: impl FnOnce(&mut Self) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        wait_until_idle(&self.cluster)?;
+        let before = device_writes(&self.directory)?;
+        let cpu = self.cpu_us(work)?;
+        let written = device_writes(&self.directory)? - before;
+        self.record(&format!("{name}, µs of CPU per {item}"), cpu / count as f64);
+        self.record(&format!("{name}, bytes written per byte put"), written as f64 / (count * puts_per_item * VALUE_BYTES) as f64);
+        Ok(())
+    }
+
+    fn measure_restart(&mut self) -> Result<(), Failure> {
+        self.disconnect()?;
+        let times = (0..RESTARTS).map(|_| Ok(self.cluster.restart()?.as_secs_f64() * 1e3)).collect::<Result<_, Failure>>()?;
+        self.record("Restart, ms", median(times).unwrap_or_default());
+        self.connect(0)
+    }
+
+    /// Saves a snapshot, replaces the store with it, and adds a member. At most two copies exist at a time.
+    fn measure_copies(&mut self, server: &Path) -> Result<(), Failure> {
+        let snapshot = self.directory.join("snapshot");
+        self.measure_copy("Snapshot to a file", |bench| bench.runtime.block_on(save(&bench.cluster, &snapshot)))?;
+        self.disconnect()?;
+        self.cluster.stop()?;
+        fs::remove_dir_all(self.cluster.data(0))?;
+        self.measure_copy("Restore to the first read", |bench| {
+            let peer = &bench.cluster.peer_link().endpoints[0];
+            let mut restore = Command::new(server);
+            restore.args(["snapshot", "restore"]).arg(&snapshot).arg("--data-dir").arg(bench.cluster.data(0));
+            restore.args(["--name", "m0", "--initial-cluster", &format!("m0={peer}"), "--initial-advertise-peer-urls", peer]);
+            if !restore.stdout(Stdio::null()).status()?.success() {
+                return Err("the restore failed".into());
+            }
+            bench.cluster.start_one(0)
+        })?;
+        fs::remove_file(&snapshot)?;
+        self.measure_copy("Catch-up of a new member", |bench| bench.cluster.add_member())?;
+        self.connect(1)?;
+        match self.count()? {
+            keys if keys == self.keys => Ok(()),
+            keys => Err(format!("the new member has {keys} of {} keys", self.keys).into()),
+        }
+    }
+
+    fn measure_copy(&mut self, name: &str, copy: impl FnOnce(&mut Self) -> Result<(), Failure>) -> Result<(), Failure> {
+        wait_until_idle(&self.cluster)?;
+        self.evict()?;
+        let (before, began) = (device_writes(&self.directory)?, Instant::now());
+        copy(self)?;
+        let (seconds, bytes) = (began.elapsed().as_secs_f64(), (self.keys * VALUE_BYTES) as f64);
+        wait_until_idle(&self.cluster)?;
+        self.record(&format!("{name}, s per GiB"), seconds / bytes * f64::from(1 << 30));
+        self.record(&format!("{name}, GiB written per GiB"), (device_writes(&self.directory)? - before) as f64 / bytes);
+        Ok(())
+    }
+
+    /// Returns the member's CPU time for `work` and for the background work that it causes.
+    fn cpu_us(&mut self, work: impl FnOnce(&mut Self) -> Result<(), Failure>) -> Result<f64, Failure> {
+        let before = wait_until_idle(&self.cluster)?;
+        work(self)?;
+        Ok(wait_until_idle(&self.cluster)? - before)
+    }
+
+    fn record(&mut self, label: &str, value: f64) {
+        eprintln!("{} keys: {label}: {value:.2}", self.keys);
+        self.figures.push((label.to_owned(), value));
+    }
+
+    fn evict(&self) -> Result<(), Failure> {
+        rustix::fs::syncfs(File::open(&self.directory)?)?;
+        evict(&self.directory);
+        Ok(())
+    }
+
+    fn connect(&mut self, member: usize) -> Result<(), Failure> {
+        self.kv = KvClient::new(self.runtime.block_on(self.cluster.link().connect(member))?);
+        Ok(())
+    }
+
+    /// Closes the connections, for which a stopping member would wait.
+    fn disconnect(&mut self) -> Result<(), Failure> {
+        self.runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        Ok(())
+    }
+
+    fn choose(&mut self, count: u64, among: u64) -> Vec<u64> {
+        (0..count).map(|_| self.random.below(among)).collect()
+    }
+
+    fn count(&mut self) -> Result<u64, Failure> {
+        let range_end = keys::prefix_end(PREFIX.as_bytes());
+        let request = pb::RangeRequest { key: PREFIX.into(), range_end, count_only: true, ..Default::default() };
+        Ok(self.runtime.block_on(self.kv.range(request))?.get_ref().count.try_into()?)
+    }
+
+    /// Updates random keys with a number below `among`, and then compacts the history before these updates.
+    fn cycle(&mut self, updates: u64, among: u64, per_request: usize) -> Result<(), Failure> {
+        let request = pb::RangeRequest { key: PREFIX.into(), ..Default::default() };
+        let revision = self.runtime.block_on(self.kv.range(request))?.into_inner().header.unwrap_or_default().revision;
+        let mut numbers = self.choose(updates, among);
+        if per_request > 1 {
+            // A transaction must not put a key twice.
+            numbers.sort_unstable();
+            numbers.dedup();
+            numbers.sort_unstable_by_key(|number| scatter(number ^ revision as u64));
+        }
+        self.put(numbers, per_request)?;
+        self.runtime.block_on(self.kv.compact(pb::CompactionRequest { revision, physical: true }))?;
+        Ok(())
+    }
+
+    fn put(&mut self, numbers: Vec<u64>, per_request: usize) -> Result<(), Failure> {
+        let calls = numbers.chunks(per_request).map(|numbers| {
+            let mut put = |number: &u64| {
+                let value = (0..VALUE_BYTES / 8).flat_map(|_| self.random.below(u64::MAX).to_le_bytes()).collect::<Vec<u8>>();
+                pb::PutRequest { key: key(*number), value: value.into(), ..Default::default() }
+            };
+            let (mut kv, mut puts) = (self.kv.clone(), numbers.iter().map(&mut put).collect::<Vec<_>>());
+            async move {
+                if puts.len() == 1 {
+                    return Ok(kv.put(puts.remove(0)).await.map(drop)?);
+                }
+                let success = puts.into_iter().map(|put| pb::RequestOp { request: Some(Request::RequestPut(put)) }).collect();
+                Ok(kv.txn(pb::TxnRequest { success, ..Default::default() }).await.map(drop)?)
+            }
+        });
+        self.runtime.block_on(run_calls(calls))
+    }
+
+    fn get(&self, numbers: &[u64]) -> Result<(), Failure> {
+        self.runtime.block_on(run_calls(numbers.iter().map(|&number| {
+            let mut kv = self.kv.clone();
+            async move {
+                let response = kv.range(pb::RangeRequest { key: key(number), ..Default::default() }).await?;
+                if response.get_ref().kvs.len() == 1 { Ok(()) } else { Err(format!("key {number} is missing").into()) }
+            }
+        })))
+    }
+}
+
+/// Returns the key of `number`. Consecutive numbers give keys in random order.
+fn key(number: u64) -> bytes::Bytes {
+    keys::key(PREFIX, scatter(number), 0)
+}
+
+async fn run_calls(calls: impl Iterator<Item: Future<Output = Result<(), Failure>> + Send + 'static>) -> Result<(), Failure> {
+    let mut running = JoinSet::new();
+    for call in calls {
+        if running.len() == MAX_IN_FLIGHT {
+            running.join_next().await.transpose()?.transpose()?;
+        }
+        running.spawn(call);
+    }
+    running.join_all().await.into_iter().collect()
+}
+
+/// Writes a snapshot in etcd's format to `path`, as `etcdctl snapshot save` does.
+async fn save(cluster: &Cluster, path: &Path) -> Result<(), Failure> {
+    let mut client = MaintenanceClient::new(cluster.link().connect(0).await?).max_decoding_message_size(usize::MAX);
+    let (mut parts, mut file) = (client.snapshot(pb::SnapshotRequest {}).await?.into_inner(), File::create(path)?);
+    while let Some(part) = parts.message().await? {
+        file.write_all(&part.blob)?;
+    }
+    Ok(file.sync_all()?)
+}
