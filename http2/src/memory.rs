@@ -20,7 +20,7 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -46,7 +46,8 @@ tokio::task_local! {
 
 /// The memory of all connections.
 pub struct MemoryAccount {
-    limit: usize,
+    limit: AtomicUsize,
+    limit_source: OnceLock<Box<dyn Fn() -> usize + Send + Sync>>,
     used: AtomicUsize,
     growth: AtomicUsize,
     is_process_full: Box<dyn Fn() -> bool + Send + Sync>,
@@ -65,7 +66,8 @@ impl MemoryAccount {
     /// once for each MiB that is charged.
     pub fn new(limit: usize, is_process_full: impl Fn() -> bool + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Self {
-            limit,
+            limit: AtomicUsize::new(limit),
+            limit_source: OnceLock::new(),
             used: AtomicUsize::new(0),
             growth: AtomicUsize::new(0),
             is_process_full: Box::new(is_process_full),
@@ -79,7 +81,21 @@ impl MemoryAccount {
     }
 
     pub fn limit(&self) -> usize {
-        self.limit
+        self.limit.load(Relaxed)
+    }
+
+    /// Takes the limit from `source`, which the account calls whenever it checks the size of the process.
+    pub fn follow_limit(&self, source: impl Fn() -> usize + Send + Sync + 'static) {
+        self.limit_source.get_or_init(|| Box::new(source));
+        self.update_limit();
+    }
+
+    /// Reads the limit from its source, and returns it.
+    pub fn update_limit(&self) -> usize {
+        if let Some(source) = self.limit_source.get() {
+            self.limit.store(source(), Relaxed);
+        }
+        self.limit()
     }
 
     pub fn used(&self) -> usize {
@@ -92,11 +108,11 @@ impl MemoryAccount {
     }
 
     pub fn is_under_pressure(&self) -> bool {
-        self.used() > self.limit / 2
+        self.used() > self.limit() / 2
     }
 
     pub fn is_exhausted(&self) -> bool {
-        self.used() > self.limit
+        self.used() > self.limit()
     }
 
     /// Registers a connection. `remote` is only logged.
@@ -117,10 +133,14 @@ impl MemoryAccount {
     fn add(&self, bytes: usize) {
         let used = self.used.fetch_add(bytes, Relaxed) + bytes;
         let is_check_due =
-            used > self.limit / 8 && self.growth.fetch_add(bytes, Relaxed) % CHECK_INTERVAL_BYTES + bytes >= CHECK_INTERVAL_BYTES;
-        if is_check_due && (self.is_process_full)() && used > self.limit {
+            used > self.limit() / 8 && self.growth.fetch_add(bytes, Relaxed) % CHECK_INTERVAL_BYTES + bytes >= CHECK_INTERVAL_BYTES;
+        if !is_check_due {
+            return;
+        }
+        let limit = self.update_limit();
+        if (self.is_process_full)() && used > limit {
             // More than can be charged until the next check, so the total falls.
-            self.shed(bytes + 2 * CHECK_INTERVAL_BYTES + self.limit / 8);
+            self.shed(bytes + 2 * CHECK_INTERVAL_BYTES + limit / 8);
         }
     }
 
@@ -129,7 +149,7 @@ impl MemoryAccount {
     fn shed(&self, mut bytes: usize) {
         // The lock is released first, because dropping a connection takes it.
         let mut connections: Vec<_> = self.connections.lock().values().filter_map(Weak::upgrade).collect();
-        let equal_share = self.limit / connections.len().max(1);
+        let equal_share = self.limit() / connections.len().max(1);
         connections.retain(|connection| connection.used() > equal_share);
         // Bytes that a connection must free already are not demanded again.
         let retained = |connection: &ConnectionAccount| connection.used().saturating_sub(connection.excess.load(Relaxed));
@@ -219,7 +239,7 @@ impl ConnectionAccount {
             tracing::warn!(
                 "remote-addr" = self.remote.map(tracing::field::display),
                 connection_bytes = self.used(),
-                limit_bytes = self.total.limit,
+                limit_bytes = self.total.limit(),
                 rejections,
                 "request memory is exhausted; rejecting stalled and heavy clients. Raise --memory-limit if this load is expected"
             );
@@ -330,7 +350,7 @@ impl Charge {
     /// Adds `bytes` that the caller could do without. Returns false, and adds nothing, if they would
     /// put the account under pressure.
     pub fn try_add(&mut self, bytes: usize) -> bool {
-        let fits = self.connection().is_none_or(|connection| connection.total.used() + bytes <= connection.total.limit / 2);
+        let fits = self.connection().is_none_or(|connection| connection.total.used() + bytes <= connection.total.limit() / 2);
         if fits {
             self.set(self.bytes + bytes);
         }
@@ -365,6 +385,16 @@ mod tests {
     use super::*;
 
     const MIB: usize = 1 << 20;
+
+    #[test]
+    fn busy_account_follows_a_falling_limit() {
+        let (account, limit) = (MemoryAccount::new(16 * MIB, || false), Arc::new(AtomicUsize::new(16 * MIB)));
+        let source = limit.clone();
+        account.follow_limit(move || source.load(Relaxed));
+        limit.store(4 * MIB, Relaxed);
+        let _request = account.open(None).request(5 * MIB);
+        assert!(account.is_exhausted());
+    }
 
     #[test]
     fn charges_are_released_with_their_last_owner() {

@@ -5,6 +5,7 @@ mod check;
 mod cluster_view;
 pub mod connection_limits;
 mod contradictions;
+mod database_files;
 mod first_state;
 mod held_ports;
 mod import;
@@ -149,6 +150,7 @@ pub async fn start(config: &Config, extensions: Extensions) -> Result<Server, Ex
         join::leave(joined.peers).await;
         waiting = joined.clients;
     }
+    memory_budget::charge_leases(config, &limits.client_memory, member.node.handle().shared().clone());
     // Peers' streams never end by themselves: they have listeners of their own, closed after the clients'.
     let peer_listeners = ListenerSet::new(member.thread.clone());
     listeners::open(

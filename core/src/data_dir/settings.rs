@@ -25,7 +25,7 @@ impl DiskSettings {
         Self {
             data_dir: data_dir.to_path_buf(),
             wal_dir: None,
-            rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1 },
+            rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1, max_open_files: 512 },
             delta: FlushPolicy { freeze_bytes: 1 << 20, has_keeper: true },
         }
     }

@@ -11,6 +11,7 @@
 
 use std::collections::HashMap;
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 const MIB: u64 = 1 << 20;
 /// The garbage above which the worst file is rewritten: a share of the store, and a minimum.
@@ -27,6 +28,11 @@ const YOUNG_FILES: usize = 12;
 const MERGED_FILES: usize = 4;
 /// The free space that a rewrite leaves for the WAL and for RocksDB's metadata.
 pub(super) const MARGIN_BYTES: u64 = 4 * MIB;
+/// The space of two WAL segments and the largest checkpoint.
+const WRITE_RESERVE_BYTES: u64 = (64 + 32) * MIB;
+/// The range of [`target_file_bytes`].
+pub(super) const MIN_FILE_BYTES: u64 = 16 * MIB;
+const MAX_FILE_BYTES: u64 = 128 * MIB;
 
 /// An SST file. `start` and `end` are its first and last key.
 #[derive(Clone, Debug)]
@@ -47,10 +53,18 @@ impl Table {
     }
 }
 
+/// Returns those of `tables` that overlap `other`. `tables` must be disjoint and in key order.
+pub(super) fn overlapping<'a>(tables: &'a [Table], other: &Table) -> &'a [Table] {
+    let rest = &tables[tables.partition_point(|table| table.end < other.start)..];
+    &rest[..rest.partition_point(|table| table.start <= other.end)]
+}
+
 /// The column family and its disk at one moment.
 pub(super) struct Observation {
     /// The files that hold values, in key order.
-    pub tables: Vec<Table>,
+    pub tables: Arc<[Table]>,
+    /// See [`target_file_bytes`].
+    pub target_file_bytes: u64,
     /// The uncompressed size of all rows in all files, and of the dead rows among them.
     pub raw_bytes: u64,
     pub garbage_bytes: u64,
@@ -64,15 +78,21 @@ impl Observation {
         self.garbage_bytes > MIN_EXCESS_BYTES.max(self.raw_bytes / 100 * MAX_GARBAGE_PERCENT)
     }
 
+    /// Returns the free space that writes need while the largest file is rewritten.
+    pub fn reserve_bytes(&self) -> u64 {
+        WRITE_RESERVE_BYTES + self.tables.iter().map(|table| table.bytes).fold(self.target_file_bytes, u64::max)
+    }
+
     fn disk_bytes(&self) -> u64 {
         self.tables.iter().map(|table| table.bytes).sum()
     }
 }
 
 /// Returns the size of rewritten files in a store of `disk_bytes`. It also bounds the extra space
-/// of one compaction. Larger stores get larger files, because RocksDB keeps only 512 files open.
-pub(super) fn target_file_bytes(disk_bytes: u64) -> u64 {
-    (disk_bytes / 256).next_power_of_two().clamp(16 * MIB, 128 * MIB)
+/// of one compaction. Files grow only when they would take more than half of `max_open_files`,
+/// because each one can have a tombstone file.
+pub(super) fn target_file_bytes(disk_bytes: u64, max_open_files: u64) -> u64 {
+    (disk_bytes / (max_open_files / 2).max(1)).next_power_of_two().clamp(MIN_FILE_BYTES, MAX_FILE_BYTES)
 }
 
 /// The next step. Indexes refer to [`Observation::tables`].
@@ -157,7 +177,7 @@ impl Ledger {
                 return Plan::NeedsSpace(bytes);
             }
         }
-        let max_merged = (target_file_bytes(seen.disk_bytes()) / 2).min(seen.free_bytes.saturating_sub(MARGIN_BYTES));
+        let max_merged = (seen.target_file_bytes / 2).min(seen.free_bytes.saturating_sub(MARGIN_BYTES));
         let is_small = |run: &[Table]| run.iter().map(|table| table.bytes).sum::<u64>() <= max_merged;
         // A merge often rewrites a large neighbour too, so young files wait until more of them can join.
         let start = tables.windows(MERGED_FILES).position(is_small).filter(|at| tables.len() - at >= YOUNG_FILES);
@@ -176,13 +196,36 @@ mod tests {
         let table = |(n, mib): (u8, &u64)| Table { name: n.to_string(), start: vec![n], end: vec![n], bytes: mib * MIB };
         let tables = (0..).zip(file_mib).map(table).collect();
         let raw_bytes = file_mib.iter().sum::<u64>() * MIB;
-        Observation { tables, raw_bytes, garbage_bytes: garbage_mib * MIB, free_bytes: u64::MAX, has_views: false }
+        let (garbage_bytes, target_file_bytes) = (garbage_mib * MIB, MIN_FILE_BYTES);
+        Observation { tables, target_file_bytes, raw_bytes, garbage_bytes, free_bytes: u64::MAX, has_views: false }
     }
 
     fn ledger(seen: &Observation, deleted_mib: &[u64]) -> Ledger {
         let mut ledger = Ledger::default();
         (0..).zip(deleted_mib).for_each(|(n, mib)| ledger.record_deletion(&seen.tables, &[n], mib * MIB, None));
         ledger
+    }
+
+    #[test]
+    fn files_grow_only_if_descriptors_are_scarce() {
+        let mib = |gib: u64, max_open_files| target_file_bytes(gib << 30, max_open_files) / MIB;
+        assert_eq!([mib(0, 0), mib(2, 512), mib(8, 512), mib(20, 512), mib(100, 512)], [16, 16, 32, 128, 128]);
+        assert_eq!([mib(20, 5120), mib(100, 5120)], [16, 64]);
+    }
+
+    #[test]
+    fn reserve_covers_a_rewrite_of_the_largest_file() {
+        assert_eq!([&[][..], &[1, 2], &[32, 128, 16]].map(|files| store(files, 0).reserve_bytes() / MIB), [112, 112, 224]);
+    }
+
+    #[test]
+    fn overlapping_tables_include_those_that_only_touch_the_range() {
+        let tables = store(&[1; 4], 0).tables;
+        for (start, end) in [(&[0][..], &[9][..]), (&[1], &[2]), (&[1, 0], &[1, 9]), (&[], &[0]), (&[3, 0], &[9])] {
+            let range = Table { name: String::new(), start: start.to_vec(), end: end.to_vec(), bytes: 0 };
+            let expected = tables.iter().filter(|table| table.overlaps(&range)).map(|table| &table.name);
+            assert!(overlapping(&tables, &range).iter().map(|table| &table.name).eq(expected), "{range:?}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The durable rows in RocksDB: its own write-ahead log is off (raft's log is the only one), flushes are atomic over all families,
 //! so that what is on disk is always a prefix of the batches written.
 
+mod listing;
 mod reclaim;
 mod table_properties;
 mod view;
@@ -33,11 +34,13 @@ pub struct RocksOptions {
     /// and files of checkpoints that nobody joins meanwhile hold up the next checkpoint: three, not two. (Measured while 1.2 GB were
     /// reclaimed: the longest flush took 3.3 s with two, 0.3 s with three.)
     pub background_jobs: i32,
+    /// The descriptors that RocksDB may use. With more files than that, reads reopen them.
+    pub max_open_files: i32,
 }
 
 impl Default for RocksOptions {
     fn default() -> Self {
-        Self { block_cache: 64 << 20, write_buffer: 128 << 20, background_jobs: 3 }
+        Self { block_cache: 64 << 20, write_buffer: 128 << 20, background_jobs: 3, max_open_files: 512 }
     }
 }
 
@@ -70,6 +73,7 @@ struct Database {
     slow_reads: SlowReads,
     has_corrupt_block: AtomicBool,
     reclaimer: Mutex<reclaim::Reclaimer>,
+    reports: listing::Reports,
     // After the database: a folder is removed only when it is closed.
     folder: Folder,
     _preview: Option<ManifestPreview>,
@@ -85,6 +89,7 @@ impl Database {
             slow_reads,
             has_corrupt_block: AtomicBool::new(false),
             reclaimer: Mutex::default(),
+            reports: listing::Reports::default(),
             folder,
             _preview,
         })
@@ -160,7 +165,7 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
             opts.set_bottommost_compression_type(DBCompressionType::Lz4);
             // A tombstone file then covers about one file of values. `reclaim` adapts the sizes to
             // the store, and enables compactions.
-            let file_bytes = super::reclaim_plan::target_file_bytes(0);
+            let file_bytes = super::reclaim_plan::MIN_FILE_BYTES;
             opts.set_target_file_size_base(file_bytes);
             opts.set_max_compaction_bytes(file_bytes);
             opts.set_max_bytes_for_level_base(file_bytes);
@@ -218,11 +223,17 @@ fn start_threads(o: &RocksOptions) {
     STARTED.call_once(|| drop(std::thread::Builder::new().spawn(start).map(std::thread::JoinHandle::join)));
 }
 
+fn limit_open_files(options: &mut Options, o: &RocksOptions) {
+    options.set_max_open_files(o.max_open_files);
+    // Each shard evicts by itself, so the default of 64 closes files long before the limit is reached.
+    options.set_table_cache_num_shard_bits(2);
+}
+
 /// Opens a folder to read it; another process may have it open. Where the end of its list of files is torn, it is read without that.
 fn read_only(dir: &Path, o: RocksOptions) -> Result<(DB, Option<ManifestPreview>), EngineError> {
     start_threads(&o);
     let mut options = Options::default();
-    options.set_max_open_files(512);
+    limit_open_files(&mut options, &o);
     options.set_paranoid_checks(true);
     let cache = Cache::new_lru_cache(o.block_cache);
     let families =
@@ -305,7 +316,7 @@ impl RocksEngine {
         db.set_atomic_flush(true);
         db.set_max_background_jobs(o.background_jobs);
         db.set_bytes_per_sync(WRITEBACK_BYTES);
-        db.set_max_open_files(512);
+        limit_open_files(&mut db, &o);
         db.set_keep_log_file_num(2);
         db.set_max_log_file_size(1 << 20);
         db.set_log_level(rocksdb::LogLevel::Warn);
@@ -559,12 +570,7 @@ impl Engine for RocksEngine {
     }
 
     fn sizes(&self) -> EngineSizes {
-        let sum = |name: &str| ColumnFamilyId::ALL.iter().map(|f| self.property(*f, name)).sum::<u64>();
-        EngineSizes {
-            on_disk: sum("rocksdb.total-sst-files-size"),
-            live: sum("rocksdb.estimate-live-data-size"),
-            pins: self.property(ColumnFamilyId::Sys, "rocksdb.num-snapshots"),
-        }
+        self.cached_sizes()
     }
 }
 
@@ -632,7 +638,7 @@ mod tests {
 
     fn flushes_are_whole() {
         let dir = tempfile::tempdir().unwrap();
-        let options = RocksOptions { block_cache: 1 << 20, write_buffer: 256 << 10, background_jobs: 2 };
+        let options = RocksOptions { block_cache: 1 << 20, write_buffer: 256 << 10, background_jobs: 2, max_open_files: 512 };
         let base = RocksEngine::open(&dir.path().join("db"), options).unwrap();
         let row = |family, key: u32, value: Vec<u8>| {
             let mut batch = Batch::default();

@@ -178,7 +178,8 @@ mod tests {
     use super::super::{Batch, ColumnFamilyId, Engine, EngineError, RocksEngine, RocksOptions};
     use super::*;
 
-    const OPTIONS: RocksOptions = RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 2 };
+    const OPTIONS: RocksOptions =
+        RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 2, max_open_files: 512 };
 
     fn write(base: &RocksEngine, n: u32) {
         let mut batch = Batch::default();

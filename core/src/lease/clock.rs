@@ -28,11 +28,13 @@ pub struct LeaseClock {
     /// that a hold ends under the same lock that resets the deadlines.
     hold_until_ms: i64,
     takeover: Option<Takeover>,
+    /// The time that inherited deadlines got for the election. It is not handed on to the next leader.
+    grace: Duration,
     /// A hash map would pause its caller while it grows.
     leases: BTreeMap<LeaseId, Kept>,
-    order: BTreeSet<(Duration, LeaseId)>,
+    order: BTreeSet<(Nanos, LeaseId)>,
     /// When what is left of each is written down next.
-    notes: BTreeSet<(Duration, LeaseId)>,
+    notes: BTreeSet<(Nanos, LeaseId)>,
     /// Renewed, with a record that is to be taken off.
     stale: BTreeSet<LeaseId>,
     /// Asked to be revoked and not yet gone: neither renewed nor asked again before the retry time.
@@ -43,30 +45,49 @@ pub struct LeaseClock {
 #[derive(Clone, Copy)]
 struct Takeover {
     at: Duration,
-    grace: Duration,
     term_before: u64,
     /// The leases with a lower ID have a deadline.
     next_id: LeaseId,
 }
 
+/// A time in nanoseconds. It takes half the memory of a `Duration`, and reaches beyond the longest TTL.
+type Nanos = u64;
+
+fn nanos(time: Duration) -> Nanos {
+    time.as_nanos().try_into().unwrap_or(Nanos::MAX)
+}
+
+/// [`super::memory_bytes`] depends on the size of this entry.
 #[derive(Clone, Copy)]
 struct Kept {
-    deadline: Duration,
-    /// The part of the time up to there that makes up for one without a leader; it is not handed on.
-    grace: Duration,
+    deadline: Nanos,
     /// Seconds, as granted.
     ttl: i64,
-    note: Duration,
+    /// The second at which the next checkpoint is due.
+    note: u32,
+    /// Whether the deadline includes [`LeaseClock::grace`].
+    has_grace: bool,
     record: Record,
 }
 
-/// What the log says of the time left, or is about to say.
+impl Kept {
+    fn note_key(&self, id: LeaseId) -> (Nanos, LeaseId) {
+        (nanos(Duration::from_secs(self.note.into())), id)
+    }
+
+    fn remaining(&self, now: Duration) -> Duration {
+        Duration::from_nanos(self.deadline).saturating_sub(now)
+    }
+}
+
+/// What the log says of the time left, or is about to say. It is packed to keep [`Kept`] at 24 bytes.
 #[derive(Clone, Copy, Default)]
+#[repr(Rust, packed)]
 struct Record {
     /// The last word given was a number of seconds.
     stands: bool,
     /// Words on their way that take it off.
-    going: u32,
+    going: u16,
 }
 
 /// A revoke that was proposed and did not come back is proposed again after this long.
@@ -79,6 +100,10 @@ fn seconds(s: i64) -> Duration {
 /// The next whole second: notes that are due together share an entry.
 fn whole(at: Duration) -> Duration {
     Duration::from_secs(at.as_secs() + u64::from(at.subsec_nanos() > 0))
+}
+
+fn note_at(at: Duration) -> u32 {
+    at.as_secs().try_into().unwrap_or(u32::MAX)
 }
 
 /// Time between two notes of a silent owner's lease.
@@ -98,8 +123,8 @@ impl LeaseClock {
     /// Each lease gets its full TTL, or its recorded time if checkpoints are enabled. `grace` is
     /// added because clients could not renew during the election.
     pub fn lead(&mut self, term_before: u64, now: Duration, grace: Duration) {
-        self.leading = true;
-        self.takeover = Some(Takeover { at: now, grace, term_before, next_id: LeaseId::MIN });
+        (self.leading, self.grace) = (true, grace);
+        self.takeover = Some(Takeover { at: now, term_before, next_id: LeaseId::MIN });
     }
 
     /// Sets the deadlines of the next batch of leases, which `batch_from` returns for the lowest ID
@@ -118,13 +143,13 @@ impl LeaseClock {
         self.takeover.is_some()
     }
 
-    fn inherited(&self, lease: &Lease, Takeover { at, grace, term_before, .. }: Takeover) -> Kept {
+    fn inherited(&self, lease: &Lease, Takeover { at, term_before, .. }: Takeover) -> Kept {
         let left = if self.checkpoints { lease.seconds_after(term_before) } else { lease.ttl };
         // A record is valid for one successor only, so this leader rewrites it immediately.
-        let note = if left < lease.ttl { at } else { whole(at + grace + seconds(lease.ttl) / 2) };
+        let note = note_at(if left < lease.ttl { at } else { whole(at + self.grace + seconds(lease.ttl) / 2) });
         let left = if mutation::is(Mutation::LeaseExpiresEarly) { 0 } else { left };
         let record = Record { stands: lease.has_record(), going: 0 };
-        Kept { deadline: at + seconds(left) + grace, grace, ttl: lease.ttl, note, record }
+        Kept { deadline: nanos(at + seconds(left) + self.grace), has_grace: true, ttl: lease.ttl, note, record }
     }
 
     /// Prepares the renewal of a `lease` that may not have been inherited yet. Its TTL starts at `now`.
@@ -162,7 +187,7 @@ impl LeaseClock {
         self.remove(id);
         self.order.insert((kept.deadline, id));
         if self.checkpoints {
-            self.notes.insert((kept.note, id));
+            self.notes.insert(kept.note_key(id));
         }
         self.leases.insert(id, kept);
     }
@@ -170,14 +195,14 @@ impl LeaseClock {
     fn remove(&mut self, id: LeaseId) {
         if let Some(old) = self.leases.remove(&id) {
             self.order.remove(&(old.deadline, id));
-            self.notes.remove(&(old.note, id));
+            self.notes.remove(&old.note_key(id));
         }
     }
 
     /// Gives a lease its full TTL and schedules the clearing of its record.
     fn restart(&mut self, id: LeaseId, ttl: i64, now: Duration, record: Record) {
-        let (deadline, note) = (now + seconds(ttl), whole(now + seconds(ttl) / 2));
-        self.set(id, Kept { deadline, grace: Duration::ZERO, ttl, note, record });
+        let (deadline, note) = (nanos(now + seconds(ttl)), note_at(whole(now + seconds(ttl) / 2)));
+        self.set(id, Kept { deadline, has_grace: false, ttl, note, record });
         if record.stands {
             self.stale.insert(id);
         }
@@ -206,7 +231,7 @@ impl LeaseClock {
     /// The caller must not acknowledge the renewal while [`LeaseClock::has_record`] is true.
     pub fn renew(&mut self, id: LeaseId, now: Duration, is_held: bool) -> bool {
         let Some(&Kept { deadline, ttl, record, .. }) = self.leases.get(&id) else { return false };
-        if (deadline <= now && !is_held) || self.expiring.contains_key(&id) {
+        if (deadline <= nanos(now) && !is_held) || self.expiring.contains_key(&id) {
             return false;
         }
         self.restart(id, ttl, now, record);
@@ -236,7 +261,7 @@ impl LeaseClock {
         let ids: Vec<_> = std::iter::from_fn(|| self.stale.pop_first()).take(max).collect();
         for id in &ids {
             if let Some(kept) = self.leases.get_mut(id) {
-                kept.record = Record { stands: false, going: kept.record.going + 1 };
+                kept.record = Record { stands: false, going: kept.record.going.saturating_add(1) };
             }
         }
         ids
@@ -246,14 +271,15 @@ impl LeaseClock {
     pub fn notes(&mut self, now: Duration, max: usize) -> Vec<(LeaseId, i64)> {
         let (mut notes, mut visits) = (Vec::new(), 0..max);
         while visits.next().is_some()
-            && let Some(&(_, id)) = self.notes.first().filter(|(due, _)| *due <= now)
+            && let Some(&(_, id)) = self.notes.first().filter(|(due, _)| *due <= nanos(now))
             && let Some(mut kept) = self.leases.get(&id).copied()
         {
-            kept.note = whole(now + step(kept.ttl));
+            kept.note = note_at(whole(now + step(kept.ttl)));
             // The end of one that has run out is on its way.
-            if kept.deadline > now {
+            if kept.deadline > nanos(now) {
                 kept.record.stands = true;
-                let left = whole((kept.deadline - now).saturating_sub(kept.grace)).as_secs() as i64;
+                let grace = if kept.has_grace { self.grace } else { Duration::ZERO };
+                let left = whole(kept.remaining(now).saturating_sub(grace)).as_secs() as i64;
                 notes.push((id, left.max(1)));
             }
             self.set(id, kept);
@@ -264,13 +290,13 @@ impl LeaseClock {
     /// Returns the seconds that `lease` has left, rounded down.
     pub fn remaining(&self, lease: &Lease, now: Duration) -> i64 {
         let kept = self.leases.get(&lease.id).copied().or_else(|| self.takeover.map(|takeover| self.inherited(lease, takeover)));
-        kept.map_or(lease.ttl, |kept| kept.deadline.saturating_sub(now).as_secs() as i64)
+        kept.map_or(lease.ttl, |kept| kept.remaining(now).as_secs() as i64)
     }
 
     /// Up to `max` leases that have run out and should be revoked now.
     pub fn expired(&mut self, now: Duration, max: usize) -> Vec<LeaseId> {
         self.expiring.retain(|_, retry| *retry > now);
-        let due = self.order.range(..=(now, LeaseId::MAX)).map(|(_, id)| *id);
+        let due = self.order.range(..=(nanos(now), LeaseId::MAX)).map(|(_, id)| *id);
         let ids: Vec<_> = due.filter(|id| !self.expiring.contains_key(id)).take(max).collect();
         for id in &ids {
             self.expiring.insert(*id, now + RETRY);
@@ -280,7 +306,7 @@ impl LeaseClock {
 
     /// Returns true if no lease expires or needs a log entry up to the time `until`.
     pub fn is_quiet(&self, until: Duration) -> bool {
-        let due = |times: &BTreeSet<(Duration, LeaseId)>| times.first().is_some_and(|(at, _)| *at <= until);
+        let due = |times: &BTreeSet<(Nanos, LeaseId)>| times.first().is_some_and(|(at, _)| *at <= nanos(until));
         self.takeover.is_none() && self.stale.is_empty() && self.expiring.is_empty() && !due(&self.order) && !due(&self.notes)
     }
 }
@@ -317,6 +343,14 @@ mod tests {
         assert_eq!([(); 3].map(|()| inherit(&mut clock, &leases)), [true, true, false]);
         assert_eq!(clock.expired(at(114), 10), [LeaseId::MIN, LeaseId::MAX]);
         assert_eq!(clock.expired(at(116), 10), [2, 3]);
+    }
+
+    #[test]
+    fn longest_ttl_is_kept_exactly() {
+        let (mut clock, longest, now) = (LeaseClock::new(true), lease(1, 9_000_000_000), Duration::from_secs(2_000_000_000));
+        lead(&mut clock, &[longest], 1, now, Duration::ZERO);
+        assert_eq!(clock.remaining(&longest, now), longest.ttl);
+        assert!(clock.is_quiet(now + Duration::from_secs(1_000_000_000)));
     }
 
     #[test]

@@ -44,37 +44,72 @@ impl Lease {
     }
 }
 
-/// Every lease there is.
+/// The fields that every lease has.
+#[derive(Clone, Copy)]
+struct Grant {
+    ttl: i64,
+    granted_at_ms: i64,
+}
+
+/// The fields that only a lease with a checkpoint has.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Checkpoint {
+    remaining: i64,
+    left: i64,
+    left_term: u64,
+}
+
+/// Every lease there is. [`super::memory_bytes`] depends on the size of the entries.
 #[derive(Default)]
 pub struct LeaseTable {
-    leases: BTreeMap<LeaseId, Lease>,
+    leases: BTreeMap<LeaseId, Grant>,
+    checkpoints: BTreeMap<LeaseId, Checkpoint>,
 }
 
 impl LeaseTable {
     /// Reads the table from its rows.
     pub fn load(store: &Store) -> Result<Self, EngineError> {
-        let (lower, upper) = sys::tag_range(sys::LEASE);
         let mut table = Self::default();
-        for (_, row) in store.sys_scan(&lower, &upper, usize::MAX)? {
+        store.for_each_sys(sys::tag_range(sys::LEASE), |_, row| {
             let row = LeaseRow::decode(row).map_err(|e| EngineError::Corrupt(format!("a stored lease is damaged: {e}")))?;
             let LeaseRow { id, ttl, remaining_ttl: remaining, granted_at_ms, left, left_term } = row;
-            let lease = Lease { id, ttl, remaining, granted_at_ms, left, left_term };
-            table.leases.insert(lease.id, lease);
-        }
+            table.insert(Lease { id, ttl, remaining, granted_at_ms, left, left_term });
+            Ok(())
+        })?;
         Ok(table)
     }
 
+    fn insert(&mut self, Lease { id, ttl, remaining, granted_at_ms, left, left_term }: Lease) {
+        self.leases.insert(id, Grant { ttl, granted_at_ms });
+        let checkpoint = Checkpoint { remaining, left, left_term };
+        if checkpoint == Checkpoint::default() {
+            self.checkpoints.remove(&id);
+        } else {
+            self.checkpoints.insert(id, checkpoint);
+        }
+    }
+
+    fn assemble(&self, id: LeaseId, Grant { ttl, granted_at_ms }: Grant) -> Lease {
+        let Checkpoint { remaining, left, left_term } = self.checkpoints.get(&id).copied().unwrap_or_default();
+        Lease { id, ttl, remaining, granted_at_ms, left, left_term }
+    }
+
     pub fn get(&self, id: LeaseId) -> Option<Lease> {
-        self.leases.get(&id).copied()
+        self.leases.get(&id).map(|grant| self.assemble(id, *grant))
     }
 
     pub fn all(&self) -> impl Iterator<Item = Lease> + '_ {
-        self.leases.values().copied()
+        self.starting_at(LeaseId::MIN)
     }
 
     /// Returns the leases whose ID is at least `first`, in ascending order.
     pub fn starting_at(&self, first: LeaseId) -> impl Iterator<Item = Lease> + '_ {
-        self.leases.range(first..).map(|(_, lease)| *lease)
+        self.leases.range(first..).map(|(id, grant)| self.assemble(*id, *grant))
+    }
+
+    /// Returns the IDs of all leases, in ascending order.
+    pub fn ids(&self) -> Vec<LeaseId> {
+        self.leases.keys().copied().collect()
     }
 
     pub fn len(&self) -> usize {
@@ -90,11 +125,12 @@ impl LeaseTable {
         let Lease { id, ttl, remaining, granted_at_ms, left, left_term } = lease;
         let row = LeaseRow { id, ttl, remaining_ttl: remaining, granted_at_ms, left, left_term };
         store.put_sys(sys::lease(lease.id), Some(row.encode_to_vec().into()));
-        self.leases.insert(lease.id, lease);
+        self.insert(lease);
     }
 
     pub fn remove(&mut self, store: &Store, id: LeaseId) -> bool {
         store.put_sys(sys::lease(id), None);
+        self.checkpoints.remove(&id);
         self.leases.remove(&id).is_some()
     }
 

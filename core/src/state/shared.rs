@@ -145,6 +145,15 @@ impl Shared {
         self.leases.read().starting_at(first).take(max).collect()
     }
 
+    pub fn lease_count(&self) -> usize {
+        self.leases.read().len()
+    }
+
+    /// Returns the IDs of all leases, in ascending order.
+    pub fn lease_ids(&self) -> Vec<LeaseId> {
+        self.leases.read().ids()
+    }
+
     /// Every lease, by id.
     pub fn leases(&self) -> Vec<Lease> {
         self.leases.read().all().collect()

@@ -114,6 +114,13 @@ impl pb::lease_server::Lease for Lease {
 
 /// Grants a lease, under a random positive id unless the client names one.
 pub async fn grant(ctx: &ApiContext, caller: Caller, request: pb::LeaseGrantRequest) -> Result<pb::LeaseGrantResponse, Status> {
+    // Checked before the proposal, because a member's own limit must not affect apply.
+    let (leases, max) = (ctx.context.shared.lease_count(), ctx.limits.max_leases);
+    if leases >= max {
+        return Err(Status::resource_exhausted(format!(
+            "etcdserver: too many leases: there are {leases}, and this member has memory for {max}; revoke leases or raise --memory-limit"
+        )));
+    }
     let admitted = ctx.admit_write(&caller, quota::lease_cost(), Vec::new).await?;
     let id = if request.id == 0 { rand::rng().random_range(1..=i64::MAX) } else { request.id };
     let op = entry::command::Op::LeaseGrant(entry::LeaseGrant { id, ttl: request.ttl });
@@ -154,7 +161,7 @@ pub async fn time_to_live(
 
 /// Lists the leases this member knows.
 pub async fn leases(ctx: &ApiContext, caller: Caller) -> Result<pb::LeaseLeasesResponse, Status> {
-    let ids: Vec<i64> = ctx.context.shared.leases().into_iter().map(|lease| lease.id).collect();
+    let ids = ctx.context.shared.lease_ids();
     ctx.authorize_lease_keys(&caller, AccessKind::Read, &ids).await?;
     let leases = ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
     Ok(pb::LeaseLeasesResponse { header: Some(ctx.header_now()), leases })

@@ -152,7 +152,7 @@ impl World {
             disk: DiskSettings {
                 data_dir: dir.path().to_path_buf(),
                 wal_dir: None,
-                rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1 },
+                rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1, max_open_files: 512 },
                 delta: FlushPolicy { freeze_bytes: 1 << 20, has_keeper: true },
             },
             heartbeat: Duration::from_millis(10),
@@ -189,6 +189,7 @@ impl World {
             max_request_bytes: 1536 * 1024,
             max_txn_ops: 128,
             quota_bytes: 2 << 30,
+            max_leases: usize::MAX,
             election_timeout: Duration::from_millis(100),
             slow_call: Duration::from_secs(60),
             slow_read: Duration::from_secs(60),
@@ -381,6 +382,24 @@ async fn compressed_requests() {
     let large = kv.put(put("k", &"0".repeat(8 << 20))).await.unwrap_err();
     let text = "grpc: received message after decompression larger than max 2097152";
     refused::<()>(Err(large), Code::ResourceExhausted, text);
+    world.stop().await;
+}
+
+#[tokio::test]
+async fn grants_beyond_the_memory_limit_fail_while_existing_leases_work() {
+    let world = World::start(1, |limits, _| limits.max_leases = 2).await;
+    let mut lease = LeaseClient::new(world.channel.clone());
+    let grant = |id| pb::LeaseGrantRequest { id, ttl: 100 };
+    for id in [1, 2] {
+        lease.lease_grant(grant(id)).await.unwrap();
+    }
+    let text = "etcdserver: too many leases: there are 2, and this member has memory for 2; revoke leases or raise --memory-limit";
+    refused(lease.lease_grant(grant(3)).await, Code::ResourceExhausted, text);
+    world.kv().put(pb::PutRequest { lease: 2, ..put("l", "") }).await.unwrap();
+    let mut renewals = lease.lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id: 2 })).await.unwrap().into_inner();
+    assert_eq!(renewals.next().await.unwrap().unwrap().ttl, 100);
+    lease.lease_revoke(pb::LeaseRevokeRequest { id: 1 }).await.unwrap();
+    lease.lease_grant(grant(3)).await.unwrap();
     world.stop().await;
 }
 

@@ -3,6 +3,7 @@
 //! In: the limits that the kernel keeps for this process. Out: how many connections of each kind may be open. Invariants: what the store and the log
 //! need is not given to connections; however low the limit, each kind has a few places, and the metrics port its own: probes come by it.
 
+use super::database_files::{self, file_limit};
 use super::memory_budget;
 use crate::config::Config;
 use crate::net::{ConnectionLimit, MemoryAccount};
@@ -11,8 +12,6 @@ use std::sync::Arc;
 
 /// Files for the log, peers that are dialed and everything else that is no connection of ours, as in etcd.
 const RESERVED: u64 = 150;
-/// Files that RocksDB may keep open.
-const STORE: u64 = 512;
 /// Connections to the metrics port: scrapers and probes.
 const METRICS: u64 = 64;
 /// Fewest and most connections that peers are left: a few for each of them.
@@ -43,12 +42,12 @@ pub(super) struct ConnectionLimits {
 
 /// Shares out what this process may open now.
 pub(super) fn places(config: &Config) -> ConnectionLimits {
-    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let (clients, peers) = shares(files);
+    let files = file_limit();
+    let (clients, peers) = shares(files, memory_budget::disk_settings(config).rocks.max_open_files.unsigned_abs().into());
     if clients <= CLIENTS {
         tracing::warn!(
             limit = files,
-            wanted = RESERVED + STORE + METRICS + PEERS.0 + CLIENTS + 1,
+            wanted = RESERVED + database_files::MIN_FILES + METRICS + PEERS.0 + CLIENTS + 1,
             "the limit of open files is low; clients may have to wait. Raise it (ulimit -n, LimitNOFILE)"
         );
     }
@@ -63,8 +62,8 @@ pub(super) fn places(config: &Config) -> ConnectionLimits {
 }
 
 /// Connections of clients and of peers, of as many files as may be open.
-fn shares(files: u64) -> (u64, u64) {
-    let free = files.saturating_sub(RESERVED + STORE + METRICS);
+fn shares(files: u64, database_files: u64) -> (u64, u64) {
+    let free = files.saturating_sub(RESERVED + database_files + METRICS);
     let peers = (free / 8).clamp(PEERS.0, PEERS.1);
     (free.saturating_sub(peers).max(CLIENTS), peers)
 }
@@ -76,10 +75,11 @@ mod tests {
     /// Clients get most, peers enough, and nobody nothing.
     #[test]
     fn shared_out() {
-        assert_eq!(shares(1024), (261, 37));
-        assert_eq!(shares(65_536), (60_714, 4096));
-        assert_eq!(shares(0), (64, 32));
-        assert_eq!(shares(u64::MAX).1, 4096);
+        assert_eq!(shares(1024, 512), (261, 37));
+        assert_eq!(shares(65_536, 512), (60_714, 4096));
+        assert_eq!(shares(65_536, 5120), (56_106, 4096));
+        assert_eq!(shares(0, 0), (64, 32));
+        assert_eq!(shares(u64::MAX, 512).1, 4096);
     }
 
     /// All that may be opened is asked for.

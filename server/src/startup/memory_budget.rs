@@ -1,13 +1,16 @@
 //! Memory budgets and the node's settings, from flags.
 
+use super::database_files::{file_limit, max_open_files};
 use super::metrics_observer::MetricsObserver;
 use crate::config::Config;
 use crate::data_dir::DiskSettings;
 use crate::engine::RocksOptions;
 use crate::env::{failpoint, memory::is_nearly_full};
+use crate::lease;
 use crate::mvcc::FlushPolicy;
 use crate::net::MemoryAccount;
 use crate::node::{CompactionThrottle, CorruptionSettings, NodeSettings};
+use crate::state::Shared;
 use crate::telemetry::Metrics;
 use std::path::Path;
 use std::sync::Arc;
@@ -61,9 +64,30 @@ pub(super) fn keeps_freed_for(config: &Config) -> Duration {
 /// What a member takes whatever its limit: the program's pages and the least of its caches.
 const FIXED: u64 = 32 * MIB;
 
-/// Returns the size of the clients' account, given the value of `--memory-limit`.
+/// Returns the size of the clients' account under `limit`, while leases take `lease_bytes`.
+fn client_bytes_beside(limit: u64, lease_bytes: u64) -> usize {
+    usize::try_from(limit.saturating_sub(FIXED).saturating_sub(lease_bytes).max(FIXED) / 3).unwrap_or(usize::MAX)
+}
+
+/// Returns the size of the clients' account without leases, given the value of `--memory-limit`.
 fn client_bytes(flag: Option<u64>) -> usize {
-    usize::try_from(limit_or_available(flag).saturating_sub(FIXED).max(FIXED) / 3).unwrap_or(usize::MAX)
+    client_bytes_beside(limit_or_available(flag), 0)
+}
+
+/// Returns the number of leases that fit under `limit`. They leave the clients' account 33% of its size.
+fn leases_under(limit: u64, has_checkpoints: bool) -> usize {
+    2 * client_bytes_beside(limit, 0) / lease::memory_bytes(has_checkpoints) as usize
+}
+
+pub(super) fn max_leases(config: &Config) -> usize {
+    leases_under(memory_limit(config), config.features.lease_checkpoint)
+}
+
+/// Makes the clients' `account` shrink by the memory of the leases in `shared`. A follower counts
+/// them as a leader does, because it can become one at any time.
+pub(super) fn charge_leases(config: &Config, account: &MemoryAccount, shared: Arc<Shared>) {
+    let (limit, bytes) = (memory_limit(config), lease::memory_bytes(config.features.lease_checkpoint));
+    account.follow_limit(move || client_bytes_beside(limit, shared.lease_count() as u64 * bytes));
 }
 
 /// Returns the memory in which one list may be sorted. The minimum suffices for 250,000 keys.
@@ -119,6 +143,7 @@ pub(crate) fn disk_settings(config: &Config) -> DiskSettings {
         rocks: RocksOptions {
             block_cache: share(memory, 32, 8, 64),
             write_buffer: (2 * delta).max(MIB as usize),
+            max_open_files: max_open_files(file_limit(), config.quota_bytes, delta as u64),
             ..RocksOptions::default()
         },
         delta: FlushPolicy { freeze_bytes: delta, has_keeper: true },
@@ -133,6 +158,13 @@ fn share(memory: u64, part: u64, least: u64, most: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn leases_and_clients_share_the_memory_limit() {
+        assert_eq!([64, 256, 2048].map(|mib| leases_under(mib * MIB, false)), [149_130, 1_043_915, 9_395_240]);
+        assert_eq!(leases_under(256 * MIB, true), 626_349);
+        assert_eq!([0, 149, 999].map(|mib| client_bytes_beside(256 * MIB, mib * MIB) >> 20), [74, 25, 10]);
+    }
 
     /// The least limit counts, wherever it stands.
     #[test]

@@ -132,6 +132,7 @@ fn limits(config: &Config) -> api::Limits {
         max_request_bytes: config.max_request_bytes,
         max_txn_ops: config.max_txn_ops,
         quota_bytes: config.quota_bytes.map_or(-1, |q| q as i64),
+        max_leases: memory_budget::max_leases(config),
         election_timeout: config.election_timeout,
         slow_call: config.warning_unary_request_duration,
         slow_read: config.warning_apply_duration,

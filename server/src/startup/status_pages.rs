@@ -93,7 +93,7 @@ pub(super) fn pages(config: &Config, node: &NodeHandle, metrics: &Arc<Metrics>, 
                 "bytes_on_disk": sizes.on_disk,
                 "bytes_in_use": sizes.live,
                 "quota_usage_bytes": sizes.quota_usage,
-                "leases": node.shared().leases().len(),
+                "leases": node.shared().lease_count(),
                 "members": node.shared().members().len(),
                 "feature_level": node.shared().feature_level(),
                 "recoveries": node.shared().recoveries().iter().map(|r| r.id.clone()).collect::<Vec<_>>(),
@@ -126,8 +126,8 @@ pub(super) fn observe_certificates(metrics: &Metrics, certificates: Certificates
 
 /// Exports the state of the client ports' memory account.
 pub(super) fn observe_memory(metrics: &Metrics, account: Arc<crate::net::MemoryAccount>) {
-    metrics.client_memory_limit.set(account.limit() as f64);
     metrics.sample_with(move |m| {
+        m.client_memory_limit.set(account.update_limit() as f64);
         m.client_memory.set(account.used() as f64);
         m.client_memory_rejections.set(account.rejections());
     });

@@ -183,7 +183,7 @@ impl Cluster {
             disk: quorate::data_dir::DiskSettings {
                 data_dir: self.slots[at].dir.path().to_path_buf(),
                 wal_dir: None,
-                rocks: RocksOptions { block_cache: 8 << 20, write_buffer: 8 << 20, background_jobs: 1 },
+                rocks: RocksOptions { block_cache: 8 << 20, write_buffer: 8 << 20, background_jobs: 1, max_open_files: 512 },
                 delta: FlushPolicy { freeze_bytes: self.tuning.freeze_bytes, has_keeper: true },
             },
             heartbeat: Duration::from_millis(50),

@@ -24,6 +24,8 @@ pub mod snapshot;
 
 mod gateway;
 mod input;
+#[cfg(test)]
+mod lease_memory;
 mod memory;
 pub mod mutation;
 mod store;

@@ -1,107 +1,44 @@
 //! Frees the disk space of deleted rows, one SST file at a time. [`reclaim_plan`] chooses the files.
 
-use std::collections::hash_map::Entry;
-use std::collections::{HashMap, HashSet};
-use std::io;
+use std::collections::HashSet;
 
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::state::Applied;
-use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile, SstFileWriter};
+use rocksdb::{BottommostLevelCompaction, CompactOptions, SstFileWriter};
 
-use super::{RocksEngine, Writer, family_options, table_properties};
-use crate::engine::reclaim_plan::{self, Ledger, MARGIN_BYTES, Observation, Plan, Table};
+use super::listing::{BOTTOM_LEVEL, table, tables_at};
+use super::{RocksEngine, Writer, family_options};
+use crate::engine::reclaim_plan::{self, Ledger, MARGIN_BYTES, Observation, Plan, Table, overlapping};
 use crate::engine::rocksdb_errors::{fail, fail_io};
 use crate::engine::schema::{log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError, ReclaimScope, ReclaimStep};
 
-const BOTTOM_LEVEL: i32 = 6;
-/// A smaller file above the bottom level is left to RocksDB's own compactions.
-const MIN_UPPER_TABLE_BYTES: u64 = 1 << 20;
-/// Below this much free space, views that keep garbage on the disk expire. It is room for two WAL
-/// segments, a checkpoint and a rewrite.
-const MIN_FREE_BYTES_FOR_VIEWS: u64 = (64 + 32 + 16) << 20;
-/// How often the files are listed if compactions keep replacing them.
-const MAX_LISTINGS: usize = 8;
-
 #[derive(Default)]
 pub(super) struct Reclaimer {
     ledger: Ledger,
-    /// The uncompressed size of the rows of each file, by file name.
-    raw_bytes: HashMap<String, u64>,
     /// The last plan found nothing to do, and no row was deleted since.
     is_idle: bool,
     /// The file size that RocksDB is configured with.
     target_file_bytes: u64,
 }
 
-fn table(file: &LiveFile) -> Table {
-    let [start, end] = [&file.start_key, &file.end_key].map(|key| key.clone().unwrap_or_default());
-    Table { name: file.name.clone(), start, end, bytes: file.size as u64 }
-}
-
-/// Returns the files of `files` at `level`, in key order.
-fn tables_at(files: &[LiveFile], level: i32) -> Vec<Table> {
-    let mut tables: Vec<Table> = files.iter().filter(|file| file.level == level).map(table).collect();
-    tables.sort_unstable_by(|a, b| a.start.cmp(&b.start));
-    tables
-}
-
 impl RocksEngine {
-    fn log_files(&self) -> Result<Vec<LiveFile>, EngineError> {
-        let mut files = self.db.live_files().map_err(fail)?;
-        files.retain(|file| file.column_family_name == ColumnFamilyId::Log.name());
-        Ok(files)
-    }
-
-    /// Returns the files that hold values, in key order. A file above another one holds mostly tombstones.
-    fn value_tables(&self) -> Result<Vec<Table>, EngineError> {
-        let files = self.log_files()?;
-        let mut tables = tables_at(&files, BOTTOM_LEVEL);
-        for upper in (0..BOTTOM_LEVEL).rev().flat_map(|level| tables_at(&files, level)) {
-            if upper.bytes >= MIN_UPPER_TABLE_BYTES && !tables.iter().any(|table| table.overlaps(&upper)) {
-                tables.insert(tables.partition_point(|table| table.start < upper.start), upper);
-            }
-        }
-        Ok(tables)
-    }
-
     fn free_bytes(&self) -> Result<u64, EngineError> {
         let path = &self.db.folder.path;
         let disk = rustix::fs::statvfs(path).map_err(|error| fail_io(path)(error.into()))?;
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
-    /// Returns the uncompressed size of all rows in the files of `log`. Only new files are read.
-    fn raw_bytes(&self, known: &mut HashMap<String, u64>) -> Result<u64, EngineError> {
-        for _ in 0..MAX_LISTINGS {
-            let names: HashSet<String> = self.log_files()?.into_iter().map(|file| file.name).collect();
-            known.retain(|name, _| names.contains(name));
-            for name in &names {
-                if let Entry::Vacant(entry) = known.entry(name.clone()) {
-                    let path = self.db.folder.path.join(name.trim_start_matches('/'));
-                    match table_properties::raw_bytes(&path) {
-                        Ok(bytes) => drop(entry.insert(bytes)),
-                        // A compaction has replaced the file since the listing.
-                        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                        Err(error) => return Err(fail_io(&path)(error)),
-                    }
-                }
-            }
-            if known.len() == names.len() {
-                return Ok(known.values().sum());
-            }
-        }
-        Err(EngineError::Io(format!("the files of {} disappear before they can be read", self.db.folder.path.display())))
-    }
-
-    fn observe(&self, reclaimer: &mut Reclaimer) -> Result<Observation, EngineError> {
-        let raw_bytes = self.raw_bytes(&mut reclaimer.raw_bytes)?;
+    fn observe(&self) -> Result<Observation, EngineError> {
+        let listing = self.listing()?;
+        let raw_bytes = listing.raw_bytes;
         // The quota usage is the size of the live rows, counted in the same way.
         let usage = self.get(ColumnFamilyId::Sys, &sys::single(sys::USAGE))?;
         let usage = usage.and_then(|row| row.as_ref().try_into().ok()).map_or(raw_bytes, u64::from_be_bytes);
         Ok(Observation {
-            tables: self.value_tables()?,
+            tables: listing.tables.clone(),
+            target_file_bytes: self.target_file_bytes(listing.disk_bytes),
             raw_bytes,
             garbage_bytes: raw_bytes.saturating_sub(usage),
             free_bytes: self.free_bytes()?,
@@ -148,14 +85,12 @@ impl RocksEngine {
         let range = Table { end: last.end.clone(), ..first.clone() };
         self.flush()?;
         self.compact(ColumnFamilyId::Log, Some(&range.start), Some(&range.end), BottommostLevelCompaction::ForceOptimized);
-        let mut after = self.value_tables()?;
-        after.retain(|table| table.overlaps(&range));
+        let after = overlapping(&self.listing()?.tables, &range).to_vec();
         if tables.iter().all(|old| old.is_among(&after)) { Err(self.compaction_error(&first.name)) } else { Ok(after) }
     }
 
-    /// Adapts the file size to the size of the store, and enables RocksDB's own compactions.
-    fn configure(&self, reclaimer: &mut Reclaimer) {
-        let bytes = self.target_file_bytes();
+    /// Sets the size of rewritten files to `bytes`, and enables RocksDB's own compactions.
+    fn configure(&self, reclaimer: &mut Reclaimer, bytes: u64) {
         if std::mem::replace(&mut reclaimer.target_file_bytes, bytes) != bytes {
             let bytes = bytes.to_string();
             let options =
@@ -167,28 +102,29 @@ impl RocksEngine {
         }
     }
 
-    fn target_file_bytes(&self) -> u64 {
-        reclaim_plan::target_file_bytes(self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"))
+    fn target_file_bytes(&self, disk_bytes: u64) -> u64 {
+        reclaim_plan::target_file_bytes(disk_bytes, self.options.max_open_files.unsigned_abs().into())
     }
 
     /// Prepares a database that was opened with automatic compactions disabled.
     pub(super) fn start_compactions(&self) {
-        if let Err(error) = self.split_wide_tables() {
+        let file_bytes = self.target_file_bytes(self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"));
+        if let Err(error) = self.split_wide_tables(2 * file_bytes) {
             tracing::warn!(%error, "cannot split the tombstone files of an older release");
         }
-        self.configure(&mut self.db.reclaimer.lock());
+        self.configure(&mut self.db.reclaimer.lock(), file_bytes);
     }
 
-    /// Splits each tombstone file that spans many files of the bottom level.
+    /// Splits each tombstone file that spans several files of the bottom level with more than `max_bytes`.
     ///
     /// Releases up to 0.2.0 wrote such files, and compacting one needs space for a copy of the whole
     /// store. A compaction into the file's level cuts it at the boundaries of the files below. A
     /// tombstone between two bottom files causes that compaction, and touches neither of them.
-    fn split_wide_tables(&self) -> Result<(), EngineError> {
+    fn split_wide_tables(&self, max_bytes: u64) -> Result<(), EngineError> {
         let files = self.log_files()?;
-        let (bottom, max_bytes) = (tables_at(&files, BOTTOM_LEVEL), 2 * self.target_file_bytes());
+        let bottom = tables_at(&files, BOTTOM_LEVEL);
         for upper in tables_at(&files, BOTTOM_LEVEL - 1) {
-            let below: Vec<&Table> = bottom.iter().filter(|table| table.overlaps(&upper)).collect();
+            let below = overlapping(&bottom, &upper);
             if below.len() > 1 && below.iter().map(|table| table.bytes).sum::<u64>() > max_bytes {
                 let (gap, mut batch) = (successor(&below[0].end), Batch::default());
                 batch.delete(ColumnFamilyId::Log, gap.clone());
@@ -210,7 +146,7 @@ impl RocksEngine {
     /// See [`Engine::record_garbage`].
     pub(super) fn record_deletions(&self, rows: &[(Bytes, u64)]) {
         // Without the list of files, the planner finds the garbage by measuring.
-        let tables = self.value_tables().unwrap_or_default();
+        let listing = self.listing().unwrap_or_default();
         let views: Vec<_> = self.db.views.open().iter().map(|(id, view)| (*id, view.applied_revision())).collect();
         let mut reclaimer = self.db.reclaimer.lock();
         reclaimer.is_idle = false;
@@ -218,7 +154,7 @@ impl RocksEngine {
             let revision = log::parse_key(key).map_or(0, |(revision, _)| revision.main);
             let mut readers = views.iter().filter(|(_, newest)| newest.is_none_or(|newest| revision <= newest)).map(|(id, _)| *id);
             let readers = readers.next().map(|oldest| oldest..=readers.next_back().unwrap_or(oldest));
-            reclaimer.ledger.record_deletion(&tables, key, *bytes, readers);
+            reclaimer.ledger.record_deletion(&listing.tables, key, *bytes, readers);
         }
     }
 
@@ -228,8 +164,8 @@ impl RocksEngine {
         if reclaimer.is_idle {
             return Ok(ReclaimStep::Idle);
         }
-        self.configure(&mut reclaimer);
-        let seen = self.observe(&mut reclaimer)?;
+        let seen = self.observe()?;
+        self.configure(&mut reclaimer, seen.target_file_bytes);
         self.expire_views_on_a_full_disk(&seen);
         let open_views: Vec<u64> = self.db.views.open().iter().map(|(id, _)| *id).collect();
         reclaimer.ledger.update(&seen.tables, &open_views);
@@ -263,10 +199,13 @@ impl RocksEngine {
 
     /// Expires all views if the disk is nearly full and they may be the cause.
     fn expire_views_on_a_full_disk(&self, seen: &Observation) {
+        if !seen.has_views || seen.free_bytes >= seen.reserve_bytes() {
+            return;
+        }
         // An open cursor keeps the files that a compaction has replaced.
         let [all, live] =
             ["rocksdb.total-sst-files-size", "rocksdb.live-sst-files-size"].map(|name| self.property(ColumnFamilyId::Log, name));
-        if seen.has_views && seen.free_bytes < MIN_FREE_BYTES_FOR_VIEWS && (seen.has_excess_garbage() || all > live) {
+        if seen.has_excess_garbage() || all > live {
             let views = self.db.views.expire();
             if views > 0 {
                 tracing::warn!(
@@ -303,9 +242,9 @@ impl RocksEngine {
         };
         let upper: Vec<Table> = self.log_files()?.iter().filter(|file| file.level < BOTTOM_LEVEL).map(table).collect();
         // The newest files have the most garbage, so they make room for the others.
-        for table in self.value_tables()?.into_iter().rev() {
-            if upper.iter().any(|upper| upper.overlaps(&table)) && compact(&table).is_err() {
-                skipped.push(table);
+        for table in self.listing()?.tables.iter().rev() {
+            if upper.iter().any(|upper| upper.overlaps(table)) && compact(table).is_err() {
+                skipped.push(table.clone());
             }
         }
         skipped.iter().try_for_each(compact)?;

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 fn rocks() -> RocksOptions {
-    RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1 }
+    RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1, max_open_files: 512 }
 }
 
 /// A full backup as an agent stores it, or as etcdctl does, and its revision.

@@ -35,7 +35,7 @@ const (
 
 // The highest allowed value of each measurement. The bucket holds two kept backups, up to two more
 // for verification, a new one in parts and assembled, and the incremental files.
-// RocksDB keeps at most 512 data files open.
+// RocksDB can keep at least 512 data files open.
 var limits = map[string]float64{
 	"member disk %": 97, "member memory MiB": 512, "member descriptors": 350, "member data files": 512,
 	"operator memory MiB": 128, "operator descriptors": 200,

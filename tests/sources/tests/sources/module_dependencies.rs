@@ -40,6 +40,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "net",
             "env",
             "gateway",
+            "lease",
             "membership",
             "mvcc",
             "node",

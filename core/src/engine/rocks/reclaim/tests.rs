@@ -63,7 +63,11 @@ impl Fixture {
     }
 
     fn names(&self) -> Vec<String> {
-        self.engine.value_tables().unwrap().into_iter().map(|table| table.name).collect()
+        self.tables().into_iter().map(|table| table.name).collect()
+    }
+
+    fn tables(&self) -> Vec<Table> {
+        self.engine.listing().unwrap().tables.to_vec()
     }
 
     fn assert_little_garbage(&self) {
@@ -98,9 +102,9 @@ fn churn_with_rare_updates_of_old_keys_rewrites_no_old_file() {
 fn automatic_compactions_rewrite_one_old_file_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let fixture = Fixture::filled(dir.path(), 6);
-    let old = fixture.engine.value_tables().unwrap();
+    let old = fixture.tables();
     churn(&fixture);
-    for (old, new) in old.iter().zip(fixture.engine.value_tables().unwrap()) {
+    for (old, new) in old.iter().zip(fixture.tables()) {
         assert!(old.start <= new.start && new.end <= old.end, "{old:?} became {new:?}");
     }
 }
@@ -141,8 +145,8 @@ fn view_keeps_its_rows_until_it_expires_and_reclaiming_still_ends() {
     assert_eq!(fixture.reclaim(), ReclaimStep::Postponed);
     assert_eq!(view.hash_kv(0), hash);
 
-    let seen =
-        Observation { free_bytes: MIN_FREE_BYTES_FOR_VIEWS - 1, ..fixture.engine.observe(&mut Reclaimer::default()).unwrap() };
+    let mut seen = fixture.engine.observe().unwrap();
+    seen.free_bytes = seen.reserve_bytes() - 1;
     fixture.engine.expire_views_on_a_full_disk(&seen);
     assert_eq!(view.hash_kv(0), Err(crate::mvcc::ReadError::Compacted));
     assert_eq!(fixture.reclaim(), ReclaimStep::Idle);
@@ -170,8 +174,8 @@ fn sweep_does_not_read_the_values_written_after_a_view() {
     let blocks = counters.metric(PerfMetric::BlockReadCount) + counters.metric(PerfMetric::BlockCacheHitCount);
     assert!((1..FILE_VALUES as u64).contains(&blocks), "the sweep read {blocks} blocks");
 
-    let mut seen = fixture.engine.observe(&mut Reclaimer::default()).unwrap();
-    seen.tables.truncate(1);
+    let mut seen = fixture.engine.observe().unwrap();
+    seen.tables = seen.tables[..1].into();
     let plan = fixture.engine.db.reclaimer.lock().ledger.plan(&seen);
     assert_eq!(plan, Plan::Nothing, "a rewrite of the view's file would free nothing");
     fixture.checkpoint();
@@ -211,7 +215,7 @@ fn merge_that_rocksdb_ends_early_is_not_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let fixture = Fixture::filled(dir.path(), 1);
     (1..=4).for_each(|file| fixture.put(100 * file..100 * file + 4, VALUE_BYTES));
-    let old = fixture.engine.value_tables().unwrap();
+    let old = fixture.tables();
     // These tombstones join the large file and the first small one.
     fixture.put([0, 101], 1);
     fixture.sweep();
@@ -232,4 +236,54 @@ fn failed_rewrite_is_an_error() {
     }
     assert!(fixture.engine.reclaim_step(ReclaimScope::All).is_err());
     assert!(fixture.engine.reclaim().is_err());
+}
+
+#[test]
+fn files_are_listed_again_only_after_they_have_changed() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 1);
+    let (listing, on_disk) = (fixture.engine.listing().unwrap(), fixture.engine.sizes().on_disk);
+    fixture.engine.record_garbage(&[]);
+    assert_eq!(fixture.reclaim(), ReclaimStep::Idle);
+    assert!(Arc::ptr_eq(&listing, &fixture.engine.listing().unwrap()));
+    fixture.put(0..FILE_VALUES, VALUE_BYTES);
+    assert_eq!(fixture.tables().len(), 2);
+    assert!(fixture.engine.sizes().on_disk > on_disk + 12 * MIB);
+}
+
+#[test]
+fn size_on_disk_falls_when_a_cursor_releases_a_replaced_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = Fixture::filled(dir.path(), 1);
+    let cursor = fixture.engine.cursor(ColumnFamilyId::Log, &[], None).unwrap();
+    fixture.put(0..FILE_VALUES, 1);
+    fixture.sweep();
+    fixture.engine.reclaim().unwrap();
+    assert!(fixture.engine.sizes().on_disk > 12 * MIB);
+    drop(cursor);
+    assert!(fixture.engine.sizes().on_disk < MIB);
+}
+
+#[test]
+fn reads_reopen_files_only_beyond_the_descriptor_limit() {
+    use crate::engine::schema::log::key;
+    const FILES: i64 = 600;
+    let dir = tempfile::tempdir().unwrap();
+    let row = |revision| key(crate::types::Revision::new(revision, 0), false);
+    let engine = RocksEngine::open(dir.path(), RocksOptions::default()).unwrap();
+    let (options, paths) = (rocksdb::Options::default(), (0..FILES).map(|revision| dir.path().join(format!("{revision}.new"))));
+    for (revision, path) in (0..).zip(paths.clone()) {
+        let mut file = SstFileWriter::create(&options);
+        file.open(path).and_then(|()| file.put(row(revision), "value")).and_then(|()| file.finish()).unwrap();
+    }
+    engine.db.ingest_external_file_cf(engine.cf(ColumnFamilyId::Log), paths.collect()).unwrap();
+    drop(engine);
+    let open_files = |max_open_files| {
+        let engine = RocksEngine::open(dir.path(), RocksOptions { max_open_files, ..RocksOptions::default() }).unwrap();
+        (0..FILES).for_each(|revision| assert!(engine.get(ColumnFamilyId::Log, &row(revision)).unwrap().is_some()));
+        let targets = std::fs::read_dir("/proc/self/fd").unwrap().filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
+        targets.filter(|path| path.starts_with(dir.path()) && path.extension().is_some_and(|end| end == "sst")).count()
+    };
+    assert_eq!(open_files(800), FILES as usize);
+    assert!(open_files(64) <= 64);
 }
