@@ -30,9 +30,6 @@ const MERGED_FILES: usize = 4;
 pub(super) const MARGIN_BYTES: u64 = 4 * MIB;
 /// The space of two WAL segments and the largest checkpoint.
 const WRITE_RESERVE_BYTES: u64 = (64 + 32) * MIB;
-/// The range of [`target_file_bytes`].
-pub(super) const MIN_FILE_BYTES: u64 = 16 * MIB;
-const MAX_FILE_BYTES: u64 = 128 * MIB;
 
 /// An SST file. `start` and `end` are its first and last key.
 #[derive(Clone, Debug)]
@@ -63,8 +60,6 @@ pub(super) fn overlapping<'a>(tables: &'a [Table], other: &Table) -> &'a [Table]
 pub(super) struct Observation {
     /// The files that hold values, in key order.
     pub tables: Arc<[Table]>,
-    /// See [`target_file_bytes`].
-    pub target_file_bytes: u64,
     /// The uncompressed size of all rows in all files, and of the dead rows among them.
     pub raw_bytes: u64,
     pub garbage_bytes: u64,
@@ -80,7 +75,7 @@ impl Observation {
 
     /// Returns the free space that writes need while the largest file is rewritten.
     pub fn reserve_bytes(&self) -> u64 {
-        WRITE_RESERVE_BYTES + self.tables.iter().map(|table| table.bytes).fold(self.target_file_bytes, u64::max)
+        WRITE_RESERVE_BYTES + self.tables.iter().map(|table| table.bytes).fold(target_file_bytes(self.disk_bytes()), u64::max)
     }
 
     fn disk_bytes(&self) -> u64 {
@@ -89,10 +84,12 @@ impl Observation {
 }
 
 /// Returns the size of rewritten files in a store of `disk_bytes`. It also bounds the extra space
-/// of one compaction. Files grow only when they would take more than half of `max_open_files`,
-/// because each one can have a tombstone file.
-pub(super) fn target_file_bytes(disk_bytes: u64, max_open_files: u64) -> u64 {
-    (disk_bytes / (max_open_files / 2).max(1)).next_power_of_two().clamp(MIN_FILE_BYTES, MAX_FILE_BYTES)
+/// of one compaction.
+///
+/// Larger stores get larger files, so that the number of tombstone files stays below about 256.
+/// The first rewrite after a sweep writes and syncs all of them, while checkpoints wait.
+pub(super) fn target_file_bytes(disk_bytes: u64) -> u64 {
+    (disk_bytes / 256).next_power_of_two().clamp(16 * MIB, 128 * MIB)
 }
 
 /// The next step. Indexes refer to [`Observation::tables`].
@@ -177,7 +174,7 @@ impl Ledger {
                 return Plan::NeedsSpace(bytes);
             }
         }
-        let max_merged = (seen.target_file_bytes / 2).min(seen.free_bytes.saturating_sub(MARGIN_BYTES));
+        let max_merged = (target_file_bytes(seen.disk_bytes()) / 2).min(seen.free_bytes.saturating_sub(MARGIN_BYTES));
         let is_small = |run: &[Table]| run.iter().map(|table| table.bytes).sum::<u64>() <= max_merged;
         // A merge often rewrites a large neighbour too, so young files wait until more of them can join.
         let start = tables.windows(MERGED_FILES).position(is_small).filter(|at| tables.len() - at >= YOUNG_FILES);
@@ -196,8 +193,7 @@ mod tests {
         let table = |(n, mib): (u8, &u64)| Table { name: n.to_string(), start: vec![n], end: vec![n], bytes: mib * MIB };
         let tables = (0..).zip(file_mib).map(table).collect();
         let raw_bytes = file_mib.iter().sum::<u64>() * MIB;
-        let (garbage_bytes, target_file_bytes) = (garbage_mib * MIB, MIN_FILE_BYTES);
-        Observation { tables, target_file_bytes, raw_bytes, garbage_bytes, free_bytes: u64::MAX, has_views: false }
+        Observation { tables, raw_bytes, garbage_bytes: garbage_mib * MIB, free_bytes: u64::MAX, has_views: false }
     }
 
     fn ledger(seen: &Observation, deleted_mib: &[u64]) -> Ledger {
@@ -207,15 +203,9 @@ mod tests {
     }
 
     #[test]
-    fn files_grow_only_if_descriptors_are_scarce() {
-        let mib = |gib: u64, max_open_files| target_file_bytes(gib << 30, max_open_files) / MIB;
-        assert_eq!([mib(0, 0), mib(2, 512), mib(8, 512), mib(20, 512), mib(100, 512)], [16, 16, 32, 128, 128]);
-        assert_eq!([mib(20, 5120), mib(100, 5120)], [16, 64]);
-    }
-
-    #[test]
     fn reserve_covers_a_rewrite_of_the_largest_file() {
         assert_eq!([&[][..], &[1, 2], &[32, 128, 16]].map(|files| store(files, 0).reserve_bytes() / MIB), [112, 112, 224]);
+        assert_eq!(store(&[32; 255], 0).reserve_bytes() / MIB, 128);
     }
 
     #[test]
@@ -276,7 +266,7 @@ mod tests {
     fn full_disk_starts_with_a_file_whose_live_rows_fit() {
         let mut seen = Observation { free_bytes: 10 * MIB, ..store(&[128, 16], 110) };
         let mut ledger = Ledger::default();
-        [28, 6].iter().zip(&seen.tables).for_each(|(live, table)| ledger.record_measurement(table, live * MIB));
+        [28, 6].iter().zip(seen.tables.iter()).for_each(|(live, table)| ledger.record_measurement(table, live * MIB));
         assert_eq!(ledger.plan(&seen), Plan::Rewrite(1..2));
         seen.free_bytes = 9 * MIB;
         assert_eq!(ledger.plan(&seen), Plan::NeedsSpace(10 * MIB));

@@ -165,7 +165,7 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
             opts.set_bottommost_compression_type(DBCompressionType::Lz4);
             // A tombstone file then covers about one file of values. `reclaim` adapts the sizes to
             // the store, and enables compactions.
-            let file_bytes = super::reclaim_plan::MIN_FILE_BYTES;
+            let file_bytes = super::reclaim_plan::target_file_bytes(0);
             opts.set_target_file_size_base(file_bytes);
             opts.set_max_compaction_bytes(file_bytes);
             opts.set_max_bytes_for_level_base(file_bytes);
@@ -262,6 +262,9 @@ fn in_dir(e: rocksdb::Error, dir: &Path, view: Option<&ManifestPreview>) -> Engi
 /// Row bytes that a start reads and checks at most. What is beyond is checked when it is read: RocksDB keeps a checksum of each block
 /// and gives an error, never the bytes.
 const VERIFY_MOST: u64 = 1 << 30;
+/// Each row counts this much more, because stepping to it takes as long as reading that many bytes.
+/// A store with many keys would otherwise start more slowly.
+const VERIFY_ROW_BYTES: u64 = 256;
 
 impl RocksEngine {
     /// Reads the folder without changing a byte of it: the catalogue of files, the size of each, and the rows themselves, those every
@@ -286,7 +289,7 @@ impl RocksEngine {
             let mut rows = db.raw_iterator_cf_opt(cf, read);
             rows.seek_to_first();
             while let Some((key, value)) = rows.item() {
-                let bytes = (key.len() + value.len()) as u64;
+                let bytes = (key.len() + value.len()) as u64 + VERIFY_ROW_BYTES;
                 if bytes > left {
                     tracing::info!(
                         checked_bytes = VERIFY_MOST,

@@ -6,8 +6,6 @@ use rustix::process::{Resource, getrlimit};
 pub(super) const MIN_FILES: u64 = 512;
 /// RocksDB raises a lower limit to this one.
 const ROCKSDB_MIN_FILES: u64 = 20;
-/// The size of rewritten files while descriptors are plentiful.
-const REWRITTEN_FILE_BYTES: u64 = 16 << 20;
 /// A file of values can be half empty, and can have a tombstone file.
 const FILES_PER_FULL_FILE: u64 = 4;
 
@@ -19,7 +17,7 @@ pub(super) fn file_limit() -> u64 {
 /// Returns the descriptors for a store of `quota_bytes`, whose checkpoints have `checkpoint_bytes`.
 /// Beyond [`MIN_FILES`], connections keep 75% of `file_limit`.
 pub(super) fn max_open_files(file_limit: u64, quota_bytes: Option<u64>, checkpoint_bytes: u64) -> i32 {
-    let needed = quota_bytes.unwrap_or(u64::MAX) / (checkpoint_bytes.min(REWRITTEN_FILE_BYTES) / FILES_PER_FULL_FILE).max(1);
+    let needed = quota_bytes.unwrap_or(u64::MAX) / (checkpoint_bytes / FILES_PER_FULL_FILE).max(1);
     let files = needed.min(file_limit / 4).max(MIN_FILES).min(file_limit / 2).max(ROCKSDB_MIN_FILES);
     i32::try_from(files).unwrap_or(i32::MAX)
 }
@@ -34,7 +32,7 @@ mod tests {
         for (file_limit, quota_bytes, checkpoint_mib, expected) in [
             (65_536, Some(2 * GIB), 32, 512),
             (65_536, Some(0), 32, 512),
-            (65_536, Some(20 * GIB), 32, 5120),
+            (65_536, Some(20 * GIB), 32, 2560),
             (65_536, Some(2 * GIB), 2, 4096),
             (65_536, None, 32, 16_384),
             (4096, Some(20 * GIB), 32, 1024),

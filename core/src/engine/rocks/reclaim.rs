@@ -38,7 +38,6 @@ impl RocksEngine {
         let usage = usage.and_then(|row| row.as_ref().try_into().ok()).map_or(raw_bytes, u64::from_be_bytes);
         Ok(Observation {
             tables: listing.tables.clone(),
-            target_file_bytes: self.target_file_bytes(listing.disk_bytes),
             raw_bytes,
             garbage_bytes: raw_bytes.saturating_sub(usage),
             free_bytes: self.free_bytes()?,
@@ -102,13 +101,9 @@ impl RocksEngine {
         }
     }
 
-    fn target_file_bytes(&self, disk_bytes: u64) -> u64 {
-        reclaim_plan::target_file_bytes(disk_bytes, self.options.max_open_files.unsigned_abs().into())
-    }
-
     /// Prepares a database that was opened with automatic compactions disabled.
     pub(super) fn start_compactions(&self) {
-        let file_bytes = self.target_file_bytes(self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"));
+        let file_bytes = reclaim_plan::target_file_bytes(self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"));
         if let Err(error) = self.split_wide_tables(2 * file_bytes) {
             tracing::warn!(%error, "cannot split the tombstone files of an older release");
         }
@@ -164,8 +159,8 @@ impl RocksEngine {
         if reclaimer.is_idle {
             return Ok(ReclaimStep::Idle);
         }
+        self.configure(&mut reclaimer, reclaim_plan::target_file_bytes(self.listing()?.disk_bytes));
         let seen = self.observe()?;
-        self.configure(&mut reclaimer, seen.target_file_bytes);
         self.expire_views_on_a_full_disk(&seen);
         let open_views: Vec<u64> = self.db.views.open().iter().map(|(id, _)| *id).collect();
         reclaimer.ledger.update(&seen.tables, &open_views);
