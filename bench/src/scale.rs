@@ -54,7 +54,8 @@ const VALUE_BYTES: u64 = (1 << 30) / KEYS_PER_GIB / 8 * 8;
 const AGEING_PERCENT: u64 = 25;
 const HOT_KEYS: u64 = 1000;
 const CYCLE_UPDATES: u64 = 3000;
-const CYCLES: u64 = 20;
+/// These cycles write several times the largest file, which is the unit in which space is reclaimed.
+const CYCLES: u64 = 40;
 /// The compactions during the measured updates of random keys.
 const UPDATE_ROUNDS: u64 = 10;
 const RESTARTS: usize = 5;
@@ -129,8 +130,8 @@ impl Bench {
         self.measure_writes("Update of any key, with compactions", ("put", round * UPDATE_ROUNDS), 1, |bench| {
             (0..UPDATE_ROUNDS).try_for_each(|_| bench.cycle(round, bench.keys, 1))
         })?;
-        // The first cycles remove the history of the updates above.
-        (0..3).try_for_each(|_| self.cycle(CYCLE_UPDATES, HOT_KEYS, 1))?;
+        // The first cycles still reclaim old files, to make room for their own garbage.
+        (0..CYCLES).try_for_each(|_| self.cycle(CYCLE_UPDATES, HOT_KEYS, 1))?;
         self.measure_writes("Compaction cycle", ("cycle", CYCLES), CYCLE_UPDATES, |bench| {
             (0..CYCLES).try_for_each(|_| bench.cycle(CYCLE_UPDATES, HOT_KEYS, 1))
         })?;

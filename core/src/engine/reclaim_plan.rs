@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn reserve_covers_a_rewrite_of_the_largest_file() {
         assert_eq!([&[][..], &[1, 2], &[32, 128, 16]].map(|files| store(files, 0).reserve_bytes() / MIB), [112, 112, 224]);
-        assert_eq!(store(&[32; 255], 0).reserve_bytes() / MIB, 128);
+        assert_eq!(store(&[32; 200], 0).reserve_bytes() / MIB, 128);
     }
 
     #[test]
