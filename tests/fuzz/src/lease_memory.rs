@@ -19,6 +19,8 @@ fn new_leader_loads_and_inherits_leases_within_their_budget() {
         for id in 1..=LEASES as i64 {
             LeaseTable::default().put(&store, Lease { id, ttl: 3600, left: has_checkpoints.into(), ..Lease::default() });
         }
+        store.freeze();
+        store.checkpoint(true).unwrap();
         bounded((LEASES * lease::memory_bytes(has_checkpoints)) as usize, || {
             let (table, mut clock) = (LeaseTable::load(&store).unwrap(), LeaseClock::new(has_checkpoints));
             clock.lead(1, Duration::ZERO, Duration::ZERO);
