@@ -11,6 +11,7 @@
 
 use std::collections::HashMap;
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 const MIB: u64 = 1 << 20;
 /// The garbage above which the worst file is rewritten: a share of the store, and a minimum.
@@ -27,6 +28,8 @@ const YOUNG_FILES: usize = 12;
 const MERGED_FILES: usize = 4;
 /// The free space that a rewrite leaves for the WAL and for RocksDB's metadata.
 pub(super) const MARGIN_BYTES: u64 = 4 * MIB;
+/// The space of two WAL segments and the largest checkpoint.
+const WRITE_RESERVE_BYTES: u64 = (64 + 32) * MIB;
 
 /// An SST file. `start` and `end` are its first and last key.
 #[derive(Clone, Debug)]
@@ -47,10 +50,16 @@ impl Table {
     }
 }
 
+/// Returns those of `tables` that overlap `other`. `tables` must be disjoint and in key order.
+pub(super) fn overlapping<'a>(tables: &'a [Table], other: &Table) -> &'a [Table] {
+    let rest = &tables[tables.partition_point(|table| table.end < other.start)..];
+    &rest[..rest.partition_point(|table| table.start <= other.end)]
+}
+
 /// The column family and its disk at one moment.
 pub(super) struct Observation {
     /// The files that hold values, in key order.
-    pub tables: Vec<Table>,
+    pub tables: Arc<[Table]>,
     /// The uncompressed size of all rows in all files, and of the dead rows among them.
     pub raw_bytes: u64,
     pub garbage_bytes: u64,
@@ -64,13 +73,21 @@ impl Observation {
         self.garbage_bytes > MIN_EXCESS_BYTES.max(self.raw_bytes / 100 * MAX_GARBAGE_PERCENT)
     }
 
+    /// Returns the free space that writes need while the largest file is rewritten.
+    pub fn reserve_bytes(&self) -> u64 {
+        WRITE_RESERVE_BYTES + self.tables.iter().map(|table| table.bytes).fold(target_file_bytes(self.disk_bytes()), u64::max)
+    }
+
     fn disk_bytes(&self) -> u64 {
         self.tables.iter().map(|table| table.bytes).sum()
     }
 }
 
 /// Returns the size of rewritten files in a store of `disk_bytes`. It also bounds the extra space
-/// of one compaction. Larger stores get larger files, because RocksDB keeps only 512 files open.
+/// of one compaction.
+///
+/// Larger stores get larger files, so that the number of tombstone files stays below about 256.
+/// The first rewrite after a sweep writes and syncs all of them, while checkpoints wait.
 pub(super) fn target_file_bytes(disk_bytes: u64) -> u64 {
     (disk_bytes / 256).next_power_of_two().clamp(16 * MIB, 128 * MIB)
 }
@@ -186,6 +203,22 @@ mod tests {
     }
 
     #[test]
+    fn reserve_covers_a_rewrite_of_the_largest_file() {
+        assert_eq!([&[][..], &[1, 2], &[32, 128, 16]].map(|files| store(files, 0).reserve_bytes() / MIB), [112, 112, 224]);
+        assert_eq!(store(&[32; 200], 0).reserve_bytes() / MIB, 128);
+    }
+
+    #[test]
+    fn overlapping_tables_include_those_that_only_touch_the_range() {
+        let tables = store(&[1; 4], 0).tables;
+        for (start, end) in [(&[0][..], &[9][..]), (&[1], &[2]), (&[1, 0], &[1, 9]), (&[], &[0]), (&[3, 0], &[9])] {
+            let range = Table { name: String::new(), start: start.to_vec(), end: end.to_vec(), bytes: 0 };
+            let expected = tables.iter().filter(|table| table.overlaps(&range)).map(|table| &table.name);
+            assert!(overlapping(&tables, &range).iter().map(|table| &table.name).eq(expected), "{range:?}");
+        }
+    }
+
+    #[test]
     fn only_mostly_dead_files_are_rewritten_while_the_garbage_is_small() {
         let seen = store(&[32; 20], 55);
         assert_eq!(ledger(&seen, &[1, 25, 8]).plan(&seen), Plan::Nothing);
@@ -233,7 +266,7 @@ mod tests {
     fn full_disk_starts_with_a_file_whose_live_rows_fit() {
         let mut seen = Observation { free_bytes: 10 * MIB, ..store(&[128, 16], 110) };
         let mut ledger = Ledger::default();
-        [28, 6].iter().zip(&seen.tables).for_each(|(live, table)| ledger.record_measurement(table, live * MIB));
+        [28, 6].iter().zip(seen.tables.iter()).for_each(|(live, table)| ledger.record_measurement(table, live * MIB));
         assert_eq!(ledger.plan(&seen), Plan::Rewrite(1..2));
         seen.free_bytes = 9 * MIB;
         assert_eq!(ledger.plan(&seen), Plan::NeedsSpace(10 * MIB));

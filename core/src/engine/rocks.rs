@@ -2,6 +2,7 @@
 //! so that what is on disk is always a prefix of the batches written.
 
 mod bulk_load;
+mod listing;
 mod reclaim;
 mod table_properties;
 mod view;
@@ -34,11 +35,13 @@ pub struct RocksOptions {
     /// and files of checkpoints that nobody joins meanwhile hold up the next checkpoint: three, not two. (Measured while 1.2 GB were
     /// reclaimed: the longest flush took 3.3 s with two, 0.3 s with three.)
     pub background_jobs: i32,
+    /// The descriptors that RocksDB may use. With more files than that, reads reopen them.
+    pub max_open_files: i32,
 }
 
 impl Default for RocksOptions {
     fn default() -> Self {
-        Self { block_cache: 64 << 20, write_buffer: 128 << 20, background_jobs: 3 }
+        Self { block_cache: 64 << 20, write_buffer: 128 << 20, background_jobs: 3, max_open_files: 512 }
     }
 }
 
@@ -72,6 +75,7 @@ struct Database {
     slow_reads: SlowReads,
     has_corrupt_block: AtomicBool,
     reclaimer: Mutex<reclaim::Reclaimer>,
+    reports: listing::Reports,
     // After the database: a folder is removed only when it is closed.
     folder: Folder,
     _preview: Option<ManifestPreview>,
@@ -87,6 +91,7 @@ impl Database {
             slow_reads,
             has_corrupt_block: AtomicBool::new(false),
             reclaimer: Mutex::default(),
+            reports: listing::Reports::default(),
             folder,
             _preview,
         })
@@ -233,11 +238,17 @@ fn start_threads(o: &RocksOptions) {
     STARTED.call_once(|| drop(std::thread::Builder::new().spawn(start).map(std::thread::JoinHandle::join)));
 }
 
+fn limit_open_files(options: &mut Options, o: &RocksOptions) {
+    options.set_max_open_files(o.max_open_files);
+    // Each shard evicts by itself, so the default of 64 closes files long before the limit is reached.
+    options.set_table_cache_num_shard_bits(2);
+}
+
 /// Opens a folder to read it; another process may have it open. Where the end of its list of files is torn, it is read without that.
 fn read_only(dir: &Path, o: RocksOptions) -> Result<(DB, Option<ManifestPreview>), EngineError> {
     start_threads(&o);
     let mut options = Options::default();
-    options.set_max_open_files(512);
+    limit_open_files(&mut options, &o);
     options.set_paranoid_checks(true);
     let view = rocksdb_manifest::torn(dir).map_err(fail_io(dir))?.map(|torn| torn.view()).transpose().map_err(fail_io(dir))?;
     let at = view.as_ref().map_or(dir, |view| &view.path);
@@ -263,6 +274,9 @@ fn in_dir(e: rocksdb::Error, dir: &Path, view: Option<&ManifestPreview>) -> Engi
 /// Row bytes that a start reads and checks at most. What is beyond is checked when it is read: RocksDB keeps a checksum of each block
 /// and gives an error, never the bytes.
 const VERIFY_MOST: u64 = 1 << 30;
+/// Each row counts this much more, because stepping to it takes as long as reading that many bytes.
+/// A store with many keys would otherwise start more slowly.
+const VERIFY_ROW_BYTES: u64 = 256;
 
 impl RocksEngine {
     /// Reads the folder without changing a byte of it: the catalogue of files, the size of each, and the rows themselves, those every
@@ -287,7 +301,7 @@ impl RocksEngine {
             let mut rows = db.raw_iterator_cf_opt(cf, read);
             rows.seek_to_first();
             while let Some((key, value)) = rows.item() {
-                let bytes = (key.len() + value.len()) as u64;
+                let bytes = (key.len() + value.len()) as u64 + VERIFY_ROW_BYTES;
                 if bytes > left {
                     tracing::info!(
                         checked_bytes = VERIFY_MOST,
@@ -317,7 +331,7 @@ impl RocksEngine {
         db.set_atomic_flush(true);
         db.set_max_background_jobs(o.background_jobs);
         db.set_bytes_per_sync(WRITEBACK_BYTES);
-        db.set_max_open_files(512);
+        limit_open_files(&mut db, &o);
         db.set_keep_log_file_num(2);
         db.set_max_log_file_size(1 << 20);
         db.set_log_level(rocksdb::LogLevel::Warn);
@@ -586,12 +600,7 @@ impl Engine for RocksEngine {
     }
 
     fn sizes(&self) -> EngineSizes {
-        let sum = |name: &str| ColumnFamilyId::ALL.iter().map(|f| self.property(*f, name)).sum::<u64>();
-        EngineSizes {
-            on_disk: sum("rocksdb.total-sst-files-size"),
-            live: sum("rocksdb.estimate-live-data-size"),
-            pins: self.property(ColumnFamilyId::Sys, "rocksdb.num-snapshots"),
-        }
+        self.cached_sizes()
     }
 }
 
@@ -659,7 +668,7 @@ mod tests {
 
     fn flushes_are_whole() {
         let dir = tempfile::tempdir().unwrap();
-        let options = RocksOptions { block_cache: 1 << 20, write_buffer: 256 << 10, background_jobs: 2 };
+        let options = RocksOptions { block_cache: 1 << 20, write_buffer: 256 << 10, background_jobs: 2, max_open_files: 512 };
         let base = RocksEngine::open(&dir.path().join("db"), options).unwrap();
         let row = |family, key: u32, value: Vec<u8>| {
             let mut batch = Batch::default();

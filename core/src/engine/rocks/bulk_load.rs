@@ -126,7 +126,8 @@ mod tests {
     use crate::engine::RocksOptions;
 
     const FILE_BYTES: usize = 256 << 10;
-    const OPTIONS: RocksOptions = RocksOptions { block_cache: 1 << 20, write_buffer: FILE_BYTES, background_jobs: 2 };
+    const OPTIONS: RocksOptions =
+        RocksOptions { block_cache: 1 << 20, write_buffer: FILE_BYTES, background_jobs: 2, max_open_files: 512 };
 
     /// Loads 1 KiB of random bytes for each key, in a batch of its own.
     fn load(engine: &RocksEngine, family: ColumnFamilyId, mut keys: std::ops::Range<u32>) -> Result<(), EngineError> {
