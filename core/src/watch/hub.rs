@@ -54,7 +54,7 @@ impl Default for HubOptions {
 
 /// Dropping it ends all streams and both threads.
 pub struct WatchHub {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
 }
 

@@ -350,16 +350,14 @@ impl Shared {
     /// Reads one chunk of history for those who resume inside it. `cursor` makes the rounds go past every waiting watcher: a
     /// watcher far behind does not keep the nearer ones from their chunk.
     pub fn catch_up_round(&self, cursor: &mut i64) -> CatchUpRound {
-        let wanted = |after| self.shards.iter().filter_map(|shard| shard.lock().core.wanted(after)).min();
-        let Some(from) = wanted(*cursor).or_else(|| wanted(0)) else { return CatchUpRound::Idle };
+        let Some(from) = self.wanted(*cursor).or_else(|| self.wanted(0)) else { return CatchUpRound::Idle };
         self.wait_for_fan_out();
         let head = self.history.revision();
         if head < from {
             return CatchUpRound::NotYet;
         }
         match self.read_history(from, head) {
-            // Those just served wait one past the chunk; the round goes on behind them.
-            Ok(to) => *cursor = to + 2,
+            Ok(next) => *cursor = next,
             Err(ReadError::FutureRevision) => return CatchUpRound::NotYet,
             Err(ReadError::Compacted) if self.history.compact_revision() > from => {
                 let mark = self.history.compact_revision();
@@ -374,6 +372,11 @@ impl Shared {
         CatchUpRound::Done
     }
 
+    /// Returns the lowest revision at or above `after` at which a watcher resumes.
+    fn wanted(&self, after: i64) -> Option<i64> {
+        self.shards.iter().filter_map(|shard| shard.lock().core.wanted(after)).min()
+    }
+
     /// Catch-up ends at the published revision. A new watch's events would otherwise have an older header
     /// revision than its creation.
     fn wait_for_fan_out(&self) {
@@ -384,18 +387,24 @@ impl Shared {
         (0..MAX_FAN_OUT_WAITS / self.counters.lagging().max(1)).take_while(|_| is_behind()).for_each(|_| std::thread::sleep(RETRY));
     }
 
-    /// Gives the shards a chunk of the revisions `from..=head`; tells the last of them.
+    /// Gives the shards a chunk of the revisions `from..=head`, and returns the cursor for the next round.
+    /// Watchers that were just served resume one past the chunk, so the cursor is normally two past it.
     fn read_history(&self, from: i64, head: i64) -> Result<i64, ReadError> {
         if let Some(to) = self.read_changed(from, head)? {
-            return Ok(to);
+            // The search served only one range, and the watchers of other ranges must not lose their turn.
+            match self.wanted(from).filter(|next| *next <= to) {
+                None => return Ok(to + 2),
+                Some(next) if next > from => return Ok(next),
+                Some(_) => {}
+            }
         }
         match chunk::read(&*self.history, from, head, self.chunk_bytes)? {
             Chunk::Revisions { revisions, to } => {
                 let chunk = Batch::new(revisions);
                 self.each_shard(|core| core.catch_up(&chunk, from, to, None));
-                Ok(to)
+                Ok(to + 2)
             }
-            Chunk::Long => self.pass_long(from).map(|()| from),
+            Chunk::Long => self.pass_long(from).map(|()| from + 2),
         }
     }
 

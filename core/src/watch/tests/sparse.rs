@@ -5,8 +5,8 @@ use crate::engine::MemEngine;
 use crate::env::paths::{self, Path};
 use crate::mvcc::{FlushPolicy, Store};
 
-#[test]
-fn watchers_of_rare_and_of_all_keys_get_their_events_once() {
+/// Returns a store with three rare keys and a hot one, and the key of each revision.
+fn store() -> (Arc<Store>, Vec<(i64, &'static str)>) {
     let store =
         Arc::new(Store::open(Arc::new(MemEngine::new()), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap());
     let mut written = Vec::new();
@@ -21,6 +21,12 @@ fn watchers_of_rare_and_of_all_keys_get_their_events_once() {
             store.checkpoint(true).unwrap();
         }
     }
+    (store, written)
+}
+
+#[test]
+fn watchers_of_rare_and_of_all_keys_get_their_events_once() {
+    let (store, written) = store();
     let hub = WatchHub::without_threads(store, HubOptions { shards: 2, chunk_bytes: 300, ..HubOptions::default() });
     let before = paths::hits(Path::WatcherSkippedHistory);
     let watchers = [("a/", 2), ("b/", 2), ("a/", 403), ("hot", 2), ("none", 2)].map(|(prefix, from)| {
@@ -41,4 +47,25 @@ fn watchers_of_rare_and_of_all_keys_get_their_events_once() {
         assert_eq!(received, expected.map(|(revision, _)| *revision).collect::<Vec<_>>(), "{prefix} from {from}");
     }
     assert_eq!(hub.counters().lagging(), 0);
+}
+
+#[test]
+fn new_watchers_of_rare_keys_do_not_starve_another_watcher() {
+    for from in [2, 100] {
+        let hub = WatchHub::without_threads(store().0, HubOptions { shards: 1, chunk_bytes: 3000, ..HubOptions::default() });
+        let (rare, rare_receiver) = hub.open(limits(1 << 20));
+        rare.create(&wish("none", 2));
+        let (hot, mut receiver) = hub.open(limits(1 << 20));
+        hot.create(&wish("hot", from));
+        let (mut cursor, mut streams) = (0, vec![(rare, rare_receiver)]);
+        for _ in 0..20 {
+            hub.shared.catch_up_round(&mut cursor);
+            streams.clear();
+            let (rare, receiver) = hub.open(limits(1 << 20));
+            rare.create(&wish("none", 2));
+            streams.push((rare, receiver));
+        }
+        let mut messages = std::iter::from_fn(|| receiver.try_recv());
+        assert!(messages.any(|message| matches!(message, WatchMessage::Events { .. })), "from {from}");
+    }
 }
