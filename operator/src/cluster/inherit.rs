@@ -28,17 +28,20 @@ pub(super) fn unset_fields(cluster: &mut ValidatedCluster, objects: &ObservedObj
     cluster.image = image.unwrap_or_else(|| cluster.image.clone());
     cluster.spec.storage.storage_class_name = cluster.spec.storage.storage_class_name.take().or(class);
     if !is_formed {
-        let is_copy = cluster.spec.bootstrap.as_ref().is_some_and(|from| from.restore.is_some() || from.import_from.is_some());
-        let size = &cluster.spec.storage.size;
-        let has_data = adopts || is_copy || (objects.set.is_some() && may_have_data(size, cluster.default_quota_bytes));
-        cluster.default_quota_bytes = default_quota(size, has_data);
+        cluster.default_quota_bytes = unformed_quota(cluster, objects);
     }
 }
 
-/// Returns true if a StatefulSet that exists before its cluster has formed may hold data: the status
-/// was lost, or an earlier reconcile found that and recorded the quota for existing data.
-fn may_have_data(volume_size: &str, recorded_quota: Option<i64>) -> bool {
-    recorded_quota.is_none() || recorded_quota == default_quota(volume_size, true)
+/// Returns the default quota of a cluster that has not formed, or whose status was lost.
+///
+/// It follows the spec until a member has a volume. From then on there may be data, so the recorded quota stays.
+fn unformed_quota(cluster: &ValidatedCluster, objects: &ObservedObjects) -> Option<i64> {
+    let is_copy = cluster.spec.bootstrap.as_ref().is_some_and(|from| from.restore.is_some() || from.import_from.is_some());
+    let owns_claims = objects.set.is_some() || !objects.claims_are_anothers(cluster);
+    let has_volume = owns_claims && !objects.claims.values().all(volumes::is_unused);
+    let has_data = cluster.adopts_volumes() || is_copy;
+    let recorded = cluster.default_quota_bytes.filter(|_| has_volume && !has_data);
+    recorded.or_else(|| default_quota(&cluster.spec.storage.size, has_data || has_volume))
 }
 
 /// Returns 25% of the volume's size. A lagging member holds its database, a received snapshot and the
@@ -54,7 +57,11 @@ fn default_quota(volume_size: &str, has_data: bool) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::cluster::build::UID_LABEL;
+    use crate::cluster::validate::{tests::sample, validate};
 
     #[test]
     fn default_quota_is_a_quarter_of_the_volume_and_never_shrinks_for_existing_data() {
@@ -62,11 +69,31 @@ mod tests {
         assert_eq!(cases.map(|(size, has_data)| default_quota(size, has_data)), [2 << 30, 1 << 28, 5 << 30, 2 << 30].map(Some));
     }
 
+    /// Returns the default quota in MiB after each reconcile, given the volume size and the claim's phase.
+    fn quotas<const N: usize>(reconciles: [(&str, &str); N], has_set: bool) -> [i64; N] {
+        let mut cluster = validate(&sample(), Some("q:1")).unwrap();
+        reconciles.map(|(size, phase)| {
+            let claim = json!({"metadata": {"labels": {UID_LABEL: cluster.uid}}, "spec": {}, "status": {"phase": phase}});
+            let objects = ObservedObjects {
+                set: has_set.then(Default::default),
+                claims: [(0, serde_json::from_value(claim).unwrap())].into(),
+                ..ObservedObjects::default()
+            };
+            cluster.spec.storage.size = size.into();
+            unset_fields(&mut cluster, &objects, false);
+            cluster.default_quota_bytes.unwrap() >> 20
+        })
+    }
+
     #[test]
-    fn cluster_that_lost_its_status_keeps_the_quota_for_existing_data_until_it_has_formed() {
-        for size in ["1Gi", "8Gi"] {
-            let recorded = [None, default_quota(size, true), default_quota(size, false)];
-            assert_eq!(recorded.map(|quota| may_have_data(size, quota)), [true, true, false]);
+    fn new_cluster_gets_a_quarter_even_if_its_stateful_set_precedes_its_status() {
+        assert_eq!(quotas([("8Gi", "Pending"), ("1Gi", "Pending"), ("1Gi", "Bound")], true), [2048, 256, 256]);
+    }
+
+    #[test]
+    fn quota_does_not_shrink_after_the_status_was_lost() {
+        for has_set in [true, false] {
+            assert_eq!(quotas([("10Gi", "Bound"), ("10Gi", "Bound"), ("12Gi", "Bound")], has_set), [5120; 3]);
         }
     }
 }

@@ -38,6 +38,7 @@ use crate::names::MemberRole;
 const LAG: u64 = 5000;
 
 /// What Kubernetes holds of a cluster.
+#[derive(Default)]
 pub struct ObservedObjects {
     /// The StatefulSet.
     pub set: Option<StatefulSet>,
