@@ -114,9 +114,10 @@ impl pb::lease_server::Lease for Lease {
 
 /// Grants a lease, under a random positive id unless the client names one.
 pub async fn grant(ctx: &ApiContext, caller: Caller, request: pb::LeaseGrantRequest) -> Result<pb::LeaseGrantResponse, Status> {
-    // Checked before the proposal, because a member's own limit must not affect apply.
+    // Checked before the proposal, because a member's own limit must not affect apply. A repeated
+    // grant adds no lease, and its caller relies on the error for an existing one.
     let (leases, max) = (ctx.context.shared.lease_count(), ctx.limits.max_leases);
-    if leases >= max {
+    if leases >= max && ctx.context.shared.lease(request.id).is_none() {
         return Err(Status::resource_exhausted(format!(
             "etcdserver: too many leases: there are {leases}, and this member has memory for {max}; revoke leases or raise --memory-limit"
         )));

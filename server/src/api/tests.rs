@@ -395,6 +395,7 @@ async fn grants_beyond_the_memory_limit_fail_while_existing_leases_work() {
     }
     let text = "etcdserver: too many leases: there are 2, and this member has memory for 2; revoke leases or raise --memory-limit";
     refused(lease.lease_grant(grant(3)).await, Code::ResourceExhausted, text);
+    refused(lease.lease_grant(grant(2)).await, Code::FailedPrecondition, "etcdserver: lease already exists");
     world.kv().put(pb::PutRequest { lease: 2, ..put("l", "") }).await.unwrap();
     let mut renewals = lease.lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id: 2 })).await.unwrap().into_inner();
     assert_eq!(renewals.next().await.unwrap().unwrap().ttl, 100);
