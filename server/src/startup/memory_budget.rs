@@ -143,7 +143,7 @@ pub(crate) fn disk_settings(config: &Config) -> DiskSettings {
         rocks: RocksOptions {
             block_cache: share(memory, 32, 8, 64),
             write_buffer: (2 * delta).max(MIB as usize),
-            max_open_files: max_open_files(file_limit(), config.quota_bytes, delta as u64),
+            max_open_files: max_open_files(file_limit(), memory, config.quota_bytes, delta as u64),
             ..RocksOptions::default()
         },
         delta: FlushPolicy { freeze_bytes: delta, has_keeper: true },
