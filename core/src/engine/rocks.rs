@@ -292,7 +292,7 @@ impl RocksEngine {
             return Err(EngineError::Corrupt(format!("{} is missing", dir.join("CURRENT").display())));
         }
         let (db, view) = read_only(dir, o)?;
-        let mut left = VERIFY_MOST;
+        let (mut left, mut checked_bytes) = (VERIFY_MOST, 0);
         for family in [ColumnFamilyId::Sys, ColumnFamilyId::Latest, ColumnFamilyId::Hist, ColumnFamilyId::Log] {
             let mut read = ReadOptions::default();
             read.fill_cache(false);
@@ -301,16 +301,13 @@ impl RocksEngine {
             let mut rows = db.raw_iterator_cf_opt(cf, read);
             rows.seek_to_first();
             while let Some((key, value)) = rows.item() {
-                let bytes = (key.len() + value.len()) as u64 + VERIFY_ROW_BYTES;
-                if bytes > left {
-                    tracing::info!(
-                        checked_bytes = VERIFY_MOST,
-                        family = family.name(),
-                        "the rows beyond are checked when they are read"
-                    );
+                let bytes = (key.len() + value.len()) as u64;
+                if bytes + VERIFY_ROW_BYTES > left {
+                    tracing::info!(checked_bytes, family = family.name(), "the rows beyond are checked when they are read");
                     return Ok(view.is_some());
                 }
-                left -= bytes;
+                left -= bytes + VERIFY_ROW_BYTES;
+                checked_bytes += bytes;
                 rows.next();
             }
             rows.status().map_err(|e| in_dir(e, dir, view.as_ref()))?;
