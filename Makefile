@@ -93,6 +93,9 @@ bench: ## measures the Dockerfile's build alongside etcd, and rewrites the table
 	@BIN=$(DIST) bench/headline.sh --objects 30000 --pairs 3
 	@BIN=$(DIST) bench/memory-limit.sh --objects 30000
 	@BIN=$(DIST) bench/large.sh --pairs 1
+	@BIN=$(DIST) bench/scale.sh
+	@BIN=$(DIST) bench/kubernetes.sh timings
+	@BIN=$(DIST) bench/kubernetes.sh requests
 	@BIN=$(DIST) bench/sizing.sh
 	@BIN=$(DIST) bench/shapes.sh --objects 10000 --pairs 3
 	@BIN=$(DIST) bench/steady.sh
