@@ -1,14 +1,14 @@
 //! Measures the same work on stores of several sizes, with values that do not compress.
 //!
 //! Only a small store fits the page cache, so each read is measured in a defined state of that
-//! cache. Gets run once with the store evicted, and once more with the same keys. A snapshot, a
+//! cache. Gets run once with the store evicted, and again with the same keys. A snapshot, a
 //! restore and a catch-up each start with their input evicted.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient, maintenance_client::MaintenanceClient, request_op::Request};
@@ -58,6 +58,8 @@ const CYCLE_UPDATES: u64 = 3000;
 const CYCLES: u64 = 40;
 /// The compactions during the measured updates of random keys.
 const UPDATE_ROUNDS: u64 = 10;
+/// After reading from the disk, a member passes its reads to other threads for up to this long.
+const SLOW_READS_DRAIN: Duration = Duration::from_secs(3);
 const RESTARTS: usize = 5;
 const MAX_IN_FLIGHT: usize = 64;
 /// Writes that are not measured go in transactions of this size, which is faster.
@@ -125,8 +127,11 @@ impl Bench {
     }
 
     fn measure_requests(&mut self, requests: u64) -> Result<(), Failure> {
+        // A cycle compacts the updates of the one before, and those of the ageing grow with the store.
+        let round = requests / UPDATE_ROUNDS;
+        self.cycle(round, self.keys, 1)?;
         wait_until_idle(&self.cluster)?;
-        let (sampler, round) = (MemorySampler::start(self.cluster.pids()), requests / UPDATE_ROUNDS);
+        let sampler = MemorySampler::start(self.cluster.pids());
         self.measure_writes("Update of any key, with compactions", ("put", round * UPDATE_ROUNDS), 1, |bench| {
             (0..UPDATE_ROUNDS).try_for_each(|_| bench.cycle(round, bench.keys, 1))
         })?;
@@ -142,6 +147,9 @@ impl Bench {
         self.evict()?;
         let from_disk = self.cpu_us(|bench| bench.get(&numbers))?;
         self.record("Get of any key from the disk, µs of CPU", from_disk / requests as f64);
+        // The member's own cache answered some of those reads, so a second pass still reads from the disk.
+        self.get(&numbers)?;
+        std::thread::sleep(SLOW_READS_DRAIN);
         let cached = self.cpu_us(|bench| (0..2).try_for_each(|_| bench.get(&numbers)))?;
         self.record("Get of any key from the page cache, µs of CPU", cached / (2 * requests) as f64);
         self.record("Peak anonymous memory, MiB", sampler.finish()? as f64 / 1024.0);
