@@ -78,18 +78,43 @@ impl Observation {
         WRITE_RESERVE_BYTES + self.tables.iter().map(|table| table.bytes).fold(target_file_bytes(self.disk_bytes()), u64::max)
     }
 
+    /// Returns the sizes for a rewrite that ends before the file at `end`.
+    pub fn file_sizes(&self, end: usize) -> FileSizes {
+        FileSizes::new(self.disk_bytes(), self.tables[end..].iter().map(|table| table.bytes).sum())
+    }
+
     fn disk_bytes(&self) -> u64 {
         self.tables.iter().map(|table| table.bytes).sum()
     }
 }
 
-/// Returns the size of rewritten files in a store of `disk_bytes`. It also bounds the extra space
+/// Returns the largest size of rewritten files in a store of `disk_bytes`. It also bounds the extra space
 /// of one compaction.
 ///
 /// Larger stores get larger files, so that the number of tombstone files stays below about 256.
 /// The first rewrite after a sweep writes and syncs all of them, while checkpoints wait.
 pub(super) fn target_file_bytes(disk_bytes: u64) -> u64 {
     (disk_bytes / 256).next_power_of_two().clamp(16 * MIB, 128 * MIB)
+}
+
+/// The sizes that bound one compaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct FileSizes {
+    /// The values that one tombstone file covers. A rewrite of any of them rewrites them all.
+    pub span_bytes: u64,
+    /// The size of the files that a rewrite produces.
+    pub output_bytes: u64,
+}
+
+impl FileSizes {
+    /// Returns the sizes in a store of `disk_bytes`, for rows that are followed by `newer_bytes`.
+    ///
+    /// A file is only about as large as all newer data together. Recent rows are often deleted soon,
+    /// and each sweep would otherwise rewrite the large file that the previous rewrite put them in.
+    pub fn new(disk_bytes: u64, newer_bytes: u64) -> Self {
+        let span_bytes = target_file_bytes(disk_bytes);
+        Self { span_bytes, output_bytes: newer_bytes.next_power_of_two().clamp(target_file_bytes(0), span_bytes) }
+    }
 }
 
 /// The next step. Indexes refer to [`Observation::tables`].
@@ -174,12 +199,13 @@ impl Ledger {
                 return Plan::NeedsSpace(bytes);
             }
         }
+        let bytes = |run: &Range<usize>| tables[run.clone()].iter().map(|table| table.bytes).sum::<u64>();
         let max_merged = (target_file_bytes(seen.disk_bytes()) / 2).min(seen.free_bytes.saturating_sub(MARGIN_BYTES));
-        let is_small = |run: &[Table]| run.iter().map(|table| table.bytes).sum::<u64>() <= max_merged;
+        // A run that fits one output file is merged only once.
+        let is_small = |run: &Range<usize>| bytes(run) <= max_merged && bytes(run) <= seen.file_sizes(run.end).output_bytes / 2;
         // A merge often rewrites a large neighbour too, so young files wait until more of them can join.
-        let start = tables.windows(MERGED_FILES).position(is_small).filter(|at| tables.len() - at >= YOUNG_FILES);
-        let run = start
-            .and_then(|start| (start..=tables.len()).map(|end| start..end).take_while(|run| is_small(&tables[run.clone()])).last());
+        let start = (0..tables.len().saturating_sub(YOUNG_FILES - 1)).find(|at| is_small(&(*at..at + MERGED_FILES)));
+        let run = start.and_then(|start| (start + MERGED_FILES..=tables.len()).map(|end| start..end).take_while(is_small).last());
         run.map_or(Plan::Nothing, Plan::Rewrite)
     }
 }
@@ -206,6 +232,16 @@ mod tests {
     fn reserve_covers_a_rewrite_of_the_largest_file() {
         assert_eq!([&[][..], &[1, 2], &[32, 128, 16]].map(|files| store(files, 0).reserve_bytes() / MIB), [112, 112, 224]);
         assert_eq!(store(&[32; 200], 0).reserve_bytes() / MIB, 128);
+    }
+
+    #[test]
+    fn recent_rows_of_a_large_store_are_rewritten_into_small_files() {
+        let sizes = |seen: &Observation, ends: [usize; 4]| {
+            ends.map(|end| seen.file_sizes(end)).map(|sizes| (sizes.span_bytes / MIB, sizes.output_bytes / MIB))
+        };
+        let large = store(&[&[128; 160][..], &[40, 12, 12]].concat(), 0);
+        assert_eq!(sizes(&large, [1, 160, 162, 163]), [(128, 128), (128, 64), (128, 16), (128, 16)]);
+        assert_eq!(sizes(&store(&[16; 100], 0), [1, 50, 99, 100]), [(16, 16); 4]);
     }
 
     #[test]
@@ -280,6 +316,13 @@ mod tests {
             ledger.update(&seen.tables, &open_views);
             assert_eq!(ledger.plan(&seen), plan);
         }
+    }
+
+    #[test]
+    fn files_are_not_merged_if_the_rewrite_would_split_them_again() {
+        let plan = |newer_mib: u64| Ledger::default().plan(&store(&[&[128; 160][..], &[16; 4], &[newer_mib; 8]].concat(), 0));
+        assert_eq!(plan(3), Plan::Nothing);
+        assert_eq!(plan(16), Plan::Rewrite(160..164));
     }
 
     #[test]

@@ -61,7 +61,6 @@ fn least_file() -> usize {
 pub struct RocksEngine {
     db: Arc<Database>,
     options: RocksOptions,
-    cache: Cache,
     staging: Option<Staging>,
     bulk_load: Mutex<bulk_load::BulkLoad>,
     /// Set in a view.
@@ -208,6 +207,11 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
     opts
 }
 
+/// Returns the options of an `SstFileWriter`, which uses no block cache.
+fn file_options(family: ColumnFamilyId, o: &RocksOptions, writer: Writer) -> Options {
+    family_options(family, o, &Cache::new_lru_cache(0), writer)
+}
+
 /// Returns the column families with their block caches.
 ///
 /// Values get a small cache of their own, because a list reads each of them once. In a shared cache
@@ -276,7 +280,7 @@ fn in_dir(e: rocksdb::Error, dir: &Path, view: Option<&ManifestPreview>) -> Engi
 const VERIFY_MOST: u64 = 1 << 30;
 /// Each row counts this much more, because stepping to it takes as long as reading that many bytes.
 /// A store with many keys would otherwise start more slowly.
-const VERIFY_ROW_BYTES: u64 = 256;
+const VERIFY_ROW_BYTES: u64 = 512;
 
 impl RocksEngine {
     /// Reads the folder without changing a byte of it: the catalogue of files, the size of each, and the rows themselves, those every
@@ -337,7 +341,6 @@ impl RocksEngine {
         db.set_stats_persist_period_sec(0);
         db.set_avoid_unnecessary_blocking_io(true);
         db.set_paranoid_checks(true);
-        let cache = Cache::new_lru_cache(0);
         // Nothing is written to this one. After a full disk RocksDB waits for as much free space as the largest write buffer takes.
         let mut unused = Options::default();
         unused.set_write_buffer_size(64 << 10);
@@ -352,7 +355,7 @@ impl RocksEngine {
         }
         let db = DB::open_cf_descriptors(&db, dir, families).map_err(fail)?;
         let (db, staging) = (Database::new(db, dir, None), Staging::open(dir));
-        let engine = Self { db, options: o, cache, staging, bulk_load: Mutex::default(), snapshot: None };
+        let engine = Self { db, options: o, staging, bulk_load: Mutex::default(), snapshot: None };
         engine.start_compactions();
         Ok(engine)
     }
@@ -363,8 +366,8 @@ impl RocksEngine {
     /// `Corrupt` when it is damaged or no folder of rows.
     pub fn open_read_only(dir: &Path, o: RocksOptions) -> Result<Self, EngineError> {
         let (db, preview) = read_only(dir, o)?;
-        let (db, cache) = (Database::new(db, dir, preview), Cache::new_lru_cache(0));
-        Ok(Self { db, options: o, cache, staging: None, bulk_load: Mutex::default(), snapshot: None })
+        let db = Database::new(db, dir, preview);
+        Ok(Self { db, options: o, staging: None, bulk_load: Mutex::default(), snapshot: None })
     }
 
     fn cf(&self, family: ColumnFamilyId) -> &ColumnFamily {
@@ -532,7 +535,7 @@ impl Engine for RocksEngine {
             if batch.size() >= least_file()
                 && let Some(file) = SortedFile::new()
             {
-                let options = family_options(family, &self.options, &self.cache, Writer::Checkpoint);
+                let options = file_options(family, &self.options, Writer::Checkpoint);
                 file.fill(&options, batch, rows).map_err(fail)?;
                 // The file is durable at once, so what was written before it must be, in every family.
                 self.flush()?;

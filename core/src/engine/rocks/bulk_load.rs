@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 
 use rocksdb::{Options, SstFileWriter};
 
-use super::{RocksEngine, Writer, family_options};
+use super::{RocksEngine, Writer, file_options};
 use crate::engine::reclaim_plan::target_file_bytes;
 use crate::engine::rocksdb_errors::fail;
 use crate::engine::sorted_file::SortedFile;
@@ -82,7 +82,7 @@ impl BulkLoad {
         if self.open.is_none()
             && let Some(file) = SortedFile::new()
         {
-            let options = family_options(family, &engine.options, &engine.cache, Writer::Database);
+            let options = file_options(family, &engine.options, Writer::Database);
             let writer = OwnedWriter::new(options, |options| SstFileWriter::create(options));
             writer.borrow_dependent().open(file.path()).map_err(fail)?;
             self.open = Some(OpenFile { family, writer, file });

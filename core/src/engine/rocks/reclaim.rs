@@ -1,4 +1,4 @@
-//! Frees the disk space of deleted rows, one SST file at a time. [`reclaim_plan`] chooses the files.
+//! Frees the disk space of deleted rows, one SST file at a time. [`Ledger::plan`] chooses the files.
 
 use std::collections::HashSet;
 
@@ -8,8 +8,8 @@ use quorate_proto::state::Applied;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, SstFileWriter};
 
 use super::listing::{BOTTOM_LEVEL, table, tables_at};
-use super::{RocksEngine, Writer, family_options};
-use crate::engine::reclaim_plan::{self, Ledger, MARGIN_BYTES, Observation, Plan, Table, overlapping};
+use super::{RocksEngine, Writer, file_options};
+use crate::engine::reclaim_plan::{FileSizes, Ledger, MARGIN_BYTES, Observation, Plan, Table, overlapping};
 use crate::engine::rocksdb_errors::{fail, fail_io};
 use crate::engine::schema::{log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError, ReclaimScope, ReclaimStep};
@@ -19,8 +19,8 @@ pub(super) struct Reclaimer {
     ledger: Ledger,
     /// The last plan found nothing to do, and no row was deleted since.
     is_idle: bool,
-    /// The file size that RocksDB is configured with.
-    target_file_bytes: u64,
+    /// The sizes that RocksDB is configured with.
+    sizes: FileSizes,
 }
 
 impl RocksEngine {
@@ -47,7 +47,7 @@ impl RocksEngine {
 
     /// Returns the size that `table` would have without its dead rows. Writes nothing.
     fn measure(&self, table: &Table) -> Result<u64, EngineError> {
-        let options = family_options(ColumnFamilyId::Log, &self.options, &self.cache, Writer::Checkpoint);
+        let options = file_options(ColumnFamilyId::Log, &self.options, Writer::Checkpoint);
         let mut output = SstFileWriter::create(&options);
         output.open("/dev/null").map_err(fail)?;
         let mut rows = self.passing_cursor(ColumnFamilyId::Log, &table.start, Some(&successor(&table.end)))?;
@@ -88,12 +88,12 @@ impl RocksEngine {
         if tables.iter().all(|old| old.is_among(&after)) { Err(self.compaction_error(&first.name)) } else { Ok(after) }
     }
 
-    /// Sets the size of rewritten files to `bytes`, and enables RocksDB's own compactions.
-    fn configure(&self, reclaimer: &mut Reclaimer, bytes: u64) {
-        if std::mem::replace(&mut reclaimer.target_file_bytes, bytes) != bytes {
-            let bytes = bytes.to_string();
+    /// Sets the sizes of compactions and their files, and enables RocksDB's own compactions.
+    fn configure(&self, reclaimer: &mut Reclaimer, sizes: FileSizes) {
+        if std::mem::replace(&mut reclaimer.sizes, sizes) != sizes {
+            let [output, span] = [sizes.output_bytes, sizes.span_bytes].map(|bytes| bytes.to_string());
             let options =
-                [("target_file_size_base", &*bytes), ("max_compaction_bytes", &*bytes), ("disable_auto_compactions", "false")];
+                [("target_file_size_base", &*output), ("max_compaction_bytes", &*span), ("disable_auto_compactions", "false")];
             // RocksDB applies the options even if it cannot save them.
             if let Err(error) = self.db.set_options_cf(self.cf(ColumnFamilyId::Log), &options) {
                 tracing::warn!(%error, "cannot save RocksDB's options");
@@ -103,11 +103,12 @@ impl RocksEngine {
 
     /// Prepares a database that was opened with automatic compactions disabled.
     pub(super) fn start_compactions(&self) {
-        let file_bytes = reclaim_plan::target_file_bytes(self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"));
-        if let Err(error) = self.split_wide_tables(2 * file_bytes) {
+        let disk_bytes = self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size");
+        let sizes = FileSizes::new(disk_bytes, disk_bytes);
+        if let Err(error) = self.split_wide_tables(2 * sizes.span_bytes) {
             tracing::warn!(%error, "cannot split the tombstone files of an older release");
         }
-        self.configure(&mut self.db.reclaimer.lock(), file_bytes);
+        self.configure(&mut self.db.reclaimer.lock(), sizes);
     }
 
     /// Splits each tombstone file that spans several files of the bottom level with more than `max_bytes`.
@@ -159,7 +160,9 @@ impl RocksEngine {
         if reclaimer.is_idle {
             return Ok(ReclaimStep::Idle);
         }
-        self.configure(&mut reclaimer, reclaim_plan::target_file_bytes(self.listing()?.disk_bytes));
+        // The span follows the store's size even if nothing is rewritten.
+        let sizes = FileSizes::new(self.listing()?.disk_bytes, reclaimer.sizes.output_bytes);
+        self.configure(&mut reclaimer, sizes);
         let seen = self.observe()?;
         self.expire_views_on_a_full_disk(&seen);
         let open_views: Vec<u64> = self.db.views.open().iter().map(|(id, _)| *id).collect();
@@ -169,6 +172,7 @@ impl RocksEngine {
         }
         match reclaimer.ledger.plan(&seen) {
             Plan::Rewrite(range) => {
+                self.configure(&mut reclaimer, seen.file_sizes(range.end));
                 let old = &seen.tables[range];
                 let new = self.rewrite(old)?;
                 if !seen.has_views {

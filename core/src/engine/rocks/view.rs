@@ -56,10 +56,9 @@ impl Views {
 
 impl View {
     pub fn of(engine: &RocksEngine) -> Self {
-        let RocksEngine { db, options, cache, .. } = engine;
+        let RocksEngine { db, options, .. } = engine;
         let snapshot = Some(OwnedSnapshot::new(db.clone(), |db| db.snapshot()));
-        let (options, cache) = (*options, cache.clone());
-        let reader = RocksEngine { db: db.clone(), options, cache, staging: None, bulk_load: Mutex::default(), snapshot };
+        let reader = RocksEngine { db: db.clone(), options: *options, staging: None, bulk_load: Mutex::default(), snapshot };
         let mut views = db.views.views.lock();
         let view = Arc::new(ArcSwapOption::from_pointee((!db.folder.retired.load(Ordering::Acquire)).then_some(reader)));
         views.retain(|(_, view)| view.strong_count() > 0);
