@@ -171,8 +171,8 @@ impl WatchHub {
             let Some(job) = job else { break };
             self.shared.run(job);
         }
-        let mut cursor = 0;
-        while self.shared.catch_up_round(&mut cursor) == CatchUpRound::Done {}
+        let mut turns = super::turns::Turns::default();
+        while self.shared.catch_up_round(&mut turns) == CatchUpRound::Done {}
     }
 
     /// Gives periodic progress as of `now`, milliseconds since the hub was built.

@@ -30,6 +30,7 @@ mod interval_index;
 mod long_revision;
 mod message;
 mod shared;
+mod turns;
 mod stream;
 #[cfg(test)]
 mod tests;

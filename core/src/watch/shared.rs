@@ -19,6 +19,7 @@ use super::chunk::{self, Chunk};
 use super::core::{Batch, ShardEffects, Spans, StreamKey, WatchShard};
 use super::counters::Counters;
 use super::message::WatchMessage;
+use super::turns::Turns;
 use crate::env::paths::{self, Path};
 use crate::mvcc::{ReadError, ReadHold, RevisionEvents};
 use crate::types::{KeyRange, Revision};
@@ -325,7 +326,7 @@ impl Shared {
     }
 
     pub fn run_catch_up(&self) {
-        let mut cursor = 0;
+        let mut turns = Turns::default();
         loop {
             let mut state = self.catch_up.lock();
             while !state.wanted && !state.stop {
@@ -336,7 +337,7 @@ impl Shared {
             }
             state.wanted = false;
             drop(state);
-            match self.catch_up_round(&mut cursor) {
+            match self.catch_up_round(&mut turns) {
                 CatchUpRound::Idle => {}
                 CatchUpRound::Done => self.catch_up.lock().wanted = true,
                 CatchUpRound::NotYet => {
@@ -347,17 +348,16 @@ impl Shared {
         }
     }
 
-    /// Reads one chunk of history for those who resume inside it. `cursor` makes the rounds go past every waiting watcher: a
-    /// watcher far behind does not keep the nearer ones from their chunk.
-    pub fn catch_up_round(&self, cursor: &mut i64) -> CatchUpRound {
-        let Some(from) = self.wanted(*cursor).or_else(|| self.wanted(0)) else { return CatchUpRound::Idle };
+    /// Reads one chunk of history for the watchers whose turn it is.
+    pub fn catch_up_round(&self, turns: &mut Turns) -> CatchUpRound {
+        let Some(from) = turns.next(|after| self.wanted(after)) else { return CatchUpRound::Idle };
         self.wait_for_fan_out();
         let head = self.history.revision();
         if head < from {
             return CatchUpRound::NotYet;
         }
         match self.read_history(from, head) {
-            Ok(next) => *cursor = next,
+            Ok(()) => {}
             Err(ReadError::FutureRevision) => return CatchUpRound::NotYet,
             Err(ReadError::Compacted) if self.history.compact_revision() > from => {
                 let mark = self.history.compact_revision();
@@ -387,42 +387,37 @@ impl Shared {
         (0..MAX_FAN_OUT_WAITS / self.counters.lagging().max(1)).take_while(|_| is_behind()).for_each(|_| std::thread::sleep(RETRY));
     }
 
-    /// Gives the shards a chunk of the revisions `from..=head`, and returns the cursor for the next round.
-    /// Watchers that were just served resume one past the chunk, so the cursor is normally two past it.
-    fn read_history(&self, from: i64, head: i64) -> Result<i64, ReadError> {
-        if let Some(to) = self.read_changed(from, head)? {
-            // The search served only one range, and the watchers of other ranges must not lose their turn.
-            match self.wanted(from).filter(|next| *next <= to) {
-                None => return Ok(to + 2),
-                Some(next) if next > from => return Ok(next),
-                Some(_) => {}
-            }
+    /// Gives the shards a chunk of the revisions `from..=head`.
+    fn read_history(&self, from: i64, head: i64) -> Result<(), ReadError> {
+        // A search serves only one range, and the turn also belongs to the watchers of other ranges.
+        if self.read_changed(from, head)? && self.wanted(from) != Some(from) {
+            return Ok(());
         }
         match chunk::read(&*self.history, from, head, self.chunk_bytes)? {
             Chunk::Revisions { revisions, to } => {
                 let chunk = Batch::new(revisions);
                 self.each_shard(|core| core.catch_up(&chunk, from, to, None));
-                Ok(to + 2)
+                Ok(())
             }
-            Chunk::Long => self.pass_long(from).map(|()| from + 2),
+            Chunk::Long => self.pass_long(from),
         }
     }
 
-    /// Serves the watchers of one range with only the revisions that changed it, and returns the last revision
-    /// covered. Returns `None` if reading every revision is cheaper, or if `from` is a long revision.
-    fn read_changed(&self, from: i64, head: i64) -> Result<Option<i64>, ReadError> {
-        let Some(range) = self.shards.iter().find_map(|shard| shard.lock().core.begin_search(from)) else { return Ok(None) };
+    /// Serves the watchers of one range with only the revisions that changed it.
+    /// Returns false if reading every revision is cheaper, or if `from` is a long revision.
+    fn read_changed(&self, from: i64, head: i64) -> Result<bool, ReadError> {
+        let Some(range) = self.shards.iter().find_map(|shard| shard.lock().core.begin_search(from)) else { return Ok(false) };
         let Some(changed) = self.history.changed_revisions(&range, from, head, self.counters.lagging() as usize)? else {
-            return Ok(None);
+            return Ok(false);
         };
         let (revisions, to) = chunk::read_changed(&*self.history, changed, self.chunk_bytes)?;
         if to < from {
-            return Ok(None);
+            return Ok(false);
         }
         paths::hit(Path::WatcherSkippedHistory);
         let chunk = Batch::new(revisions);
         self.each_shard(|core| core.catch_up(&chunk, from, to, Some(&range)));
-        Ok(Some(to))
+        Ok(true)
     }
 
     /// Walks over a long revision once for all, so that each watcher has to read only the part that concerns it.

@@ -160,9 +160,9 @@ impl RocksEngine {
         if reclaimer.is_idle {
             return Ok(ReclaimStep::Idle);
         }
-        // The span follows the store's size even if nothing is rewritten.
-        let sizes = FileSizes::new(self.listing()?.disk_bytes, reclaimer.sizes.output_bytes);
-        self.configure(&mut reclaimer, sizes);
+        let disk_bytes = self.listing()?.disk_bytes;
+        let usual = FileSizes::new(disk_bytes, disk_bytes);
+        self.configure(&mut reclaimer, usual);
         let seen = self.observe()?;
         self.expire_views_on_a_full_disk(&seen);
         let open_views: Vec<u64> = self.db.views.open().iter().map(|(id, _)| *id).collect();
@@ -174,7 +174,10 @@ impl RocksEngine {
             Plan::Rewrite(range) => {
                 self.configure(&mut reclaimer, seen.file_sizes(range.end));
                 let old = &seen.tables[range];
-                let new = self.rewrite(old)?;
+                let new = self.rewrite(old);
+                // Defragmentation and RocksDB's own compactions must not cut old files into small ones.
+                self.configure(&mut reclaimer, usual);
+                let new = new?;
                 if !seen.has_views {
                     let written = new.iter().filter(|table| !table.is_among(old));
                     written.for_each(|table| reclaimer.ledger.record_measurement(table, table.bytes));

@@ -4,6 +4,7 @@ use super::*;
 use crate::engine::MemEngine;
 use crate::env::paths::{self, Path};
 use crate::mvcc::{FlushPolicy, Store};
+use crate::watch::turns::Turns;
 
 /// Returns a store with three rare keys and a hot one, and the key of each revision.
 fn store() -> (Arc<Store>, Vec<(i64, &'static str)>) {
@@ -57,9 +58,9 @@ fn new_watchers_of_rare_keys_do_not_starve_another_watcher() {
         rare.create(&wish("none", 2));
         let (hot, mut receiver) = hub.open(limits(1 << 20));
         hot.create(&wish("hot", from));
-        let (mut cursor, mut streams) = (0, vec![(rare, rare_receiver)]);
+        let (mut turns, mut streams) = (Turns::default(), vec![(rare, rare_receiver)]);
         for _ in 0..20 {
-            hub.shared.catch_up_round(&mut cursor);
+            hub.shared.catch_up_round(&mut turns);
             streams.clear();
             let (rare, receiver) = hub.open(limits(1 << 20));
             rare.create(&wish("none", 2));
@@ -68,4 +69,35 @@ fn new_watchers_of_rare_keys_do_not_starve_another_watcher() {
         let mut messages = std::iter::from_fn(|| receiver.try_recv());
         assert!(messages.any(|message| matches!(message, WatchMessage::Events { .. })), "from {from}");
     }
+}
+
+#[test]
+fn searches_with_a_long_backlog_do_not_starve_a_watcher_behind_them() {
+    let hub = WatchHub::without_threads(store().0, HubOptions { shards: 1, chunk_bytes: 100, ..HubOptions::default() });
+    let open = |prefix, from| {
+        let (stream, receiver) = hub.open(limits(1 << 20));
+        stream.create(&wish(prefix, from));
+        (stream, receiver)
+    };
+    let (_ahead, mut turns) = ([open("a/", 6), open("b/", 7)], Turns::default());
+    hub.shared.catch_up_round(&mut turns);
+    let (_behind, mut receiver) = open("hot", 5);
+    // One round ends the pass, and the next pass has three turns.
+    for _ in 0..4 {
+        hub.shared.catch_up_round(&mut turns);
+    }
+    assert!(std::iter::from_fn(|| receiver.try_recv()).any(|message| matches!(message, WatchMessage::Events { .. })));
+}
+
+#[test]
+fn finished_search_continues_while_new_watchers_arrive() {
+    let hub = WatchHub::without_threads(store().0, HubOptions { shards: 1, chunk_bytes: 1 << 20, ..HubOptions::default() });
+    let (mut turns, mut streams) = (Turns::default(), Vec::new());
+    for _ in 0..20 {
+        let (stream, receiver) = hub.open(limits(1 << 20));
+        stream.create(&wish("none", 2));
+        streams.push((stream, receiver));
+        hub.shared.catch_up_round(&mut turns);
+    }
+    assert!(hub.counters().lagging() <= 5, "{} of 20 watchers still lag", hub.counters().lagging());
 }

@@ -1,0 +1,57 @@
+//! Decides at which revision catch-up reads its next chunk of history.
+//!
+//! A pass gives one turn to each revision at which a watcher resumed when the pass began. A watcher
+//! with a long backlog, or a series of new watchers, therefore cannot prolong a pass.
+
+use std::collections::VecDeque;
+
+#[derive(Default)]
+pub(super) struct Turns {
+    pass: VecDeque<i64>,
+    last: i64,
+}
+
+impl Turns {
+    /// Returns the revision whose turn it is. `wanted` returns the lowest revision at or above its
+    /// argument at which a watcher resumes.
+    pub fn next(&mut self, wanted: impl Fn(i64) -> Option<i64>) -> Option<i64> {
+        // An earlier chunk may have served the watchers of a later turn.
+        while self.pass.front().is_some_and(|from| wanted(*from) != Some(*from)) {
+            self.pass.pop_front();
+        }
+        if self.pass.is_empty() {
+            self.pass.extend(std::iter::successors(wanted(0), |from| wanted(from.checked_add(1)?)));
+            // If every pass began at the oldest revision, the same watchers would always fill a slow stream.
+            self.pass.rotate_left(self.pass.partition_point(|from| *from <= self.last));
+        }
+        self.last = self.pass.pop_front()?;
+        Some(self.last)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn watchers_of_a_slow_stream_share_its_room() {
+        for (watchers, room) in [(2, 1), (4, 3), (8, 3)] {
+            let mut turns = Turns::default();
+            let mut resume_at: Vec<i64> = (1..=watchers).map(|watcher| watcher * 1000).collect();
+            for _ in 0..40 {
+                let (mut resumable, mut left) = (BTreeSet::from_iter(resume_at.clone()), room);
+                while let Some(from) = turns.next(|after| resumable.range(after..).next().copied()) {
+                    resumable.remove(&from);
+                    if left > 0 {
+                        left -= 1;
+                        resume_at[from as usize / 1000 - 1] += 1;
+                        resumable.insert(from + 1);
+                    }
+                }
+            }
+            assert!(resume_at.iter().all(|from| from % 1000 >= 10), "{resume_at:?}");
+        }
+    }
+}
