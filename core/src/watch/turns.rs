@@ -9,6 +9,8 @@ use std::collections::VecDeque;
 pub(super) struct Turns {
     pass: VecDeque<i64>,
     last: i64,
+    /// No watcher could resume at the previous call.
+    was_idle: bool,
 }
 
 impl Turns {
@@ -21,9 +23,12 @@ impl Turns {
         }
         if self.pass.is_empty() {
             self.pass.extend(std::iter::successors(wanted(0), |from| wanted(from.checked_add(1)?)));
-            // If every pass began at the oldest revision, the same watchers would always fill a slow stream.
+        }
+        // A slow stream has room again. Starting at the oldest revision would always give it to the same watchers.
+        if self.was_idle {
             self.pass.rotate_left(self.pass.partition_point(|from| *from <= self.last));
         }
+        self.was_idle = self.pass.is_empty();
         self.last = self.pass.pop_front()?;
         Some(self.last)
     }

@@ -82,8 +82,8 @@ fn searches_with_a_long_backlog_do_not_starve_a_watcher_behind_them() {
     let (_ahead, mut turns) = ([open("a/", 6), open("b/", 7)], Turns::default());
     hub.shared.catch_up_round(&mut turns);
     let (_behind, mut receiver) = open("hot", 5);
-    // One round ends the pass, and the next pass has three turns.
-    for _ in 0..4 {
+    // One round ends the pass, and the next pass begins with the oldest revision.
+    for _ in 0..2 {
         hub.shared.catch_up_round(&mut turns);
     }
     assert!(std::iter::from_fn(|| receiver.try_recv()).any(|message| matches!(message, WatchMessage::Events { .. })));
