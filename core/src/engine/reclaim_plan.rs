@@ -79,8 +79,13 @@ impl Observation {
     }
 
     /// Returns the sizes for a rewrite that ends before the file at `end`.
+    ///
+    /// A file is only about as large as all newer data together. Recent rows are often deleted soon,
+    /// and each sweep would otherwise rewrite the large file that the previous rewrite put them in.
     pub fn file_sizes(&self, end: usize) -> FileSizes {
-        FileSizes::new(self.disk_bytes(), self.tables[end..].iter().map(|table| table.bytes).sum())
+        let usual = FileSizes::of_store(self.disk_bytes());
+        let newer_bytes: u64 = self.tables[end..].iter().map(|table| table.bytes).sum();
+        FileSizes { output_bytes: newer_bytes.next_power_of_two().clamp(target_file_bytes(0), usual.output_bytes), ..usual }
     }
 
     fn disk_bytes(&self) -> u64 {
@@ -107,13 +112,10 @@ pub(super) struct FileSizes {
 }
 
 impl FileSizes {
-    /// Returns the sizes in a store of `disk_bytes`, for rows that are followed by `newer_bytes`.
-    ///
-    /// A file is only about as large as all newer data together. Recent rows are often deleted soon,
-    /// and each sweep would otherwise rewrite the large file that the previous rewrite put them in.
-    pub fn new(disk_bytes: u64, newer_bytes: u64) -> Self {
-        let span_bytes = target_file_bytes(disk_bytes);
-        Self { span_bytes, output_bytes: newer_bytes.next_power_of_two().clamp(target_file_bytes(0), span_bytes) }
+    /// Returns the sizes for old rows in a store of `disk_bytes`.
+    pub fn of_store(disk_bytes: u64) -> Self {
+        let bytes = target_file_bytes(disk_bytes);
+        Self { span_bytes: bytes, output_bytes: bytes }
     }
 }
 

@@ -30,10 +30,10 @@ mod interval_index;
 mod long_revision;
 mod message;
 mod shared;
-mod turns;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 use quorate_proto::RawKv;
 

@@ -1,4 +1,4 @@
-//! Frees the disk space of deleted rows, one SST file at a time. [`Ledger::plan`] chooses the files.
+//! Frees the disk space of deleted rows, a few SST files at a time. [`Ledger::plan`] chooses the files.
 
 use std::collections::HashSet;
 
@@ -103,8 +103,7 @@ impl RocksEngine {
 
     /// Prepares a database that was opened with automatic compactions disabled.
     pub(super) fn start_compactions(&self) {
-        let disk_bytes = self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size");
-        let sizes = FileSizes::new(disk_bytes, disk_bytes);
+        let sizes = FileSizes::of_store(self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"));
         if let Err(error) = self.split_wide_tables(2 * sizes.span_bytes) {
             tracing::warn!(%error, "cannot split the tombstone files of an older release");
         }
@@ -160,8 +159,7 @@ impl RocksEngine {
         if reclaimer.is_idle {
             return Ok(ReclaimStep::Idle);
         }
-        let disk_bytes = self.listing()?.disk_bytes;
-        let usual = FileSizes::new(disk_bytes, disk_bytes);
+        let usual = FileSizes::of_store(self.listing()?.disk_bytes);
         self.configure(&mut reclaimer, usual);
         let seen = self.observe()?;
         self.expire_views_on_a_full_disk(&seen);

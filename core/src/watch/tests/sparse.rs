@@ -99,5 +99,5 @@ fn finished_search_continues_while_new_watchers_arrive() {
         streams.push((stream, receiver));
         hub.shared.catch_up_round(&mut turns);
     }
-    assert!(hub.counters().lagging() <= 5, "{} of 20 watchers still lag", hub.counters().lagging());
+    assert!(hub.counters().lagging() <= 3, "{} of 20 watchers still lag", hub.counters().lagging());
 }
