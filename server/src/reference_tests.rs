@@ -1,7 +1,7 @@
 //! Generates docs/reference/flags.md and docs/reference/metrics.md, and checks that the committed
 //! pages are up to date.
 
-#[path = "../../ctl/src/reference_tests/markdown.rs"]
+#[path = "../../crates/ctl/src/reference_tests/markdown.rs"]
 mod markdown;
 
 use self::markdown::{assert_fresh, code, root, table, text, title};

@@ -28,25 +28,25 @@ pub use quorate_core::*;
 pub use scheduled_engine::ScheduledEngine;
 pub use shuttle_parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-#[path = "../../../core/src/lease/mod.rs"]
+#[path = "../../../crates/core/src/lease/mod.rs"]
 pub mod lease;
-#[path = "../../../core/src/mvcc/mod.rs"]
+#[path = "../../../crates/core/src/mvcc/mod.rs"]
 pub mod mvcc;
-#[path = "../../../core/src/queue.rs"]
+#[path = "../../../crates/core/src/queue.rs"]
 pub mod queue;
-#[path = "../../../core/src/state/mod.rs"]
+#[path = "../../../crates/core/src/state/mod.rs"]
 pub mod state;
-#[path = "../../../core/src/watch/mod.rs"]
+#[path = "../../../crates/core/src/watch/mod.rs"]
 pub mod watch;
 
-#[path = "../../../core/src/env"]
+#[path = "../../../crates/core/src/env"]
 pub mod env {
     // Included because its interface contains an atomic.
     pub mod in_progress;
     pub use quorate_core::env::*;
 }
 
-#[path = "../../../core/src/snapshot"]
+#[path = "../../../crates/core/src/snapshot"]
 pub mod snapshot {
     pub mod receive;
     pub use quorate_core::snapshot::*;

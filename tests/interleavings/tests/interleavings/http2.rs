@@ -1,6 +1,6 @@
-//! Waking an HTTP/2 connection from other threads, `http2/src/ready.rs`.
+//! Waking an HTTP/2 connection from other threads, `crates/http2/src/ready.rs`.
 
-#[path = "../../../../http2/src/ready.rs"]
+#[path = "../../../../crates/http2/src/ready.rs"]
 mod ready;
 
 use crate::check_schedules;

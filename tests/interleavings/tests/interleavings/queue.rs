@@ -1,4 +1,4 @@
-//! The queue between threads, `core/src/queue.rs`.
+//! The queue between threads, `crates/core/src/queue.rs`.
 
 use crate::{check_all_schedules, check_schedules};
 use crossbeam_channel::{RecvError, SendError};

@@ -1,4 +1,4 @@
-//! Concurrent snapshot transfers, `core/src/snapshot/receive.rs`.
+//! Concurrent snapshot transfers, `crates/core/src/snapshot/receive.rs`.
 
 use crate::check_all_schedules;
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The order in which the state machine publishes its state, `core/src/state`.
+//! The order in which the state machine publishes its state, `crates/core/src/state`.
 
 use crate::{check_schedules, open_store};
 use interleavings::state::StateMachine;

@@ -1,4 +1,4 @@
-//! The read cache and the memtables against concurrent checkpoints, `core/src/mvcc`.
+//! The read cache and the memtables against concurrent checkpoints, `crates/core/src/mvcc`.
 
 use crate::{KEY, check_schedules, open_store, put};
 use interleavings::ScheduledEngine;

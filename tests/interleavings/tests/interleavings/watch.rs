@@ -1,4 +1,4 @@
-//! The watch hub with its fan-out and catch-up threads, `core/src/watch`.
+//! The watch hub with its fan-out and catch-up threads, `crates/core/src/watch`.
 //!
 //! The clock stands still unless a test advances it, so the fan-out thread's tick cannot deliver
 //! an event whose wake-up was lost.

@@ -1,15 +1,12 @@
 //! The pages for users, held against what they speak of: links, files and the server's flags.
 
+use crate::files::root;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
-
 /// Every page in the folders where there are some, with its text.
 fn pages() -> Vec<(PathBuf, String)> {
-    let folders = ["", "docs", "docs/reference", "examples", "core/src/wal", "tests"];
+    let folders = ["", "docs", "docs/reference", "crates/examples", "crates/core/src/wal", "tests"];
     let entries = ["tests", "charts"].into_iter().flat_map(|folder| std::fs::read_dir(root().join(folder)).expect(folder));
     let subfolders = entries.map(|entry| entry.expect("an entry").path());
     let mut found = Vec::new();
@@ -77,7 +74,7 @@ fn non_test_files(directory: &Path) -> Vec<PathBuf> {
 #[test]
 fn pages_named_in_source_and_charts_exist() {
     let mut files = non_test_files(&root().join("charts"));
-    for entry in std::fs::read_dir(root()).expect("the repository") {
+    for entry in ["", "crates"].into_iter().flat_map(|parent| std::fs::read_dir(root().join(parent)).expect("a directory")) {
         let source = entry.expect("an entry").path().join("src");
         if source.is_dir() {
             files.extend(non_test_files(&source));

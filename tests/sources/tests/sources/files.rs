@@ -2,6 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+/// Returns the repository's root.
+pub fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// Returns the `src` directory of the crate whose directory is named `name`.
+pub fn source_directory(name: &str) -> PathBuf {
+    let candidates = ["crates", ""].map(|parent| root().join(parent).join(name).join("src"));
+    candidates.into_iter().find(|directory| directory.is_dir()).unwrap_or_else(|| panic!("no crate is in a directory {name}"))
+}
+
 /// Every source below a folder.
 pub fn below(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();

@@ -2,7 +2,6 @@
 
 use crate::files;
 use proc_macro2::{TokenStream, TokenTree};
-use std::path::Path;
 
 /// The crates whose messages users read.
 const CRATES: &[&str] =
@@ -10,11 +9,11 @@ const CRATES: &[&str] =
 
 /// Help texts, tables and a shell's script, where blanks make columns.
 const COLUMNS: &[&str] = &[
-    "cli/src/help.rs",
-    "cli/src/completion.rs",
-    "ctl/src/commands/top.rs",
-    "kubectl/src/status.rs",
-    "backup/src/catalog/summary.rs",
+    "crates/cli/src/help.rs",
+    "crates/cli/src/completion.rs",
+    "crates/ctl/src/commands/top.rs",
+    "crates/kubectl/src/status.rs",
+    "crates/backup/src/catalog/summary.rs",
     "server/src/config/help.rs",
 ];
 
@@ -43,9 +42,9 @@ fn has_gap(literal: &str) -> bool {
 #[test]
 fn messages_have_no_gaps() {
     assert!(has_gap("\"from    before\"") && has_gap("\"a\n  b\"") && !has_gap("\"a \\\n   b\\n  c\""));
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = files::root();
     let mut gaps = Vec::new();
-    for path in CRATES.iter().flat_map(|name| files::below(&root.join(name).join("src"))) {
+    for path in CRATES.iter().flat_map(|name| files::below(&files::source_directory(name))) {
         let name = path.strip_prefix(&root).expect("below the root").display().to_string();
         if name.contains("tests") || COLUMNS.contains(&name.as_str()) {
             continue;

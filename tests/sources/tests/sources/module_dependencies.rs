@@ -2,7 +2,7 @@
 
 use crate::files;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Each module of a member, and those that it may know. `types` and the standard library are everybody's. Those of the crate `core` know
 /// nothing of the server's.
@@ -78,7 +78,7 @@ fn modules() -> Vec<(String, String, String)> {
 
 /// The same of any crate.
 fn modules_of(name: &str) -> Vec<(String, String, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name).join("src");
+    let root = files::source_directory(name);
     let read = |path: PathBuf| {
         let name = path.strip_prefix(&root).expect("below the root").display().to_string();
         if name.contains("tests") || name == "lib.rs" {

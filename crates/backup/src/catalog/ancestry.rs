@@ -1,4 +1,4 @@
-//! Positions in a cluster's log, and which of them descend from which. `core/src/state/ANCESTRY.md` defines epochs.
+//! Positions in a cluster's log, and which of them descend from which. `crates/core/src/state/ANCESTRY.md` defines epochs.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,5 @@
 //! The catalog of a backup store: its histories and the states that they can restore. This module performs no I/O.
-//! `backup/src/DESIGN.md` has the rules.
+//! `crates/backup/src/DESIGN.md` has the rules.
 //!
 //! ```text
 //! DIR/TIME-NAME-UID.snapshot                                      a full backup

@@ -3,9 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
-/// Returns the repository's root. The including crate must be a direct child of it.
+/// Returns the repository's root.
 pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    let mut directories = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    directories.find(|directory| directory.join("Cargo.lock").exists()).expect("the workspace's root").to_owned()
 }
 
 /// Asserts that the file at `path` contains `expected`. Writes the file first if `QUORATE_WRITE`

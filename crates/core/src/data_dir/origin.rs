@@ -1,4 +1,4 @@
-//! Assigns origins. `core/src/state/ANCESTRY.md` has the design.
+//! Assigns origins. `crates/core/src/state/ANCESTRY.md` has the design.
 
 use super::start_error::StartError;
 use crate::engine::EngineError;

@@ -1,6 +1,6 @@
 //! Compares this member's history with the stamps on its peers' messages. This module performs no I/O.
 //!
-//! `core/src/state/ANCESTRY.md` numbers the invariants.
+//! `crates/core/src/state/ANCESTRY.md` numbers the invariants.
 
 use crate::data_dir::EMPTY_INDEX;
 use crate::env::mutation::{self, Mutation};

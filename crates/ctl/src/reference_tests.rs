@@ -43,7 +43,7 @@ fn append_command(page: &mut String, name: &str, command: &Command, inherited: &
 
 #[test]
 fn quoratectl_page_is_up_to_date() {
-    let mut page = title("quoratectl", "ctl/src/reference_tests.rs");
+    let mut page = title("quoratectl", "crates/ctl/src/reference_tests.rs");
     page.push_str(INTRODUCTION);
     page.push_str(&flag_table(ROOT.flags));
     for group in ROOT.children.chunk_by(|left, right| left.group == right.group) {
