@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# etcd-tag.sh            prints the tag of the drop-in image, such as 3.7.3-quorate.0.3.0.
-# etcd-tag.sh PROGRAM    checks that the image can carry this etcd, and prints that image's tag, such as 3.6.5-etcd.quorate.0.3.0.
+# etcd-tag.sh            prints the tag of the drop-in image, such as 3.7.3-quorate.0.4.0.
+# etcd-tag.sh PROGRAM    checks that the image can carry this etcd, and prints that image's tag, such as 3.6.5-etcd.quorate.0.4.0.
 #
 # kubeadm reads the tag as etcd's version. It chooses etcd's flags by that version, and skips an upgrade to a lower tag.
 # The order is 3.7.3-0 < 3.7.3-etcd.quorate.X < 3.7.3-quorate.X, and both forms rise with Quorate's version.

@@ -2,8 +2,8 @@ apiVersion: v2
 name: quorate-operator
 description: Kubernetes operator for Quorate, a drop-in replacement for etcd
 type: application
-version: 0.3.0
-appVersion: 0.3.0
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: ">=1.30.0-0"
 keywords: [etcd, key-value, database, operator, kubernetes]
 annotations:

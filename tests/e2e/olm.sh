@@ -13,7 +13,7 @@ build_verifier() {
 verifier=$(once olm "$(key_of "$here"/olm/go.{mod,sum} <(declare -f build_verifier))" build_verifier)/operator-verify
 LAB_BIN=${LAB_BIN:-$("$here/../kubernetes/build.sh" --published)}
 bundle=$(mktemp -d); trap 'rm -rf "$bundle"' EXIT
-HELM=$LAB_BIN/helm "$here/../../scripts/olm-bundle.py" registry.example.com/quorate/quorate:0.3.0 "$bundle"
+HELM=$LAB_BIN/helm "$here/../../scripts/olm-bundle.py" registry.example.com/quorate/quorate:0.4.0 "$bundle"
 said=$("$verifier" manifests "$bundle" 2>&1) || { echo "$said"; exit 1; }
 if grep -v '^$' <<<"$said"; then echo "the verifier has something to say"; exit 1; fi
 echo "$(find "$bundle/manifests" -type f | wc -l) manifests, nothing to say against them"

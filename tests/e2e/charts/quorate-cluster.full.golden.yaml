@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/instance: kv
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate
-    helm.sh/chart: quorate-cluster-0.3.0
+    helm.sh/chart: quorate-cluster-0.4.0
     team: storage
   annotations:
     example.com/owner: storage

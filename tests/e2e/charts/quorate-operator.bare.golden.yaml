@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 spec:
   replicas: 1
   # Nothing else keeps the former pod and the next from working at the same time.
@@ -27,8 +27,8 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/part-of: quorate
-        app.kubernetes.io/version: 0.3.0
-        helm.sh/chart: quorate-operator-0.3.0
+        app.kubernetes.io/version: 0.4.0
+        helm.sh/chart: quorate-operator-0.4.0
     spec:
       serviceAccountName: given
       securityContext:
@@ -40,7 +40,7 @@ spec:
       terminationGracePeriodSeconds: 30
       containers:
         - name: operator
-          image: quorate/quorate:0.3.0
+          image: quorate/quorate:0.4.0
           imagePullPolicy: IfNotPresent
           command: [/usr/bin/quorate-operator]
           args:
@@ -59,7 +59,7 @@ spec:
             - name: QUORATE_LEASE
               value: quorate
             - name: QUORATE_IMAGE
-              value: "mirror.example.com/store/quorate:0.3.0"
+              value: "mirror.example.com/store/quorate:0.4.0"
             - name: RUST_LOG
               value: "info"
           ports:

@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 spec:
   podSelector:
     matchLabels:
@@ -31,10 +31,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
   annotations:
     example.com/role: quorate
 ---
@@ -46,10 +46,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -74,10 +74,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -96,10 +96,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -116,10 +116,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -138,10 +138,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
@@ -237,10 +237,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
@@ -337,10 +337,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -359,10 +359,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -381,10 +381,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -403,10 +403,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -425,10 +425,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 spec:
   replicas: 2
   # Said in full, so that a server-side apply that changes to the other takes it away.
@@ -444,8 +444,8 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/part-of: quorate
-        app.kubernetes.io/version: 0.3.0
-        helm.sh/chart: quorate-operator-0.3.0
+        app.kubernetes.io/version: 0.4.0
+        helm.sh/chart: quorate-operator-0.4.0
         team: storage
       annotations:
         example.com/scrape: "false"
@@ -525,10 +525,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 spec:
   priorityLevelConfiguration:
     name: leader-election
@@ -558,8 +558,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-operator-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-operator-0.4.0
     release: prometheus
 spec:
   selector:
@@ -584,8 +584,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-operator-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-operator-0.4.0
     release: prometheus
 spec:
   namespaceSelector:
@@ -612,8 +612,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/part-of: quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-operator-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-operator-0.4.0
     release: prometheus
 spec:
   # Prometheus alert rules for Quorate clusters. docs/alerts.md has a runbook for each alert.

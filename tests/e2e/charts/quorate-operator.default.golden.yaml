@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 ---
 # Source: quorate-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -21,10 +21,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -127,10 +127,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -149,10 +149,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -169,10 +169,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -192,10 +192,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -214,10 +214,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -236,10 +236,10 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-operator
     app.kubernetes.io/instance: trial
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: quorate
-    helm.sh/chart: quorate-operator-0.3.0
+    helm.sh/chart: quorate-operator-0.4.0
 spec:
   replicas: 1
   # Said in full, so that a server-side apply that changes to the other takes it away.
@@ -255,8 +255,8 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: quorate-operator
         app.kubernetes.io/part-of: quorate
-        app.kubernetes.io/version: 0.3.0
-        helm.sh/chart: quorate-operator-0.3.0
+        app.kubernetes.io/version: 0.4.0
+        helm.sh/chart: quorate-operator-0.4.0
     spec:
       serviceAccountName: trial-quorate-operator
       securityContext:
@@ -268,7 +268,7 @@ spec:
       terminationGracePeriodSeconds: 30
       containers:
         - name: operator
-          image: quorate/quorate:0.3.0
+          image: quorate/quorate:0.4.0
           imagePullPolicy: IfNotPresent
           command: [/usr/bin/quorate-operator]
           args:
@@ -287,7 +287,7 @@ spec:
             - name: QUORATE_LEASE
               value: trial-quorate-operator
             - name: QUORATE_IMAGE
-              value: "quorate/quorate:0.3.0"
+              value: "quorate/quorate:0.4.0"
             - name: RUST_LOG
               value: "info"
           ports:

@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
 spec:
   maxUnavailable: 1
   selector:
@@ -28,8 +28,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
 automountServiceAccountToken: false
 ---
 # Source: quorate/templates/fixed-values.yaml
@@ -42,8 +42,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
 immutable: true
 data:
   values: "replicaCount=3,tls.peer.enabled=false,auth.enabled=false"
@@ -58,8 +58,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
 spec:
   type: ClusterIP
   selector:
@@ -78,8 +78,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -101,8 +101,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-quorate
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
 spec:
   replicas: 3
   serviceName: trial-quorate-headless
@@ -155,7 +155,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: quorate
-          image: "quorate/quorate:0.3.0"
+          image: "quorate/quorate:0.4.0"
           imagePullPolicy: IfNotPresent
           command: [/usr/bin/quorate]
           env:

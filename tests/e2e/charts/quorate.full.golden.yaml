@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-etcd
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
     team: platform
   annotations:
     owner: '{{ text }}'
@@ -31,8 +31,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-etcd
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
     team: platform
   annotations:
     owner: '{{ text }}'
@@ -49,8 +49,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-etcd
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
     team: platform
   annotations:
     owner: '{{ text }}'
@@ -68,9 +68,9 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-etcd
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     exposed: "true"
-    helm.sh/chart: quorate-0.3.0
+    helm.sh/chart: quorate-0.4.0
     team: platform
   annotations:
     internal: "true"
@@ -93,8 +93,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-etcd
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
     team: platform
   annotations:
     owner: '{{ text }}'
@@ -119,8 +119,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-etcd
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
     team: platform
   annotations:
     owner: '{{ text }}'
@@ -189,7 +189,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: quorate
-          image: "mirror.example.com/quorate/quorate:0.3.0"
+          image: "mirror.example.com/quorate/quorate:0.4.0"
           imagePullPolicy: IfNotPresent
           command: [/usr/bin/quorate]
           env:
@@ -317,8 +317,8 @@ metadata:
     app.kubernetes.io/instance: trial
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: trial-etcd
-    app.kubernetes.io/version: 0.3.0
-    helm.sh/chart: quorate-0.3.0
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
     release: prometheus
     team: platform
   annotations:
