@@ -70,6 +70,12 @@ impl ConfigError {
         }
     }
 
+    /// Names the pasted `artifact` in the file at `path` before this error.
+    pub(super) fn caused_by(self, path: String, artifact: &str) -> Self {
+        let error = if let ConfigError::File { reason, .. } = self { reason } else { self.to_string() };
+        ConfigError::File { path, reason: super::pasted::with_artifact(Some(artifact), error) }
+    }
+
     pub(super) fn refused(flag: &str, reason: impl Into<String>) -> Self {
         ConfigError::Refused { flag: flag.to_owned(), reason: reason.into() }
     }

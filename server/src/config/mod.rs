@@ -27,6 +27,7 @@ mod help;
 pub mod identity;
 mod log;
 mod model;
+mod pasted;
 mod plausibility;
 mod root_password;
 mod settings;
@@ -57,6 +58,7 @@ pub use model::{
     AllowList, AuditSettings, AuthToken, AutoCompaction, ClusterState, Config, Keepalive, LogFormat, LogLevel, LogOutput,
     LogRotation, LogSettings,
 };
+pub(crate) use pasted::{find_artifact, with_artifact};
 pub(crate) use plausibility::is_stray_character;
 pub use root_password::{PasswordSource, RootPassword};
 pub use tls::{CertPair, CipherSuite, SUITES, TlsBounds, TlsSettings, TlsVersion};
@@ -107,18 +109,29 @@ impl Config {
         let path = settings.path("config-file").map(|path| path.to_string_lossy().into_owned()).or_else(from_env);
         let path = path.filter(|path| !path.is_empty());
         let password_flag = settings.path(root_password::FLAG);
-        match path.clone() {
+        let mut artifact = None;
+        let read = match path.clone() {
             Some(path) => {
                 warn_ignored(&settings, &env, &path, &mut warnings);
                 let fail = |e: &dyn Display| ConfigError::File { path: path.clone(), reason: format!("cannot be read: {e}") };
                 let bytes = read_file(Path::new(&path)).and_then(unmarked).map_err(|e| fail(&e))?;
                 let text = String::from_utf8(bytes).map_err(|e| fail(&e))?;
-                settings = yaml::read(&path, &text, &mut warnings)?;
+                artifact = find_artifact(&text, yaml::first_document).map(|artifact| (path.clone(), artifact));
+                yaml::read(&path, &text, &mut warnings).map(|read| settings = read)
             }
-            None => settings.read_env(&env, &mut warnings)?,
-        }
-        settings.apply_aliases(&mut warnings);
-        let config = check::config(&settings, find_host, &mut warnings)?;
+            None => settings.read_env(&env, &mut warnings),
+        };
+        let config = read.and_then(|()| {
+            settings.apply_aliases(&mut warnings);
+            check::config(&settings, find_host, &mut warnings)
+        });
+        let config = match (config, artifact) {
+            (Err(error), Some((path, artifact))) => return Err(error.caused_by(path, &artifact)),
+            (config, artifact) => {
+                warnings.extend(artifact.map(|(_, artifact)| Warning::warn("config-file", artifact)));
+                config?
+            }
+        };
         plausibility::check(&settings, &mut warnings);
         let password_key = settings.path(root_password::FLAG).filter(|_| path.is_some());
         let root_password = root_password::select(password_key, password_flag, &env, &mut warnings);

@@ -68,6 +68,15 @@ pub(super) fn section_key(flag: &str) -> Option<String> {
         .find_map(|(section, keys)| keys.iter().find(|(_, name)| *name == flag).map(|(key, _)| format!("{section}.{key}")))
 }
 
+/// Parses the first document, which is the only one that etcd reads.
+pub(super) fn first_document(text: &str) -> Result<Value, String> {
+    Deserializer::from_str(text).next().map_or(Ok(Value::Null), Value::deserialize).map_err(|error| {
+        // The parser leaves this position out of its message.
+        let position = if error.location().is_some_and(|at| at.index() == 0) { " at line 1 column 1" } else { "" };
+        format!("{error}{position}")
+    })
+}
+
 /// Reads the file's text.
 ///
 /// # Errors
@@ -75,11 +84,8 @@ pub(super) fn section_key(flag: &str) -> Option<String> {
 pub(super) fn read(path: &str, text: &str, warnings: &mut Vec<Warning>) -> Result<Settings, ConfigError> {
     let fail = |reason: String| ConfigError::File { path: path.to_owned(), reason };
     let mut settings = Settings::default();
-    // Of several documents the first counts, as in etcd.
-    let first = Deserializer::from_str(text).next();
-    let value = first.map_or(Ok(Value::Null), Value::deserialize);
     let is_assignment = |line: &str| line.trim_start().trim_start_matches("export ").starts_with("ETCD_") && line.contains('=');
-    let map = match value {
+    let map = match first_document(text) {
         Ok(Value::Mapping(map)) => map,
         Ok(Value::Null) => return Ok(settings),
         _ if text.lines().any(is_assignment) => {
@@ -87,10 +93,6 @@ pub(super) fn read(path: &str, text: &str, warnings: &mut Vec<Warning>) -> Resul
             return Err(fail(format!("expected a YAML map of settings, but the file looks like environment variables: {advice}")));
         }
         Ok(_) => return Err(fail("expected a map of settings in YAML".to_owned())),
-        // The parser leaves this position out of its message.
-        Err(e) if e.location().is_some_and(|at| at.index() == 0) => {
-            return Err(fail(format!("not valid YAML: {e} at line 1 column 1")));
-        }
         Err(e) => return Err(fail(format!("not valid YAML: {e}"))),
     };
     for (key, value) in &map {

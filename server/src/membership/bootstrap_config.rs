@@ -11,7 +11,7 @@
 //! `recover` is there once a cluster was lost for good: the member of that name goes on alone, once, and the others join it with
 //! empty disks. A ticket that names a recovery never lets a cluster be formed: there is one to join.
 
-use crate::config::{InitialCluster, Url};
+use crate::config::{InitialCluster, Url, find_artifact, with_artifact};
 use crate::types::unmarked;
 use std::path::Path;
 
@@ -72,7 +72,7 @@ impl BootstrapConfig {
         }
         let bytes = std::fs::read(path).and_then(unmarked).map_err(|e| named(e.to_string()))?;
         let text = String::from_utf8(bytes).map_err(|e| named(e.to_string()))?;
-        Self::parse(&text).map_err(named)
+        Self::parse(&text).map_err(|error| named(with_artifact(find_artifact(&text, Self::parse).as_deref(), error)))
     }
 
     /// Reads the text.
@@ -119,6 +119,16 @@ mod tests {
         for saved in [text.as_bytes().to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
             std::fs::write(file.path(), saved).unwrap();
             assert_eq!(BootstrapConfig::read(file.path()).unwrap().owner, "u1");
+        }
+    }
+
+    #[test]
+    fn pasted_file_is_rejected_with_the_cause_and_its_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (text, cause) in [("```json\n{}\n```", "line 1 has a Markdown"), ("\t{\n\u{a0}}", "line 2 has a no-break space")] {
+            std::fs::write(&file, text).unwrap();
+            let error = BootstrapConfig::read(file.path()).unwrap_err();
+            assert!(error.contains(cause), "{error}");
         }
     }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use bytes::Bytes;
 use quorate_cli::scalar::parse_bytes;
 
-use crate::config::is_stray_character;
+use crate::config::{find_artifact, is_stray_character, with_artifact};
 use crate::types::unmarked;
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -25,7 +25,11 @@ pub fn read(path: &Path) -> Result<(Rules, Vec<String>), String> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(failed(&"the file is larger than 1 MiB"));
     }
-    parse(&unmarked(bytes).map_err(|error| failed(&error))?).map_err(|error| failed(&error))
+    let text = unmarked(bytes).map_err(|error| failed(&error))?;
+    parse(&text).map_err(|error| {
+        let artifact = find_artifact(&String::from_utf8_lossy(&text), |text| parse(text.as_bytes()).err());
+        failed(&with_artifact(artifact.as_deref(), error))
+    })
 }
 
 fn parse(text: &[u8]) -> Result<(Rules, Vec<String>), String> {
@@ -121,6 +125,14 @@ mod tests {
                 "{rule}: {warnings:?}"
             );
         }
+    }
+
+    #[test]
+    fn code_fence_is_named_with_its_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "/a/\t1MiB\n```\n").unwrap();
+        let error = read(file.path()).unwrap_err();
+        assert!(error.contains("line 2 has a Markdown code fence"), "{error}");
     }
 
     #[test]

@@ -167,3 +167,37 @@ fn bad_files_are_refused() {
         assert!(error.to_string().contains(text), "{file:?}: {error}");
     }
 }
+
+#[test]
+fn pasted_file_is_rejected_with_the_cause_and_its_line() {
+    for (file, cause) in [
+        ("name: a\ndata-dir:\u{a0}/data\nwal-dir: /wal\n", "line 2 has a no-break space"),
+        ("name:\u{202f}a\n", "line 1 has a no-break space"),
+        ("name: a\r\npre-vote: true\u{a0}\r\n", "line 2 has a no-break space"),
+        ("# a\u{a0}comment\nname: a\nlisten-peer-urls: \u{a0}x\n", "line 3 has a no-break space"),
+        ("name: a\t# harmless\nsocket-options:\n\treuse-port: true\n", "line 3 has a tab"),
+        ("```yaml\nname: a\n```\n", "line 1 has a Markdown code fence"),
+        ("name: a\n```", "line 2 has a Markdown code fence"),
+        ("~~~\nname: a\n~~~\n", "line 1 has a Markdown code fence"),
+    ] {
+        let error = parse(&["--config-file", "f"], &[], Some(file)).expect_err(file);
+        assert_eq!(error.exit_code(), 1);
+        assert!(error.to_string().starts_with(&format!("config file \"f\": {cause}")), "{file:?}: {error}");
+    }
+}
+
+#[test]
+fn harmless_pasted_character_is_not_blamed_for_another_mistake() {
+    for file in ["name: a\t# a\u{a0}comment\nname: b\n", "#\u{a0}\tcomment\npre-vote: sometimes\n", "name: a\t\nx: [1\n"] {
+        let error = parse(&["--config-file", "f"], &[], Some(file)).expect_err(file).to_string();
+        assert!(!error.contains("replace it"), "{file:?}: {error}");
+    }
+}
+
+/// Such a file is valid YAML with unknown keys, so earlier releases and etcd start with it.
+#[test]
+fn section_indented_with_no_break_spaces_gets_a_warning_with_its_line() {
+    let file = "name: a\nsocket-options:\n\u{a0}\u{a0}reuse-port: true\n";
+    let Ok(Parsed::Run(_, warnings)) = parse(&["--config-file", "f"], &[], Some(file)) else { panic!("the file is rejected") };
+    assert!(warnings.iter().any(|warning| warning.message.starts_with("line 3 has a no-break space")), "{warnings:?}");
+}
