@@ -11,6 +11,12 @@ endurance_programs() {
     ln -s "$("$here/../kubernetes/build.sh" --endurance)" "$work/endurance"
 }
 
+# preload_shifted_clock DIST     lets the test shift the clock of each container of this root file system.
+preload_shifted_clock() {
+  cc -O1 -Wall -shared -fPIC -o "$1/shifted_clock.so" "$here/shifted_clock.c" && chmod 644 "$1/shifted_clock.so" &&
+    install -m 644 /dev/stdin "$1/etc/ld.so.preload" <<</shifted_clock.so
+}
+
 endurance_cluster() {
   local charts=${OLDER:-$here/../..}/charts tag=e2e cpu=100m
   # With large volumes, a member shares its node with three busy backup agents for minutes.
@@ -65,7 +71,7 @@ endurance() {
   check "a kube-apiserver with encryption at rest, and a kube-scheduler" endurance_control_plane
   check "scheduled, incremental and verified backups" endurance_backups
   [ "${failed:?}" = 0 ] || return
-  lab exec "$work/endurance" -minutes "${MINUTES:-5}" -seed "${SEED:-1}" -samples "${LOGS:-$BIN/..}/endurance.csv" \
+  lab exec "$work/endurance" -minutes "${MINUTES:-5}" -seed "${SEED:-1}" -events "${EVENTS:-}" -samples "${LOGS:-$BIN/..}/endurance.csv" \
     -evaluator "$work/active-alerts" -rules "$release/charts/quorate-operator/files/alerts.yaml" -upgrade "$upgrade" 2>"$work/endurance.log"
   check "the run found no fault" test $? = 0
   check "the operator was refused nothing and did not panic" operator_log_is_clean

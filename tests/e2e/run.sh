@@ -64,7 +64,9 @@ trap finish EXIT
 
 images() {
   local i loader
-  "$here/../../scripts/dist.sh" "$BIN" "$work/dist" && "$here/../image/build.sh" localhost/quorate:e2e "$work/dist" "$work/quorate.tar" || return 1
+  "$here/../../scripts/dist.sh" "$BIN" "$work/dist" || return 1
+  [ "$tier" != endurance ] || preload_shifted_clock "$work/dist" || return 1
+  "$here/../image/build.sh" localhost/quorate:e2e "$work/dist" "$work/quorate.tar" || return 1
   # A published kube-apiserver is position-independent, so it needs the loader, but no library.
   loader=$(readelf --program-headers "$LAB_BIN/kube-apiserver" 2>/dev/null | sed -n 's/.*interpreter: \(.*\)]$/\1/p')
   [ -z "$loader" ] || install -D "$loader" "$work/kube$loader" || return 1

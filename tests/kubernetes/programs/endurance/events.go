@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
 	core "k8s.io/api/core/v1"
@@ -21,12 +23,14 @@ const (
 	compactionTimeout = 12 * time.Minute
 )
 
-// Each event returns when its effect is complete and the cluster has three healthy members.
-// The restore must stay first, the member faults second, and the long outage last.
-var events = []struct {
+type event struct {
 	name string
 	run  func(context.Context, *lab, *rand.Rand) error
-}{
+}
+
+// Each event returns when its effect is complete and the cluster has three healthy members.
+// The restore must stay first, the member faults second, and the long outage last.
+var events = []event{
 	{"agent outage and restore", restoreFromOutage},
 	{"member faults", injectMemberFaults},
 	{"API server restart", restartAPIServer},
@@ -34,7 +38,22 @@ var events = []struct {
 	{"scaling", scale},
 	{"lost volume", loseVolume},
 	{"certificate renewal", renewCertificates},
+	{"disk rollback", rollBackDisk},
+	{"wrong clock", shiftLeaderClock},
+	{"slow disks", slowAllDisks},
 	{"long outage", stopMember},
+}
+
+// findEvents returns the indexes of the events in a comma-separated list of names.
+func findEvents(names string) (indexes []int, _ error) {
+	for _, name := range strings.FieldsFunc(names, func(r rune) bool { return r == ',' }) {
+		at := slices.IndexFunc(events, func(e event) bool { return e.name == name })
+		if at < 0 {
+			return nil, fmt.Errorf("no event is named %q", name)
+		}
+		indexes = append(indexes, at)
+	}
+	return indexes, nil
 }
 
 // settle waits until the operator is idle, and size healthy members each pass check.
@@ -120,18 +139,33 @@ func loseVolume(ctx context.Context, l *lab, random *rand.Rand) error {
 // stopMember keeps a random member down until it needs a snapshot. In a nearly full store, the
 // snapshot does not fit alongside the member's data, and the operator must replace the member.
 func stopMember(ctx context.Context, l *lab, random *rand.Rand) error {
-	var pods []core.Pod
-	err := within(ctx, time.Minute, func(ctx context.Context) (err error) {
-		pods, err = l.readyPods(ctx, memberSelector, 3)
-		return err
-	})
+	pods, err := awaitMembers(ctx, l)
 	if err != nil {
 		return err
 	}
 	at := random.IntN(3)
 	stopped, other := pods[at], pods[(at+1)%3]
+	err = whileStopped(ctx, l, stopped, func() error { return outrunLog(ctx, l, other) })
+	return errors.Join(err, settle(ctx, l, 3, func(_ context.Context, pod core.Pod) error {
+		if pod.Name == stopped.Name && numberAfter(readMetrics(pod), "etcd_snap_db_save_total_duration_seconds_count ") == 0 {
+			return fmt.Errorf("%s has received no snapshot", pod.Name)
+		}
+		return nil
+	}))
+}
+
+func awaitMembers(ctx context.Context, l *lab) (pods []core.Pod, err error) {
+	err = within(ctx, time.Minute, func(ctx context.Context) (err error) {
+		pods, err = l.readyPods(ctx, memberSelector, 3)
+		return err
+	})
+	return pods, err
+}
+
+// whileStopped deletes the pod, and keeps its successor pending until work has returned.
+func whileStopped(ctx context.Context, l *lab, stopped core.Pod, work func() error) error {
 	// The member's volume binds it to its node. Backup Jobs need the other nodes.
-	err = errors.Join(
+	err := errors.Join(
 		l.cordonNode(ctx, stopped.Spec.NodeName, true),
 		l.host.CoreV1().Pods(namespace).Delete(ctx, stopped.Name, meta.DeleteOptions{}),
 		within(ctx, time.Minute, func(ctx context.Context) error {
@@ -140,15 +174,11 @@ func stopMember(ctx context.Context, l *lab, random *rand.Rand) error {
 				return fmt.Errorf("%s has not stopped", pod.Name)
 			}
 			return err
-		}),
-		outrunLog(ctx, l, other),
-		l.cordonNode(ctx, stopped.Spec.NodeName, false))
-	return errors.Join(err, settle(ctx, l, 3, func(_ context.Context, pod core.Pod) error {
-		if pod.Name == stopped.Name && numberAfter(readMetrics(pod), "etcd_snap_db_save_total_duration_seconds_count ") == 0 {
-			return fmt.Errorf("%s has received no snapshot", pod.Name)
-		}
-		return nil
-	}))
+		}))
+	if err == nil {
+		err = work()
+	}
+	return errors.Join(err, l.cordonNode(ctx, stopped.Spec.NodeName, false))
 }
 
 // outrunLog commits more entries than the members retain, and waits until they have trimmed their logs.

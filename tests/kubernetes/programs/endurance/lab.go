@@ -45,8 +45,8 @@ type lab struct {
 	// The time of the last restore. Until is zero while it runs.
 	lastRestore atomic.Pointer[window]
 
-	// The number of events that have injected the member faults.
-	faultEvents int
+	// The number of events so far with the member faults, a wrong clock and a disk rollback.
+	faultEvents, clockEvents, rollbackEvents int
 
 	host, guest      *kubernetes.Clientset
 	workload         *workload

@@ -5,6 +5,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -79,7 +80,7 @@ func within(ctx context.Context, limit time.Duration, attempt func(context.Conte
 	}
 }
 
-func run(ctx context.Context, l *lab, found *faults, duration time.Duration, seed uint64, samplesPath, upgrade string) error {
+func run(ctx context.Context, l *lab, found *faults, duration time.Duration, seed uint64, chosen []int, samplesPath, upgrade string) error {
 	w, err := startWorkload(ctx, l, found, seed)
 	if err != nil {
 		return err
@@ -97,10 +98,12 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 	}
 	var order []int
 	rounds, levels := 0, levels
-	if duration <= sliceDuration {
+	if chosen != nil {
+		deadline = time.Now()
+	} else if duration <= sliceDuration {
 		levels, deadline = sliceLevels, time.Now()
 	}
-	for ; rounds < len(levels) || time.Now().Before(deadline); rounds++ {
+	for ; rounds < cmp.Or(len(chosen), len(levels)) || time.Now().Before(deadline); rounds++ {
 		if rounds%len(events) == 0 {
 			order = random.Perm(len(events))
 		}
@@ -114,6 +117,9 @@ func run(ctx context.Context, l *lab, found *faults, duration time.Duration, see
 			order[outage], order[full] = order[full], order[outage]
 		}
 		began, level, event := time.Now(), levels[rounds%len(levels)], events[order[rounds%len(events)]]
+		if chosen != nil {
+			event = events[chosen[rounds]]
+		}
 		m.cycle.Store(int64(rounds / len(levels)))
 		if err := w.moveTo(ctx, level); err != nil {
 			found.add("fill level", err)
@@ -139,14 +145,19 @@ func main() {
 	evaluator := flag.String("evaluator", "", "the program of tests/e2e/rules/active")
 	rules := flag.String("rules", "", "the chart's alert rules")
 	upgrade := flag.String("upgrade", "", "a Bash command that upgrades the installed older release; it runs after half of the time")
+	names := flag.String("events", "", "comma-separated names of events, which replace the random ones; each gets one round")
 	flag.Parse()
 	log.SetOutput(os.Stdout)
 	log.SetFlags(log.Ltime)
+	chosen, err := findEvents(*names)
+	if err != nil {
+		log.Fatal(err)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	found := &faults{counts: map[string]int{}}
 	l, err := connect(ctx, *evaluator, *rules)
 	if err == nil {
-		err = run(ctx, l, found, time.Duration(*minutes)*time.Minute, *seed, *samples, *upgrade)
+		err = run(ctx, l, found, time.Duration(*minutes)*time.Minute, *seed, chosen, *samples, *upgrade)
 	}
 	cancel()
 	found.add("setup", err)

@@ -42,17 +42,9 @@ func injectMemberFaults(ctx context.Context, l *lab, _ *rand.Rand) error {
 	l.faultEvents++
 	for _, fault := range memberFaults {
 		isLeader := fault.isLeader == (l.faultEvents%2 == 1)
-		var pod core.Pod
-		err := within(ctx, time.Minute, func(ctx context.Context) (err error) {
-			pod, err = findMember(ctx, l, isLeader)
-			return err
-		})
+		pod, p, err := findProcess(ctx, l, isLeader)
 		if err != nil {
 			return err
-		}
-		p, ok := containerProcesses()[pod.Status.ContainerStatuses[0].ContainerID]
-		if !ok {
-			return fmt.Errorf("%s has no process", pod.Name)
 		}
 		log.Printf("%s on %s (leader: %t)", fault.name, pod.Name, isLeader)
 		err = errors.Join(fault.inject(ctx, l, pod, p), settle(ctx, l, 3, checkRecovery))
@@ -76,6 +68,25 @@ func checkRecovery(_ context.Context, pod core.Pod) error {
 	return nil
 }
 
+// findProcess waits for the leader or a follower, and returns its pod and its process.
+func findProcess(ctx context.Context, l *lab, isLeader bool) (pod core.Pod, p process, err error) {
+	err = within(ctx, time.Minute, func(ctx context.Context) (err error) {
+		if pod, err = findMember(ctx, l, isLeader); err == nil {
+			p, err = processOf(pod)
+		}
+		return err
+	})
+	return pod, p, err
+}
+
+func processOf(pod core.Pod) (process, error) {
+	p, ok := containerProcesses()[pod.Status.ContainerStatuses[0].ContainerID]
+	if !ok {
+		return "", fmt.Errorf("%s has no process", pod.Name)
+	}
+	return p, nil
+}
+
 func findMember(ctx context.Context, l *lab, isLeader bool) (core.Pod, error) {
 	pods, err := l.readyPods(ctx, memberSelector, 3)
 	for _, pod := range pods {
@@ -93,19 +104,20 @@ func command(name string, args ...string) error {
 	return nil
 }
 
-func labVolume(p process) (string, error) {
+// labVolume returns the path of the member's data and the number of its device.
+func labVolume(p process) (string, uint64, error) {
 	path := string(p) + "/root" + dataPath
 	var file unix.Stat_t
 	if err := unix.Stat(path, &file); err != nil || unix.Major(file.Dev) != loopDeviceMajor {
-		return "", errors.Join(err, errors.New("the member's data is not on one of the lab's volumes"))
+		return "", 0, errors.Join(err, errors.New("the member's data is not on one of the lab's volumes"))
 	}
-	return path, nil
+	return path, file.Dev, nil
 }
 
 // fillDisk keeps taking the free space, because the member deletes files. A member notices the fault
 // only after it has used its preallocated space, which a slow workload may not do within a minute.
 func fillDisk(ctx context.Context, l *lab, pod core.Pod, p process) error {
-	path, err := labVolume(p)
+	path, _, err := labVolume(p)
 	if err != nil {
 		return err
 	}
@@ -136,16 +148,6 @@ func fillDisk(ctx context.Context, l *lab, pod core.Pod, p process) error {
 func reportsOutage(pod core.Pod) bool {
 	status, _ := readPage(pod, "/readyz")
 	return status == http.StatusServiceUnavailable
-}
-
-func stallDisk(_ context.Context, _ *lab, _ core.Pod, p process) error {
-	path, err := labVolume(p)
-	if err != nil {
-		return err
-	}
-	// The shell thaws the volume even if this program is interrupted or the member exits.
-	const script = `trap '' INT TERM HUP; exec 3<"$0" && fsfreeze --freeze /dev/fd/3 && sleep "$1" && fsfreeze --unfreeze /dev/fd/3`
-	return command("sh", "-c", script, path, fmt.Sprint(faultDuration.Seconds()))
 }
 
 // dropPackets drops the packets that match any of the nftables expressions, in the pod's network namespace.
