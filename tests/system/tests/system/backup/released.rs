@@ -39,6 +39,11 @@ async fn backups_of_0_3_0_restore() {
     assert_backups_restore("0.3.0").await;
 }
 
+#[tokio::test]
+async fn backups_of_0_4_0_restore() {
+    assert_backups_restore("0.4.0").await;
+}
+
 async fn assert_backups_restore(release: &str) {
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path();

@@ -75,7 +75,7 @@ fn members_of_level_3() {
 
 #[test]
 fn data_of_every_release_opens() {
-    for release in ["2790dfe", "d2b5dd8", "10a6b1c", "0.3.0"] {
+    for release in ["2790dfe", "d2b5dd8", "10a6b1c", "0.3.0", "0.4.0"] {
         opens(&format!("{release}-killed"), |_| Vec::new());
         opens(&format!("{release}-stamped"), ticket);
         restores(&format!("{release}-snapshot")).assert_added_member_agrees(0);
