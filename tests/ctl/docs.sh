@@ -246,6 +246,8 @@ switch_cluster() {
   for i in 1 2 3; do three switch$i $i "s/m([123]=)/switch\\1/g; s/^quorate/etcd/" || return 1; done
   within 30 secure 1 endpoint health --cluster && secure 1 put written-by etcd && replace_members "s#^#env $variable #" &&
     with_keys shows "estimated pause" run docs/migration.md "switch --check" && ! ls switch?/member/identity &&
+    with_keys shows "estimated pause" run README.md "switch --check" &&
+    is "$(said docs/migration.md "quoratectl switch$")" said README.md "quoratectl switch$" &&
     with_keys shows "switched to Quorate" run docs/migration.md "quoratectl switch$" &&
     within 30 ls -d switch{1,2,3}/{member/identity,member.etcd} &&
     within 30 shows etcd secure 2 get written-by && within 30 secure 2 put written-by quorate &&
@@ -307,6 +309,16 @@ restore_to_a_time() {
   for i in 1 2 3; do three timed$i $i "s/m([123]=)/timed\\1/g" || return 1; done
   within 30 shows wanted secure 3 get state && stop timed1 timed2 timed3
 }
+# The README's commands back up one member, and restore a time to a directory that a member then serves.
+readme_restore() {
+  local time store="s#s3://my-backups/kv#$work/readme-bucket#"
+  serve readme README.md "quorate --backup-url" "$store; s#\$# --data-dir readme#" &&
+    within 30 shows "restorable  " quorate backups list "$work/readme-bucket" && quoratectl put state wanted &&
+    sleep 0.3 && time=$(date -u +%FT%T.%3NZ) && quoratectl put state damaged && stop readme &&
+    run README.md "backups restore" "$store; s/--time [^ ]*/--time $time/" &&
+    serve readme docs/operations.md "--data-dir /var/lib/quorate$" "s#--name .*#--data-dir restored#" &&
+    within 30 shows wanted quoratectl get state && stop readme
+}
 # The checks for faults of earlier releases find none in a healthy member, its backups and a copy of its stopped directory.
 fault_checks() {
   local time revision script store="s#s3://my-backups/demo/kv#$work/checked-bucket#"
@@ -358,6 +370,7 @@ check "what fills a store, and who writes" insight
 check "etcdctl through a forwarded port" forwarded_port
 check "a snapshot is saved and restored" backup_and_restore
 check "continuous backups are restored to a time" restore_to_a_time
+check "the README's backups are restored to a time" readme_restore
 check "the checks for faults of earlier releases" fault_checks
 check "three etcd members are switched, and back" switch_cluster
 check "from etcd, by a snapshot" from_etcd
