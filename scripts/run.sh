@@ -4,7 +4,8 @@ set -euo pipefail
 port=${PORT:-2379} data=${DATA:-quorate.data} bin=${BIN:-target/debug}
 peer=$((port + 1))
 cat <<TEXT
-Quorate serves etcd's v3 API on http://127.0.0.1:$port, data in $data. Talk to it with etcdctl or quoratectl:
+Starting Quorate on http://127.0.0.1:$port, with its data in $data.
+Talk to it with etcdctl or quoratectl:
   $bin/quoratectl --endpoints=http://127.0.0.1:$port put greeting hello
   $bin/quoratectl --endpoints=http://127.0.0.1:$port get greeting
 Ctrl-C stops it.
