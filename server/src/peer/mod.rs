@@ -139,6 +139,15 @@ pub(crate) struct Inner {
 }
 
 impl Inner {
+    /// Replaces the links, unless the transport has stopped. Each link refers to this struct, so a
+    /// link that outlived a concurrent `stop` would keep the node and its database open.
+    fn set_links(&self, links: BTreeMap<MemberId, Arc<RemotePeer>>) {
+        self.links.store(Arc::new(links));
+        if self.stop.is_cancelled() {
+            self.links.store(Arc::default());
+        }
+    }
+
     /// Where the list says that this member is.
     fn own_urls(&self) -> Vec<String> {
         let members = self.node.get().map(|node| node.shared().members()).unwrap_or_default();
@@ -327,7 +336,7 @@ async fn follow_members(inner: Arc<Inner>) {
                     }
                 }
             }
-            inner.links.store(Arc::new(links));
+            inner.set_links(links);
             // One that has nothing to say, a learner above all, would never be told otherwise.
             inner.callers.lock().retain(|id, caller| {
                 let removed = node.shared().is_removed(*id);

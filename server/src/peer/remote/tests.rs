@@ -20,6 +20,15 @@ fn link() -> (super::super::Transport, Arc<RemotePeer>) {
     (peers, link)
 }
 
+#[tokio::test]
+async fn links_that_are_updated_during_a_stop_are_dropped() {
+    let (peers, _link) = link();
+    let updated = (**peers.inner.links.load()).clone();
+    peers.stop();
+    peers.inner.set_links(updated);
+    assert!(peers.inner.links.load().is_empty());
+}
+
 /// A leader that cannot be connected to was not asked for a change of members, so somebody may ask it again.
 #[tokio::test]
 async fn who_cannot_be_reached_was_not_asked() {
