@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# quick_start.sh     runs the commands of the quick start in docs/kubernetes.md as they are written. Sourced by run.sh.
+# quick_start.sh     runs the commands of the quick start in docs/kubernetes.md and of the README as they are written. Sourced by run.sh.
 : "${here:?}"
 
 # quick_start_commands STEP: prints the shell blocks of that numbered step.
@@ -18,3 +18,13 @@ quick_start() {
   commands=$(for number in 3 4 5; do quick_start_commands $number; done)
   (cd "$here/../.." && lab exec bash -euo pipefail -c "$commands") | tee /dev/stderr | grep -c ' https://kv-[012][.]kv-peer' | grep -x 3
 }
+
+# Removes that installation, and repeats it with the README's commands.
+readme_installation() {
+  local commands
+  commands=$(sed -n '/^## Install on Kubernetes/,/^## /{/^```sh/,/^```$/{/^```/!p}}' "$here/../../README.md")
+  lab exec kubectl delete namespace demo --timeout=2m && helm uninstall quorate-operator -n quorate-system --wait &&
+    (cd "$here/../.." && lab exec bash -euo pipefail -c "$commands") && within 60 has_three_ready_members
+}
+
+has_three_ready_members() { [ "$(k get statefulset kv -o 'jsonpath={.status.readyReplicas}')" = 3 ]; }

@@ -131,6 +131,7 @@ case $tier in
     conclude ;;
   quick-start)
     check "the quick start's commands create three members" quick_start
+    check "the README's commands create three members" readme_installation
     conclude ;;
 esac
 [ "$tier" != full ] || check "the API server takes what the charts render" charts_accepted

@@ -48,6 +48,7 @@ for kind in deb rpm; do
   install -d -o "$(awk -F: '$1 == "quorate" { print $3 }' "$work/$kind/etc/passwd")" -m 700 "$work/$kind/var/lib/quorate"
   check "after the $kind a member serves as the user quorate, by the settings that came along" inside "$work/$kind" sh -c "$serves"
   check "the $kind has the backup commands" inside "$work/$kind" sh -c 'quorate backups --help && quorate-operator backups --help'
+  check "the $kind has the kubectl plugin" inside "$work/$kind" kubectl-quorate --help
   check "the $kind's unit is one that systemd takes" inside "$work/$kind" systemd-analyze verify --man=no /usr/lib/systemd/system/quorate.service
 done
 check "the deb's member serves a kube-apiserver" env LAB_SERVER="$work/deb/usr/bin/quorate" \
@@ -57,7 +58,7 @@ fresh tar
 cp "$out"/etcd-v*.tar.gz "$work/tar/tmp/"
 check "the archive in etcd's layout has its programs" inside "$work/tar" sh -c 'cd /tmp && tar -xzf etcd-v*.tar.gz && cd etcd-v3.7.3-linux-*/ &&
   ./etcd --version | grep 3.7.3 && ./etcdctl version | grep ^etcdctl && ./etcdutl version | grep ^etcdutl && ./quorate-operator --help'
-check "the tar's programs run where they lie" inside "$work/tar" sh -c 'cd /tmp && tar -xzf quorate-*.tar.gz && quorate-*/quorate --version && quorate-*/quoratectl version && quorate-*/quorate-operator --help'
+check "the tar's programs run where they lie" inside "$work/tar" sh -c 'cd /tmp && tar -xzf quorate-*.tar.gz && quorate-*/quorate --version && quorate-*/quoratectl version && quorate-*/quorate-operator --help && quorate-*/kubectl-quorate --help'
 
 # The image's files, read-only, under the user that it names. No runtime lays anything over them here.
 image_serves() {
