@@ -133,9 +133,10 @@ fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History
     let harm = least_harm.max(evidence.own.disk.longest()).max(leader.outage.map_or(Duration::ZERO, |(_, duration)| duration));
     let can_elect = |voter: &Voter| {
         let is_present = voter.is_eligible && voter.link.current <= if can_commit { timeout / 2 } else { timeout * 2 };
-        // Nothing is known of a disk until it has stored an entry of this leader.
-        let is_measured = voter.matched > 0 || !can_commit;
-        let is_fast = (is_measured && voter.disk.longest() * SYNCS_PER_ELECTION <= harm) || mutation::is(Mutation::SlowVotersElect);
+        // A leader that commits assumes the worst of each disk, and knows nothing of one that has stored none of
+        // its entries. A leader that commits nothing must not wait because of a stall that has ended.
+        let sync_time = if can_commit { (voter.matched > 0).then(|| voter.disk.longest()) } else { Some(voter.latest_disk_wait()) };
+        let is_fast = sync_time.is_some_and(|time| time * SYNCS_PER_ELECTION <= harm) || mutation::is(Mutation::SlowVotersElect);
         // A sudden loss of the quorum needs no report on the followers' own links. Recurring pauses do.
         let is_sudden = !can_commit && voter.link.total <= voter.link.current;
         let has_better_links = voter.is_cut_off(timeout) && (voter.report.has_steady_peers || is_sudden);

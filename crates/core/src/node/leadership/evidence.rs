@@ -83,12 +83,26 @@ pub struct Voter {
     keeps_up: bool,
     silence: Duration,
     busy: Duration,
+    /// Its longest waits for the disk since it last stored entries, and before it stored them.
+    latest_waits: [Duration; 2],
     applied: u64,
     /// The commit index that it must store and apply next, and for how long that has been due.
     due: (u64, Duration),
 }
 
 impl Voter {
+    fn update_disk(&mut self, wait: Duration, matched: u64, tick: Duration, timeout: Duration) {
+        let [pending, completed] = self.latest_waits;
+        self.latest_waits = if matched > self.matched { [wait, pending] } else { [pending.max(wait), completed] };
+        self.matched = matched;
+        self.disk.update(wait, tick, timeout);
+    }
+
+    /// Returns the wait for its last sync, or for the pending one if that is longer. It expires like [`Delay::longest`].
+    pub fn latest_disk_wait(&self) -> Duration {
+        self.latest_waits[0].max(self.latest_waits[1]).min(self.disk.longest())
+    }
+
     /// Returns true if the link between this voter and the leader is faulty.
     pub fn is_cut_off(&self, timeout: Duration) -> bool {
         let is_silent = self.link.current >= timeout && !mutation::is(Mutation::SilentQuorumKeepsLeader);
@@ -149,8 +163,9 @@ impl Evidence {
 
     /// Measures the leader's own disk. A wait of a starved leader says nothing about its disk.
     pub fn tick_leader(&mut self, persisted: u64, is_starved: bool) {
-        let is_stuck = std::mem::replace(&mut self.own.matched, persisted) == persisted && persisted < self.last_index;
-        self.own.disk.update(extend(self.own.disk.current, is_stuck && !is_starved, self.tick), self.tick, self.timeout);
+        let is_stuck = self.own.matched == persisted && persisted < self.last_index;
+        let wait = extend(self.own.disk.current, is_stuck && !is_starved, self.tick);
+        self.own.update_disk(wait, persisted, self.tick, self.timeout);
     }
 
     /// Measures the followers. Call this after [`Self::tick_leader`].
@@ -159,7 +174,7 @@ impl Evidence {
         let (tick, timeout, due_index) = (self.tick, self.timeout, std::mem::replace(&mut self.last_index, last_index));
         for sample in samples {
             let Some(voter) = self.followers.get_mut(&sample.id) else { continue };
-            let is_stuck = std::mem::replace(&mut voter.matched, sample.matched) == sample.matched && sample.matched < due_index;
+            let is_stuck = voter.matched == sample.matched && sample.matched < due_index;
             let (report, age) = sample.report.unwrap_or((Report::default(), Duration::MAX));
             let is_fresh = age <= tick;
             voter.silence = if is_fresh { tick } else { voter.silence + tick };
@@ -174,7 +189,7 @@ impl Evidence {
             voter.blocked = extend(voter.blocked, is_stuck && is_idle, tick);
             // A pause of the reports counts as a wait for the disk once the next report is still busy.
             voter.busy = extend(voter.busy, is_stuck && sample.report.is_some() && !report.is_idle, tick);
-            voter.disk.update(if is_fresh { voter.busy } else { Duration::ZERO }, tick, timeout);
+            voter.update_disk(if is_fresh { voter.busy } else { Duration::ZERO }, sample.matched, tick, timeout);
             let has_caught_up = voter.matched.min(voter.applied) >= voter.due.0;
             voter.due = if has_caught_up { (committed, Duration::ZERO) } else { (voter.due.0, voter.due.1 + tick) };
             voter.settled = extend(voter.settled, voter.due.1.max(voter.silence) <= timeout, tick);

@@ -132,6 +132,20 @@ fn leader_without_a_quorum_resigns_only_if_the_others_have_one() {
 }
 
 #[test]
+fn leader_without_a_quorum_judges_a_disk_by_its_latest_sync() {
+    let first = |follower: fn(u32) -> State, fault: State| {
+        decisions(|tick| if tick <= 140 { [Well, follower(tick), Well] } else { [Well, fault, fault] }).first().copied()
+    };
+    let recovered = |tick| if tick <= 130 { Syncing } else { Well };
+    assert_eq!(first(recovered, WithoutEntries), Some((150, Resign(Reason::Links))));
+    assert_eq!(first(recovered, Silent), Some((149, Resign(Reason::Links))));
+    // An election needs this disk, so the leader waits until its outage or the age of the evidence justifies one.
+    for slow in [|tick| disk(tick, 20), |tick| if tick < 140 { Syncing } else { Well }] {
+        assert!(first(slow, WithoutEntries).is_none_or(|(tick, _)| tick >= 240));
+    }
+}
+
+#[test]
 fn repeated_pauses_move_leadership_only_to_followers_with_steady_links() {
     let link = |tick: u32| if matches!(tick % 15, 1..5) { Silent } else { Well };
     assert!(matches!(decisions(|tick| [Well, link(tick), link(tick + 7)])[0], (_, Transfer(_, Reason::Links))));
