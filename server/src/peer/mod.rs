@@ -271,6 +271,7 @@ impl Transport {
 
     /// Closes every connection.
     pub fn stop(&self) {
+        // `set_links` relies on the cancellation coming first.
         self.inner.stop.cancel();
         *self.inner.membership.lock() = None;
         self.inner.links.store(Arc::default());

@@ -17,6 +17,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 /// A voter with a higher priority must keep up with the log for at least this many election timeouts.
+/// A leader must serve as long before a loss of its quorum counts as a new fault.
 const SETTLE_TIMEOUTS: u32 = 10;
 /// For this many election timeouts, a step-down suspends priorities. A term of twice this length resets the back-off.
 const MEMORY_TIMEOUTS: u32 = 300;
@@ -100,9 +101,13 @@ impl History {
     }
 
     /// Returns the least time between the last attempt and the next one.
-    fn backoff(&self, reason: Reason, timeout: Duration) -> Duration {
+    fn backoff(&self, reason: Reason, evidence: &Evidence) -> Duration {
+        let timeout = evidence.timeout;
+        // A fault that each new leader soon has too is probably on all links, so elections do not help.
+        let has_served = evidence.can_commit_within((self.now - self.term.1).saturating_sub(timeout * SETTLE_TIMEOUTS));
+        let has_outage = matches!(reason, Reason::Outage(_)) || (has_served && !evidence.can_commit_within(timeout));
         // A leader that cannot serve has no lease service to lose by leaving, so its back-off does not grow.
-        let steps = if matches!(reason, Reason::Outage(_)) { self.attempts.min(1) } else { self.attempts };
+        let steps = if has_outage { self.attempts.min(1) } else { self.attempts };
         if steps == 0 { Duration::ZERO } else { timeout * 4u32.pow(steps) }
     }
 }
@@ -126,6 +131,9 @@ pub(super) fn decide(leader: Leader, evidence: &Evidence, history: &History) -> 
 /// Returns the action for `reason`, if there is evidence that it helps.
 fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History) -> Option<Decision> {
     let (timeout, can_commit) = (evidence.timeout, evidence.can_commit_within(evidence.timeout));
+    // A leader that serves can wait until earlier faults are forgotten. Any other leader considers
+    // only the present, because its clients wait too.
+    let is_serving = can_commit && !matches!(reason, Reason::Outage(_));
 
     // The guard: some follower must reach a quorum that does not share the fault, and its election must be
     // shorter than the waits that the fault causes.
@@ -133,12 +141,12 @@ fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History
     let harm = least_harm.max(evidence.own.disk.longest()).max(leader.outage.map_or(Duration::ZERO, |(_, duration)| duration));
     let can_elect = |voter: &Voter| {
         let is_present = voter.is_eligible && voter.link.current <= if can_commit { timeout / 2 } else { timeout * 2 };
-        // A leader that commits assumes the worst of each disk, and knows nothing of one that has stored none of
-        // its entries. A leader that commits nothing must not wait because of a stall that has ended.
-        let sync_time = if can_commit { (voter.matched > 0).then(|| voter.disk.longest()) } else { Some(voter.latest_disk_wait()) };
-        let is_fast = sync_time.is_some_and(|time| time * SYNCS_PER_ELECTION <= harm) || mutation::is(Mutation::SlowVotersElect);
+        // Nothing is known of a disk until it has stored an entry of this leader.
+        let is_measured = voter.matched > 0 || !can_commit;
+        let sync_time = if is_serving { voter.disk.longest() } else { voter.latest_disk_wait() };
+        let is_fast = (is_measured && sync_time * SYNCS_PER_ELECTION <= harm) || mutation::is(Mutation::SlowVotersElect);
         // A sudden loss of the quorum needs no report on the followers' own links. Recurring pauses do.
-        let is_sudden = !can_commit && voter.link.total <= voter.link.current;
+        let is_sudden = !can_commit && voter.has_continuous_fault(timeout);
         let has_better_links = voter.is_cut_off(timeout) && (voter.report.has_steady_peers || is_sudden);
         is_present && is_fast && (reason != Reason::Links || has_better_links)
     };
@@ -150,7 +158,7 @@ fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History
     candidates.peek()?;
 
     let target = candidates.find(|voter| voter.is_ready(timeout));
-    let backoff = history.backoff(reason, timeout);
+    let backoff = history.backoff(reason, evidence);
     let is_backing_off = history.now - history.attempted_at < backoff;
     let has_failed =
         is_backing_off && history.transfer_term == Some(history.term.0) && !mutation::is(Mutation::FailedTransferKeepsLeader);

@@ -76,6 +76,8 @@ pub struct Voter {
     pub link: Delay,
     /// For how long it has been idle although it lacks entries. Latency causes this too, so it is not added up.
     pub blocked: Duration,
+    /// For how long its reports have arrived without a pause.
+    pub steady: Duration,
     /// For how long it has kept up with the log.
     pub settled: Duration,
     pub report: Report,
@@ -83,8 +85,10 @@ pub struct Voter {
     keeps_up: bool,
     silence: Duration,
     busy: Duration,
-    /// Its longest waits for the disk since it last stored entries, and before it stored them.
-    latest_waits: [Duration; 2],
+    /// The longest wait for the disk since `matched` last advanced.
+    pending_wait: Duration,
+    /// The value of `pending_wait` when `matched` last advanced.
+    last_sync_wait: Duration,
     applied: u64,
     /// The commit index that it must store and apply next, and for how long that has been due.
     due: (u64, Duration),
@@ -92,15 +96,17 @@ pub struct Voter {
 
 impl Voter {
     fn update_disk(&mut self, wait: Duration, matched: u64, tick: Duration, timeout: Duration) {
-        let [pending, completed] = self.latest_waits;
-        self.latest_waits = if matched > self.matched { [wait, pending] } else { [pending.max(wait), completed] };
-        self.matched = matched;
+        if matched > self.matched {
+            self.last_sync_wait = std::mem::take(&mut self.pending_wait);
+        }
+        (self.matched, self.pending_wait) = (matched, self.pending_wait.max(wait));
         self.disk.update(wait, tick, timeout);
     }
 
-    /// Returns the wait for its last sync, or for the pending one if that is longer. It expires like [`Delay::longest`].
+    /// Returns the wait for this voter's last sync, or for the pending one if that is longer.
+    /// The result expires like [`Delay::longest`].
     pub fn latest_disk_wait(&self) -> Duration {
-        self.latest_waits[0].max(self.latest_waits[1]).min(self.disk.longest())
+        self.pending_wait.max(self.last_sync_wait).min(self.disk.longest())
     }
 
     /// Returns true if the link between this voter and the leader is faulty.
@@ -110,6 +116,12 @@ impl Voter {
         is_silent
             || is_lossy
             || (self.blocked >= timeout && self.link.current < timeout && !mutation::is(Mutation::BlockedLeaderStays))
+    }
+
+    /// Returns true if this voter's link has one continuous fault instead of recurring pauses.
+    /// Pauses that ended before a blockage belong to an earlier fault.
+    pub fn has_continuous_fault(&self, timeout: Duration) -> bool {
+        self.link.total <= self.link.current || self.blocked.min(self.steady) >= timeout
     }
 
     /// Returns false if one of the two followers reports that it does not reach the other.
@@ -185,6 +197,7 @@ impl Evidence {
                 tick,
                 timeout,
             );
+            voter.steady = extend(voter.steady, voter.link.current.is_zero(), tick);
             let is_idle = report.is_idle && (is_fresh || !mutation::is(Mutation::PauseEndsBlockage));
             voter.blocked = extend(voter.blocked, is_stuck && is_idle, tick);
             // A pause of the reports counts as a wait for the disk once the next report is still busy.

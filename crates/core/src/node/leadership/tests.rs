@@ -131,18 +131,48 @@ fn leader_without_a_quorum_resigns_only_if_the_others_have_one() {
     assert_eq!(decisions(|_| [Well, WithoutEntries]), []);
 }
 
+/// Returns the first decision. Member 1 has the state `earlier` until tick 140, and then all voters have the states `later`.
+fn first_decision(earlier: impl Fn(u32) -> State, later: [State; 3]) -> Option<(u32, Decision)> {
+    decisions(|tick| if tick <= 140 { [Well, earlier(tick), Well] } else { later }).first().copied()
+}
+
 #[test]
-fn leader_without_a_quorum_judges_a_disk_by_its_latest_sync() {
-    let first = |follower: fn(u32) -> State, fault: State| {
-        decisions(|tick| if tick <= 140 { [Well, follower(tick), Well] } else { [Well, fault, fault] }).first().copied()
-    };
-    let recovered = |tick| if tick <= 130 { Syncing } else { Well };
-    assert_eq!(first(recovered, WithoutEntries), Some((150, Resign(Reason::Links))));
-    assert_eq!(first(recovered, Silent), Some((149, Resign(Reason::Links))));
-    // An election needs this disk, so the leader waits until its outage or the age of the evidence justifies one.
-    for slow in [|tick| disk(tick, 20), |tick| if tick < 140 { Syncing } else { Well }] {
-        assert!(first(slow, WithoutEntries).is_none_or(|(tick, _)| tick >= 240));
+fn ended_fault_of_a_follower_does_not_delay_a_leader_without_a_quorum() {
+    for fault in [Syncing, Silent, Stopped] {
+        let recovered = |tick| if tick <= 130 { fault } else { Well };
+        assert_eq!(first_decision(recovered, [Well, WithoutEntries, WithoutEntries]), Some((150, Resign(Reason::Links))));
     }
+}
+
+#[test]
+fn leader_without_a_quorum_waits_while_a_needed_disk_is_not_known_to_be_fast() {
+    let blocked = [Well, WithoutEntries, WithoutEntries];
+    // The run ends before the measurement of the last sync expires.
+    assert_eq!(first_decision(|tick| disk(tick, 20), blocked), None);
+    assert_eq!(first_decision(|tick| if tick < 140 { Syncing } else { Well }, blocked), None);
+}
+
+#[test]
+fn blocked_leader_stays_while_pauses_recur_on_all_links() {
+    let link = |tick: u32| if matches!(tick % 10, 1..5) { Silent } else { WithoutEntries };
+    let unsteady = Cluster { report: Report::default(), ..Cluster::new() };
+    assert_eq!(unsteady.run(300, |tick| [Well, link(tick), link(tick + 5)]), []);
+}
+
+#[test]
+fn ended_stall_of_a_follower_does_not_delay_a_leader_with_an_outage() {
+    let outage = Outage { cause: OutageCause::Corrupt, stage: OutageStage::Confirmed, is_peer_serving: true };
+    let cluster = Cluster { leader: Leader { priority: 0, outage: Some((outage, Duration::ZERO)) }, ..Cluster::new() };
+    let decisions = cluster.run(140, |tick| [Syncing, if tick <= 130 { Syncing } else { Well }, Well]);
+    assert_eq!(decisions[0], (132, Transfer(1, Reason::Outage(OutageCause::Corrupt))));
+}
+
+#[test]
+fn leader_that_has_served_since_its_last_attempt_resigns_at_once() {
+    let is_blocked = |tick| tick <= 900 || tick > 1100;
+    let decisions =
+        Cluster::new().run(1200, |tick| if is_blocked(tick) { [Well, WithoutEntries, WithoutEntries] } else { [Well; 3] });
+    assert_eq!(decisions.iter().map(|(tick, _)| tick / 10).collect::<Vec<_>>(), [1, 5, 21, 85, 111]);
 }
 
 #[test]
