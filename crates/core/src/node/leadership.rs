@@ -17,7 +17,6 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 /// A voter with a higher priority must keep up with the log for at least this many election timeouts.
-/// A leader must serve as long before a loss of its quorum counts as a new fault.
 const SETTLE_TIMEOUTS: u32 = 10;
 /// For this many election timeouts, a step-down suspends priorities. A term of twice this length resets the back-off.
 const MEMORY_TIMEOUTS: u32 = 300;
@@ -100,15 +99,15 @@ impl History {
         self.stepped_down_at.is_some_and(|at| self.now - at < timeout * MEMORY_TIMEOUTS)
     }
 
-    /// Returns the least time between the last attempt and the next one.
-    fn backoff(&self, reason: Reason, evidence: &Evidence) -> Duration {
-        let timeout = evidence.timeout;
-        // A fault that each new leader soon has too is probably on all links, so elections do not help.
-        let has_served = evidence.can_commit_within((self.now - self.term.1).saturating_sub(timeout * SETTLE_TIMEOUTS));
-        let has_outage = matches!(reason, Reason::Outage(_)) || (has_served && !evidence.can_commit_within(timeout));
+    /// Returns true if a back-off of `steps` has passed since the last attempt.
+    fn has_waited(&self, steps: u32, timeout: Duration) -> bool {
+        steps == 0 || self.now - self.attempted_at >= timeout * 4u32.pow(steps)
+    }
+
+    fn is_backing_off(&self, reason: Reason, timeout: Duration) -> bool {
         // A leader that cannot serve has no lease service to lose by leaving, so its back-off does not grow.
-        let steps = if has_outage { self.attempts.min(1) } else { self.attempts };
-        if steps == 0 { Duration::ZERO } else { timeout * 4u32.pow(steps) }
+        let steps = if matches!(reason, Reason::Outage(_)) { self.attempts.min(1) } else { self.attempts };
+        !self.has_waited(steps, timeout)
     }
 }
 
@@ -131,9 +130,13 @@ pub(super) fn decide(leader: Leader, evidence: &Evidence, history: &History) -> 
 /// Returns the action for `reason`, if there is evidence that it helps.
 fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History) -> Option<Decision> {
     let (timeout, can_commit) = (evidence.timeout, evidence.can_commit_within(evidence.timeout));
-    // A leader that serves can wait until earlier faults are forgotten. Any other leader considers
-    // only the present, because its clients wait too.
-    let is_serving = can_commit && !matches!(reason, Reason::Outage(_));
+    // A leader that cannot serve ignores the voters' earlier disk stalls. Such attempts always
+    // get the growing back-off, because stalls that recur on all disks would repeat them.
+    let is_urgent = match reason {
+        Reason::Links => !can_commit,
+        Reason::Outage(_) => history.has_waited(history.attempts, timeout),
+        Reason::SlowDisk | Reason::Outranked => false,
+    };
 
     // The guard: some follower must reach a quorum that does not share the fault, and its election must be
     // shorter than the waits that the fault causes.
@@ -143,7 +146,7 @@ fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History
         let is_present = voter.is_eligible && voter.link.current <= if can_commit { timeout / 2 } else { timeout * 2 };
         // Nothing is known of a disk until it has stored an entry of this leader.
         let is_measured = voter.matched > 0 || !can_commit;
-        let sync_time = if is_serving { voter.disk.longest() } else { voter.latest_disk_wait() };
+        let sync_time = if is_urgent { voter.latest_disk_wait() } else { voter.disk.longest() };
         let is_fast = (is_measured && sync_time * SYNCS_PER_ELECTION <= harm) || mutation::is(Mutation::SlowVotersElect);
         // A sudden loss of the quorum needs no report on the followers' own links. Recurring pauses do.
         let is_sudden = !can_commit && voter.has_continuous_fault(timeout);
@@ -158,8 +161,7 @@ fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History
     candidates.peek()?;
 
     let target = candidates.find(|voter| voter.is_ready(timeout));
-    let backoff = history.backoff(reason, evidence);
-    let is_backing_off = history.now - history.attempted_at < backoff;
+    let is_backing_off = history.is_backing_off(reason, timeout);
     let has_failed =
         is_backing_off && history.transfer_term == Some(history.term.0) && !mutation::is(Mutation::FailedTransferKeepsLeader);
     // Nothing is wrong with an outranked leader, so its successor must outlast the back-off that the transfer would start.

@@ -77,7 +77,7 @@ pub struct Voter {
     /// For how long it has been idle although it lacks entries. Latency causes this too, so it is not added up.
     pub blocked: Duration,
     /// For how long its reports have arrived without a pause.
-    pub steady: Duration,
+    steady: Duration,
     /// For how long it has kept up with the log.
     pub settled: Duration,
     pub report: Report,
@@ -118,10 +118,14 @@ impl Voter {
             || (self.blocked >= timeout && self.link.current < timeout && !mutation::is(Mutation::BlockedLeaderStays))
     }
 
+    fn is_reached_within(&self, limit: Duration) -> bool {
+        self.link.current.max(self.blocked) < limit
+    }
+
     /// Returns true if this voter's link has one continuous fault instead of recurring pauses.
     /// Pauses that ended before a blockage belong to an earlier fault.
     pub fn has_continuous_fault(&self, timeout: Duration) -> bool {
-        self.link.total <= self.link.current || self.blocked.min(self.steady) >= timeout
+        self.link.total <= self.link.current || (self.blocked >= timeout && self.steady >= timeout * 2)
     }
 
     /// Returns false if one of the two followers reports that it does not reach the other.
@@ -218,13 +222,13 @@ impl Evidence {
 
     /// Returns false if the links have kept the leader from a quorum for `limit`.
     pub fn can_commit_within(&self, limit: Duration) -> bool {
-        self.is_quorum(|voter| voter.link.current.max(voter.blocked) < limit)
+        self.is_quorum(|voter| voter.is_reached_within(limit))
     }
 
     /// Returns true if follower `id` is on the leader's side of faulty links. It has the leader's
     /// entries, so it would win the next election and have the same fault.
     pub fn shares_isolation(&self, id: MemberId) -> bool {
-        !self.can_commit_within(self.timeout) && self.followers.get(&id).is_some_and(|voter| !voter.is_cut_off(self.timeout))
+        !self.can_commit_within(self.timeout) && self.followers.get(&id).is_some_and(|voter| voter.is_reached_within(self.timeout))
     }
 
     pub(super) fn has_follower_stepped_down(&self) -> bool {

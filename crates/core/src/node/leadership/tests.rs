@@ -133,7 +133,8 @@ fn leader_without_a_quorum_resigns_only_if_the_others_have_one() {
 
 /// Returns the first decision. Member 1 has the state `earlier` until tick 140, and then all voters have the states `later`.
 fn first_decision(earlier: impl Fn(u32) -> State, later: [State; 3]) -> Option<(u32, Decision)> {
-    decisions(|tick| if tick <= 140 { [Well, earlier(tick), Well] } else { later }).first().copied()
+    let unsteady = Cluster { report: Report::default(), ..Cluster::new() };
+    unsteady.run(300, |tick| if tick <= 140 { [Well, earlier(tick), Well] } else { later }).first().copied()
 }
 
 #[test]
@@ -142,6 +143,8 @@ fn ended_fault_of_a_follower_does_not_delay_a_leader_without_a_quorum() {
         let recovered = |tick| if tick <= 130 { fault } else { Well };
         assert_eq!(first_decision(recovered, [Well, WithoutEntries, WithoutEntries]), Some((150, Resign(Reason::Links))));
     }
+    let recovered = |tick| if tick <= 130 { Syncing } else { Well };
+    assert_eq!(first_decision(recovered, [Well, Silent, Silent]), Some((149, Resign(Reason::Links))));
 }
 
 #[test]
@@ -153,10 +156,16 @@ fn leader_without_a_quorum_waits_while_a_needed_disk_is_not_known_to_be_fast() {
 }
 
 #[test]
+fn ended_stall_of_the_leader_does_not_justify_a_resignation_that_cannot_help() {
+    let own = |tick| if (20..50).contains(&tick) { Syncing } else { Well };
+    assert_eq!(decisions(|tick| [own(tick), WithoutEntries]), []);
+}
+
+#[test]
 fn blocked_leader_stays_while_pauses_recur_on_all_links() {
-    let link = |tick: u32| if matches!(tick % 10, 1..5) { Silent } else { WithoutEntries };
+    let link = |tick: u32| if matches!(tick % 15, 1..5) { Silent } else { WithoutEntries };
     let unsteady = Cluster { report: Report::default(), ..Cluster::new() };
-    assert_eq!(unsteady.run(300, |tick| [Well, link(tick), link(tick + 5)]), []);
+    assert_eq!(unsteady.run(300, |tick| [Well, link(tick), link(tick + 7)]), []);
 }
 
 #[test]
@@ -168,11 +177,37 @@ fn ended_stall_of_a_follower_does_not_delay_a_leader_with_an_outage() {
 }
 
 #[test]
-fn leader_that_has_served_since_its_last_attempt_resigns_at_once() {
-    let is_blocked = |tick| tick <= 900 || tick > 1100;
-    let decisions =
-        Cluster::new().run(1200, |tick| if is_blocked(tick) { [Well, WithoutEntries, WithoutEntries] } else { [Well; 3] });
-    assert_eq!(decisions.iter().map(|(tick, _)| tick / 10).collect::<Vec<_>>(), [1, 5, 21, 85, 111]);
+fn stalls_that_recur_on_the_other_disks_make_a_leader_with_an_outage_back_off() {
+    let outage = Outage { cause: OutageCause::Corrupt, stage: OutageStage::Confirmed, is_peer_serving: true };
+    let leader = Leader { priority: 0, outage: Some((outage, Duration::from_secs(2))) };
+    let (mut evidence, mut history, mut seconds) = (Evidence::new(TIMEOUT, TICK), History::default(), Vec::new());
+    let mut matched = 0;
+    for tick in 1..=4000 {
+        let is_idle = tick % 100 >= 30;
+        matched = if is_idle { u64::from(tick) } else { matched };
+        let report = Some((Report { is_healthy: true, is_idle, ..Report::default() }, TICK));
+        let samples = [1, 2].map(|id| Sample { id, bit: 1 << id, matched, is_eligible: true, is_leaving: false, report });
+        history.tick(TICK * tick, seconds.len() as u64, TIMEOUT);
+        evidence.tick_followers(&samples, u64::from(tick) + 1, matched);
+        let decision = decide(leader, &evidence, &history);
+        history.record(decision);
+        seconds.extend((decision != Decision::Stay).then_some(tick / 10));
+    }
+    assert_eq!(seconds, [3, 7, 23, 87, 343]);
+}
+
+#[test]
+fn follower_on_the_leaders_side_abstains_despite_an_earlier_pause() {
+    let mut evidence = Evidence::new(TIMEOUT, TICK);
+    for tick in 1..=50 {
+        let sample = |id| {
+            let is_silent = if id == 1 { tick <= 30 } else { tick > 30 };
+            let report = Some((Report { is_idle: true, ..Report::default() }, if is_silent { TIMEOUT } else { TICK }));
+            Sample { id, bit: 1 << id, matched: 1, is_eligible: true, is_leaving: false, report }
+        };
+        evidence.tick_followers(&[1, 2, 3, 4].map(sample), 1, 1);
+    }
+    assert_eq!([1, 2].map(|id| evidence.shares_isolation(id)), [true, false]);
 }
 
 #[test]
