@@ -22,7 +22,7 @@ quick_start() {
 # Removes that installation, and repeats it with the README's commands.
 readme_installation() {
   local commands
-  commands=$(sed -n '/^## Install on Kubernetes/,/^## /{/^```sh/,/^```$/{/^```/!p}}' "$here/../../README.md")
+  commands=$(awk '/^## / { section = $0 } /^```/ { is_code = !is_code; next } is_code && section == "## Install on Kubernetes"' "$here/../../README.md")
   lab exec kubectl delete namespace demo --timeout=2m && helm uninstall quorate-operator -n quorate-system --wait &&
     (cd "$here/../.." && lab exec bash -euo pipefail -c "$commands") && within 60 has_three_ready_members
 }
