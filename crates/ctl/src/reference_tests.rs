@@ -1,6 +1,6 @@
 //! Generates docs/reference/quoratectl.md, and checks that the committed page is up to date.
 
-mod markdown;
+pub(crate) mod markdown;
 
 use self::markdown::{assert_fresh, code, table, text, title};
 use crate::command::Command;

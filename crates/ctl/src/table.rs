@@ -302,7 +302,7 @@ mod tests {
     /// Whoever copies a command line from the pages finds that its command and each of its flags exist.
     #[test]
     fn the_pages_speak_of_commands_that_exist() {
-        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let root = crate::reference_tests::markdown::root();
         let folder = std::fs::read_dir(root.join("docs")).expect("the pages").map(|entry| entry.expect("an entry").path());
         let mut count = 0;
         let reference =
