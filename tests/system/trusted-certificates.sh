@@ -22,8 +22,11 @@ issue() {
   [ "$issuer" != self ] || flags=(-key "$name.key")
   printf '%s\n' "$@" >extensions
   [ $# = 0 ] || flags+=(-extfile extensions)
-  openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$name.key" -subj "/CN=$name" 2>/dev/null |
-    openssl x509 -req -days "${DAYS:-2}" "${flags[@]}" -out "$name.crt" 2>/dev/null || exit 1
+  # Not a pipeline: `openssl x509` opens the key of a self-signed certificate before it reads the request.
+  {
+    openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$name.key" -subj "/CN=$name" -out request &&
+      openssl x509 -req -in request -days "${DAYS:-2}" "${flags[@]}" -out "$name.crt"
+  } 2>log || die "cannot issue $name: $(<log)"
   [ "$issuer" = self ] || cat "$issuer.crt" >>"$name.crt"
 }
 trust() { issue "$@" && openssl x509 -in "$1.crt" >>trusted.crt; }
