@@ -105,7 +105,7 @@ impl History {
     }
 
     fn is_backing_off(&self, reason: Reason, timeout: Duration) -> bool {
-        // A leader that cannot serve has no lease service to lose by leaving, so its back-off does not grow.
+        // A leader that is itself at fault has no lease service to lose by leaving, so this back-off does not grow.
         let steps = if matches!(reason, Reason::Outage(_)) { self.attempts.min(1) } else { self.attempts };
         !self.has_waited(steps, timeout)
     }
@@ -130,11 +130,14 @@ pub(super) fn decide(leader: Leader, evidence: &Evidence, history: &History) -> 
 /// Returns the action for `reason`, if there is evidence that it helps.
 fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History) -> Option<Decision> {
     let (timeout, can_commit) = (evidence.timeout, evidence.can_commit_within(evidence.timeout));
-    // A leader that cannot serve ignores the voters' earlier disk stalls. Such attempts always
-    // get the growing back-off, because stalls that recur on all disks would repeat them.
+    let is_backing_off = history.is_backing_off(reason, timeout);
+    let has_failed =
+        is_backing_off && history.transfer_term == Some(history.term.0) && !mutation::is(Mutation::FailedTransferKeepsLeader);
+    // A leader that cannot serve ignores the voters' earlier disk stalls. A new attempt of this kind always
+    // gets the growing back-off, because stalls that recur on all disks would repeat it.
     let is_urgent = match reason {
         Reason::Links => !can_commit,
-        Reason::Outage(_) => history.has_waited(history.attempts, timeout),
+        Reason::Outage(_) => has_failed || history.has_waited(history.attempts, timeout),
         Reason::SlowDisk | Reason::Outranked => false,
     };
 
@@ -161,9 +164,6 @@ fn act_on(reason: Reason, leader: Leader, evidence: &Evidence, history: &History
     candidates.peek()?;
 
     let target = candidates.find(|voter| voter.is_ready(timeout));
-    let is_backing_off = history.is_backing_off(reason, timeout);
-    let has_failed =
-        is_backing_off && history.transfer_term == Some(history.term.0) && !mutation::is(Mutation::FailedTransferKeepsLeader);
     // Nothing is wrong with an outranked leader, so its successor must outlast the back-off that the transfer would start.
     let settle_time = timeout * 4u32.pow(MAX_BACKOFF_STEPS.min(history.attempts + 1)).max(SETTLE_TIMEOUTS);
     match target {

@@ -177,7 +177,18 @@ fn ended_stall_of_a_follower_does_not_delay_a_leader_with_an_outage() {
 }
 
 #[test]
-fn stalls_that_recur_on_the_other_disks_make_a_leader_with_an_outage_back_off() {
+fn failed_transfer_ends_in_a_resignation_despite_an_ended_stall() {
+    let outage = Outage { cause: OutageCause::Corrupt, stage: OutageStage::Confirmed, is_peer_serving: true };
+    let leader = Leader { priority: 0, outage: Some((outage, Duration::ZERO)) };
+    let cluster = Cluster { leader, transfers_fail: true, ..Cluster::new() };
+    let decisions = cluster.run(140, |tick| [Syncing, if tick <= 130 { Syncing } else { Well }, Well]);
+    let reason = Reason::Outage(OutageCause::Corrupt);
+    assert_eq!(decisions, [(132, Transfer(1, reason)), (133, Resign(reason))]);
+}
+
+/// The outage stays short and the stalls stay in the evidence, so every attempt has to ignore them.
+#[test]
+fn attempts_that_ignore_ended_stalls_get_the_growing_back_off() {
     let outage = Outage { cause: OutageCause::Corrupt, stage: OutageStage::Confirmed, is_peer_serving: true };
     let leader = Leader { priority: 0, outage: Some((outage, Duration::from_secs(2))) };
     let (mut evidence, mut history, mut seconds) = (Evidence::new(TIMEOUT, TICK), History::default(), Vec::new());
@@ -208,6 +219,17 @@ fn follower_on_the_leaders_side_abstains_despite_an_earlier_pause() {
         evidence.tick_followers(&[1, 2, 3, 4].map(sample), 1, 1);
     }
     assert_eq!([1, 2].map(|id| evidence.shares_isolation(id)), [true, false]);
+}
+
+#[test]
+fn lossy_follower_that_reaches_the_others_counts_toward_their_quorum() {
+    let report = Report { has_steady_peers: true, connected_voters: 0b01110, ..Report::default() };
+    let decisions = Cluster { report, ..Cluster::new() }.run(120, |tick| {
+        let lossy = if matches!(tick % 15, 1..5) { Silent } else { Well };
+        let blocked = if tick < 100 { Well } else { WithoutEntries };
+        [Well, lossy, blocked, blocked, Stopped]
+    });
+    assert_eq!(decisions, [(109, Resign(Reason::Links))]);
 }
 
 #[test]
