@@ -243,14 +243,15 @@ impl IncrementalWriter<'_> {
             if is_urgent || pending.due(self.interval, last.revision).is_some_and(|due| due <= Instant::now()) {
                 let has_jumped = pending.clock_error.is_none() && witness.has_jumped(now_ms(), Instant::now());
                 self.write(&mut pending).await?;
-                witness = self.confirm(member, has_jumped).await?;
+                self.confirm(member, &mut witness, has_jumped).await?;
             }
             if pending.deltas.is_empty() {
                 self.cover(std::mem::take(&mut pending.covered_ms));
                 if recorded.elapsed() >= COVERAGE_INTERVAL {
                     recorded = Instant::now();
                     self.record_coverage().await;
-                    witness = self.confirm(member, witness.has_jumped(now_ms(), recorded)).await?;
+                    let has_jumped = witness.has_jumped(now_ms(), recorded);
+                    self.confirm(member, &mut witness, has_jumped).await?;
                     if !last.position.is_known() && should_avoid(member, all).await {
                         return Ok(());
                     }
@@ -500,13 +501,14 @@ impl IncrementalWriter<'_> {
         self.store.put(&format!("{place}{file}"), content.to_vec()).await
     }
 
-    /// Lets the member forget what is in the store, and returns a new witness.
-    async fn confirm(&self, member: &Client, follows_jump: bool) -> Result<Witness, Error> {
+    /// Lets the member forget what is in the store, and renews the witness.
+    async fn confirm(&self, member: &Client, witness: &mut Witness, follows_jump: bool) -> Result<(), Error> {
         let revision = self.last.as_ref().map_or(0, |last| last.file.revision);
         if !self.holds(member, revision).await? {
             tracing::warn!(revision, "the member no longer holds back compaction for this agent");
         }
-        Ok(unless_stopped(self.stop.clone(), read(member, follows_jump, Consistency::Linearizable)).await?.1)
+        witness.renew(unless_stopped(self.stop.clone(), read(member, follows_jump, Consistency::Linearizable)).await?.1, revision);
+        Ok(())
     }
 }
 
@@ -523,7 +525,7 @@ async fn read(member: &Client, follows_jump: bool, consistency: Consistency) -> 
     let serializable = consistency == Consistency::Local;
     let request = pb::RangeRequest { key: vec![0].into(), count_only: true, serializable, ..Default::default() };
     let header = member.range(request).await?.header.unwrap_or_default();
-    Ok((header.cluster_id, Witness { revision: header.revision, wall_ms, at, follows_jump }))
+    Ok((header.cluster_id, Witness { revision: header.revision, wall_ms, at, follows_jump, earlier: Vec::new() }))
 }
 
 async fn observe(member: &Client, consistency: Consistency) -> Result<(MemberState, Witness), Error> {

@@ -14,7 +14,7 @@ const ROW_BYTES: usize = 64;
 const MAX_COMMIT_DELAY_MS: i64 = 10_000;
 
 /// A linearizable read, which bounds the time of all later writes.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Witness {
     pub revision: i64,
     /// The start of the read, by the wall clock and by the monotonic clock.
@@ -22,9 +22,28 @@ pub(super) struct Witness {
     pub at: Instant,
     /// The wall clock jumped before the read, and no file has recorded that.
     pub follows_jump: bool,
+    /// The `revision` and `wall_ms` of earlier reads, oldest first. They bound the deltas that this read already saw.
+    pub earlier: Vec<(i64, i64)>,
 }
 
 impl Witness {
+    /// Replaces this read with `next`, and keeps the reads that bound a delta at or after `stored_revision`.
+    pub fn renew(&mut self, mut next: Self, stored_revision: i64) {
+        if !self.has_jumped(next.wall_ms, next.at) {
+            next.earlier = std::mem::take(&mut self.earlier);
+            next.earlier.extend((self.revision < next.revision).then_some((self.revision, self.wall_ms)));
+            let passed = next.earlier.partition_point(|(revision, _)| *revision < stored_revision);
+            next.earlier.drain(..passed.saturating_sub(1));
+        }
+        *self = next;
+    }
+
+    /// Returns the start of the newest read before `revision` was written.
+    fn start_before(&self, revision: i64) -> Option<i64> {
+        let reads = self.earlier.iter().copied().chain([(self.revision, self.wall_ms)]);
+        reads.rev().find(|(seen, _)| *seen < revision).map(|(_, wall_ms)| wall_ms)
+    }
+
     /// Returns true if the wall clock has jumped since the last file.
     pub fn has_jumped(&self, now_ms: i64, now: Instant) -> bool {
         let elapsed_ms = i64::try_from(now.duration_since(self.at).as_millis()).unwrap_or(i64::MAX);
@@ -33,13 +52,13 @@ impl Witness {
 
     /// Returns how the time of `delta` disagrees with the agent's clock, if it does.
     pub fn clock_error(&self, delta: &bp::Delta, now_ms: i64, now: Instant) -> Option<String> {
-        let is_new = delta.rows.last().is_some_and(|row| row.main > self.revision);
+        let start_ms = self.start_before(delta.rows.last().map_or(delta.revision, |row| row.main));
         let seconds = (delta.time_ms.saturating_sub(now_ms) / 1000).unsigned_abs();
         if self.has_jumped(now_ms, now) {
             Some("the backup agent's clock jumped".into())
         } else if delta.time_ms > now_ms + MAX_CLOCK_SKEW_MS {
             Some(format!("the leader's clock was {seconds} s ahead of the backup agent's"))
-        } else if is_new && delta.time_ms < self.wall_ms - MAX_COMMIT_DELAY_MS {
+        } else if start_ms.is_some_and(|start_ms| (1..start_ms - MAX_COMMIT_DELAY_MS).contains(&delta.time_ms)) {
             Some(format!("the leader's clock was about {seconds} s behind the backup agent's"))
         } else {
             None
@@ -135,12 +154,38 @@ mod tests {
 
     #[test]
     fn witness_finds_a_leader_that_is_ahead_or_behind_and_its_own_jump() {
-        let witness = Witness { revision: 9, wall_ms: 100_000, at: Instant::now(), follows_jump: false };
+        let witness = Witness { revision: 9, wall_ms: 100_000, at: Instant::now(), follows_jump: false, earlier: Vec::new() };
         let error = |row, time_ms, now_ms| {
             witness.clock_error(&delta(row, row, time_ms, 1), now_ms, witness.at + Duration::from_secs(5)).unwrap_or_default()
         };
         assert_eq!([error(10, 104_000, 105_000), error(9, 1000, 105_000)], ["", ""]);
         assert!(error(9, 165_000, 105_000).contains("60 s ahead") && error(10, 45_000, 105_000).contains("60 s behind"));
         assert!(error(10, 900_000, 900_000).contains("jumped"));
+    }
+
+    #[test]
+    fn delta_is_checked_against_the_newest_read_before_it() {
+        let began = Instant::now();
+        let at = |second: u32| began + Duration::from_secs(second.into());
+        let read = |revision, second: u32| Witness {
+            revision,
+            wall_ms: i64::from(second) * 1000,
+            at: at(second),
+            follows_jump: false,
+            earlier: Vec::new(),
+        };
+        let mut witness = read(5, 100);
+        for (revision, second) in [(9, 200), (9, 202), (12, 300), (14, 302)] {
+            witness.renew(read(revision, second), 10);
+        }
+        assert_eq!(witness.earlier, [(9, 202_000), (12, 300_000)]);
+        let is_wrong = |delta| witness.clock_error(&delta, 302_000, at(302)).is_some();
+        assert!(is_wrong(delta(11, 11, 150_000, 1)) && is_wrong(delta(14, 14, 241_000, 1)));
+        assert!(is_wrong(bp::Delta { revision: 14, time_ms: 241_000, ..bp::Delta::default() }), "a delta without rows");
+        assert!(!is_wrong(delta(11, 11, 210_000, 1)), "a delta that is read late");
+        assert!(!is_wrong(delta(11, 11, 0, 1)), "a delta without a time");
+
+        witness.renew(Witness { wall_ms: 5000, ..read(15, 304) }, 10);
+        assert_eq!(witness.earlier, [], "readings from before a jump of the agent's clock");
     }
 }
