@@ -222,7 +222,9 @@ fn inject(sim: &mut Simulation, fault: Fault, step: u32, leader: usize, follower
         (Fault::LeaderCannotReceive, 5) => (0..size).for_each(|from| sim.net.set_slow(from, leader, 60 * SECOND)),
         (Fault::LeaderWithoutAppendsWithPauses, 5..) => {
             sim.net.without_appends = vec![vec![leader]];
-            (1..=size / 2).for_each(|offset| sim.net.set_slow((leader + offset) % size, leader, pause));
+            // Short delays recur within an election timeout, so they precede the leader's decision.
+            let delay = pause.max(if step % 10 < 3 { 200 * MS } else { 0 });
+            (1..=size / 2).for_each(|offset| sim.net.set_slow((leader + offset) % size, leader, delay));
         }
         (Fault::LeaderCannotSend, 5) => (0..size).for_each(|to| sim.net.set_slow(leader, to, 60 * SECOND)),
         (Fault::TransferLost, 5) => {
