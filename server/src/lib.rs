@@ -2,7 +2,8 @@
 //!
 //! The modules; a test holds their dependencies against a table.
 
-pub use quorate_core::{auth, bolt, data_dir, engine, env, lease, mvcc, node, queue, snapshot, state, types, wal, watch};
+pub use quorate_core::{auth, engine, env, lease, mvcc, node, queue, request, state, types, wal, watch};
+pub use quorate_offline::{bolt, data_dir, snapshot};
 
 pub mod api;
 pub mod backups;

@@ -4,7 +4,6 @@
 //! between its modules.
 
 pub mod auth;
-pub mod bolt;
 pub mod data_dir;
 pub mod engine;
 pub mod env;
@@ -12,6 +11,7 @@ pub mod lease;
 pub mod mvcc;
 pub mod node;
 pub mod queue;
+pub mod request;
 pub mod snapshot;
 pub mod state;
 pub mod types;

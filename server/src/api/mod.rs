@@ -23,7 +23,6 @@ pub mod context;
 pub mod counters;
 pub mod decode;
 pub mod election;
-pub mod etcd_log;
 pub mod health;
 pub mod insight;
 mod keep_alive;

@@ -8,7 +8,6 @@ use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 
 use super::arguments::usage;
 use super::{progress, recover};
-use crate::api::etcd_log;
 use crate::config::Config;
 use crate::data_dir::{self, Converted};
 use crate::snapshot::{self, RestoreOptions};
@@ -23,7 +22,7 @@ pub(super) const FLAGS: &[Flag] = &[
 
 /// Returns the options with which a member reads etcd's data directory.
 pub(crate) fn conversion_options(config: &Config) -> RestoreOptions {
-    RestoreOptions { read_request: Some(etcd_log::proposal), discards_v2_keys: config.discard_v2_keys, ..RestoreOptions::default() }
+    RestoreOptions { discards_v2_keys: config.discard_v2_keys, ..RestoreOptions::default() }
 }
 
 /// Returns those options, if the configuration asks for a conversion.

@@ -7,7 +7,6 @@ use quorate_cli::point_in_time;
 use quorate_cli::scalar::{parse_uint, parse_uint_or_bytes};
 
 use super::arguments::usage;
-use crate::api::etcd_log;
 use crate::snapshot::{ReplayTarget, RestoreOptions};
 use crate::startup::ExitError;
 
@@ -39,7 +38,6 @@ pub(super) fn options(parsed: &Parsed) -> Result<RestoreOptions, ExitError> {
         without_auth: parsed.bool("without-auth"),
         mark_compacted: parsed.given("mark-compacted") && parsed.bool("mark-compacted"),
         discards_v2_keys: parsed.bool("discard-v2-keys"),
-        read_request: Some(etcd_log::proposal),
         plan_files: Some(super::incremental_plan::plan_files),
         ..RestoreOptions::default()
     };

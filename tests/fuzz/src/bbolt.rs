@@ -3,7 +3,7 @@
 //! Input: a database file. The harness recomputes the checksums of the meta pages.
 
 use crate::{memory, temp_dir};
-use quorate_core::bolt::{Bolt, BoltError};
+use quorate::bolt::{Bolt, BoltError};
 use std::fs::File;
 
 /// The smallest page size that the reader accepts. Small pages leave less padding to mutate.

@@ -5,10 +5,10 @@
 use crate::input::{self, number_field};
 use crate::{memory, store, temp_dir, with_sha256};
 use prost::Message;
-use quorate_core::bolt::{Layout, Writer};
+use quorate::bolt::{Layout, Writer};
+use quorate::snapshot;
 use quorate_core::engine::schema::log;
 use quorate_core::engine::{Engine, MemEngine};
-use quorate_core::snapshot;
 use quorate_core::types::Revision;
 use quorate_proto::authpb;
 use quorate_proto::mvccpb::KeyValue;
@@ -122,8 +122,8 @@ pub(crate) fn sample_engine() -> Arc<dyn Engine> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate::snapshot::{RestoreOptions, SnapshotError};
     use quorate_core::mvcc::Store;
-    use quorate_core::snapshot::{RestoreOptions, SnapshotError};
 
     #[test]
     fn mutated_buckets_are_rejected_or_give_a_usable_store() {

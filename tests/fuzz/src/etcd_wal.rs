@@ -8,7 +8,7 @@ use crate::input::{self, bytes_field, number_field};
 use crate::{memory, store, temp_dir};
 use bytes::Bytes;
 use prost::Message;
-use quorate_core::snapshot::{self, SnapshotError};
+use quorate::snapshot::{self, SnapshotError};
 use std::path::Path;
 
 const METADATA: u8 = 1;

@@ -6,9 +6,9 @@
 use crate::{etcd_snapshot, input, memory, store, temp_dir, with_sha256};
 use bytes::Bytes;
 use prost::Message;
+use quorate::snapshot::{ChangeFiles, ReplayResult, ReplayTarget, RestoreOptions, Restoring, SnapshotError};
 use quorate_core::engine::schema::{log, sys};
 use quorate_core::engine::{Batch, ColumnFamilyId, Engine, MemEngine};
-use quorate_core::snapshot::{ChangeFiles, ReplayResult, ReplayTarget, RestoreOptions, Restoring, SnapshotError};
 use quorate_core::types::Revision;
 use quorate_proto::backup::{Delta, Row, Segment, SideRow};
 use quorate_proto::mvccpb::KeyValue;

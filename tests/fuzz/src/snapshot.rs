@@ -5,8 +5,8 @@
 
 use crate::{etcd_snapshot, input, memory, store, temp_dir, with_sha256};
 use prost::Message;
+use quorate::snapshot::{self, SnapshotError, file, rows};
 use quorate_core::engine::MemEngine;
-use quorate_core::snapshot::{self, SnapshotError, file, rows};
 use quorate_proto::state::{Applied, SnapshotHeader};
 use std::io::Write;
 use std::os::fd::AsRawFd;

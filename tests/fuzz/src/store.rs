@@ -1,11 +1,11 @@
 //! Restores into memory and checks the resulting store.
 
 use bytes::Bytes;
+use quorate::snapshot::{RestoreOptions, Restoring, SnapshotError};
 use quorate_core::auth::AuthTable;
 use quorate_core::engine::schema::sys;
 use quorate_core::engine::{ColumnFamilyId, Engine, MemEngine};
 use quorate_core::mvcc::{FlushPolicy, Store};
-use quorate_core::snapshot::{RestoreOptions, Restoring, SnapshotError};
 use quorate_core::types::{KeyRange, RangeEnd, Revision};
 use std::error::Error;
 use std::path::Path;

@@ -7,6 +7,7 @@ use crate::simulation::{MS, SECOND, Simulation};
 use crate::{Settings, Time};
 use bytes::Bytes;
 use quorate::node::sim::{Answered, MemDisk, SteppedNode, Waiting};
+use quorate::snapshot::{RestoreOptions, Restoring};
 use quorate::state::ancestry::{MAX_EPOCHS, Relation};
 use quorate_proto::entry::{Command, Put, command::Op};
 
@@ -156,7 +157,9 @@ impl Run {
     /// Returns `None` if the image is of an unfinished checkpoint, which a restore rejects without its WAL.
     fn restore(&self, at: usize, source: &MemDisk) -> Option<MemDisk> {
         let disk = MemDisk::new(self.sim.now);
-        disk.restore(&member_settings(), &founding(at, self.shown.len(), 0), source).ok().map(|()| disk)
+        let founding = founding(at, self.shown.len(), 0);
+        Restoring::of_member(disk.copy_database(source).ok()?, founding.cluster_id).ok()?.end(&RestoreOptions::default()).ok()?;
+        disk.found_restored(&member_settings(), &founding).ok().map(|()| disk)
     }
 
     /// The two clusters never meet, so they can run one after the other.

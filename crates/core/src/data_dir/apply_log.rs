@@ -13,7 +13,7 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeV2, EntryType};
 
 /// Applies what a log holds beyond the rows, durably as far as memory has to be given back.
 /// Never checkpoints the last entry, so that it becomes durable together with the caller's changes.
-pub(super) fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), StartError> {
+pub fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), StartError> {
     for entry in replay.entries_after(machine.position().index) {
         if machine.settle(false) {
             machine.store().checkpoint(true)?;
@@ -25,7 +25,7 @@ pub(super) fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(
 
 /// Applies an entry as the apply thread would, but leaves Raft's configuration as it is. Returns the
 /// steps that an accepted membership change makes to that configuration.
-pub(super) fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<Vec<ConfChangeSingle>, EngineError> {
+pub fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<Vec<ConfChangeSingle>, EngineError> {
     let entry = from_log(entry);
     if entry.get_entry_type() == EntryType::EntryNormal {
         machine.begin_entry(entry.index, entry.term, &entry.context);

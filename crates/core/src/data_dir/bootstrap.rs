@@ -20,7 +20,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The index of the Raft snapshot with which an empty cluster starts.
-pub(crate) const EMPTY_INDEX: u64 = 1;
+pub const EMPTY_INDEX: u64 = 1;
 /// The index with which a restored cluster starts. Raft assumes equal state at equal positions, so
 /// a listed member that starts empty must be behind the restored ones in order to get their data.
 pub(super) const RESTORED_INDEX: u64 = 2;
@@ -43,12 +43,12 @@ pub struct BootstrapPlan {
 
 impl BootstrapPlan {
     /// Returns the index at which the log of a restored member starts.
-    pub(super) fn restored_index(&self) -> u64 {
+    pub fn restored_index(&self) -> u64 {
         self.index.max(RESTORED_INDEX)
     }
 
     /// Who joins has no vote and no say before the cluster's own log tells it the configuration.
-    pub(super) fn conf_state(&self) -> ConfState {
+    pub fn conf_state(&self) -> ConfState {
         let counts = |learner: bool| {
             let members = self.members.iter().filter(|m| !self.joins && m.learner == learner);
             members.map(|m| m.id).collect()
@@ -113,7 +113,7 @@ pub(super) fn check_leftover_wal(dir: &Path, replay: &Replay, index: u64) -> Res
 
 /// Writes a founding member's files and gives the folder its name. `rows` may put rows into the folder it is told first.
 /// The log starts after a snapshot at `index`.
-pub(super) fn found(
+pub fn found(
     settings: &DiskSettings,
     founding: &BootstrapPlan,
     index: u64,

@@ -81,7 +81,7 @@ fn is_newer(text: &str) -> bool {
 }
 
 /// Replaces the identity file in one step; durable on return.
-pub(super) fn write_identity(member: &Path, id: Identity, stamp: &VolumeOwner) -> Result<(), StartError> {
+pub fn write_identity(member: &Path, id: Identity, stamp: &VolumeOwner) -> Result<(), StartError> {
     let (new, real) = (member.join("identity.new"), member.join("identity"));
     std::fs::write(&new, identity_text(id, stamp)).map_err(io(&new))?;
     std::fs::File::open(&new).and_then(|f| f.sync_all()).map_err(io(&new))?;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// Finishes what a process that died may have left half done. Names that it gave and had not synced are made durable before anything
 /// is built on them; a recovery's log is put in its place.
-pub(super) fn settle(paths: &Paths, settings: &DiskSettings, identity: Identity, files: &Arc<dyn Files>) -> Result<(), StartError> {
+pub fn settle(paths: &Paths, settings: &DiskSettings, identity: Identity, files: &Arc<dyn Files>) -> Result<(), StartError> {
     for dir in [&settings.data_dir, &paths.dir] {
         files.sync_dir(dir).map_err(io(dir))?;
     }
@@ -23,7 +23,7 @@ pub(super) fn settle(paths: &Paths, settings: &DiskSettings, identity: Identity,
 /// Opens a member's log, once log and rows were both read and found sound; before that no byte changes. They are read side by side,
 /// which is most of the time that a start takes. Where the end of the rows' list of files is torn, they also have to fit the log: opening
 /// them goes back to before that end, and what was cut off must not have been relied on.
-pub(super) fn open_log(
+pub fn open_log(
     paths: &Paths,
     settings: &DiskSettings,
     identity: Identity,
@@ -52,12 +52,12 @@ fn database_in_use(paths: &Paths) -> Result<PathBuf, StartError> {
     })
 }
 
-pub(super) fn open_read_only(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<StateMachine, StartError> {
+pub fn open_read_only(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<StateMachine, StartError> {
     find_rows(paths, settings, replay).map(|(_, machine)| machine)
 }
 
 /// The folder of the rows that go with a log, and the machine over them, which changes nothing there.
-pub(super) fn find_rows(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<(PathBuf, StateMachine), StartError> {
+pub fn find_rows(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<(PathBuf, StateMachine), StartError> {
     let open = |rows: &std::path::Path| -> Result<StateMachine, StartError> {
         RocksEngine::verify(rows, settings.rocks)?;
         let base: Arc<dyn Engine> = Arc::new(RocksEngine::open_read_only(rows, settings.rocks)?);
@@ -76,17 +76,13 @@ pub(super) fn find_rows(paths: &Paths, settings: &DiskSettings, replay: &Replay)
     Ok((rows, machine))
 }
 
-pub(crate) fn open_rows(path: &Path, settings: &DiskSettings) -> Result<Arc<Store>, StartError> {
+pub fn open_rows(path: &Path, settings: &DiskSettings) -> Result<Arc<Store>, StartError> {
     let base: Arc<dyn Engine> = Arc::new(RocksEngine::open(path, settings.rocks)?);
     Ok(Arc::new(Store::open(base, settings.delta)?))
 }
 
 /// Opens the rows that go with a log, and the machine over them; refuses rows and a log that together have lost something.
-pub(super) fn open_state(
-    paths: &Paths,
-    settings: &DiskSettings,
-    replay: &Replay,
-) -> Result<(Arc<Store>, StateMachine), StartError> {
+pub fn open_state(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<(Arc<Store>, StateMachine), StartError> {
     match open_and_clean(paths, settings, replay) {
         // A replaced database or a partial snapshot may take the space that opening needs.
         Err(StartError::Base(EngineError::NoSpace(_))) => {
@@ -137,7 +133,7 @@ pub(crate) fn refuse_lost(machine: &StateMachine, replay: &Replay) -> Result<(),
 }
 
 /// Fails if the database is ahead of the WAL that `machine` has replayed. The next writes would reveal those rows.
-pub(crate) fn check_consistent(machine: &StateMachine) -> Result<(), EngineError> {
+pub fn check_consistent(machine: &StateMachine) -> Result<(), EngineError> {
     if machine.has_rows_ahead()? {
         let text = "the database is ahead of the WAL, as in a file copy of a running member. Copy a stopped member or an atomic disk \
             snapshot instead, or read this copy with `quorate snapshot salvage`";
@@ -147,7 +143,7 @@ pub(crate) fn check_consistent(machine: &StateMachine) -> Result<(), EngineError
 }
 
 /// Rows that name a recovery of the cluster which the identity still speaks for must not serve it.
-pub(super) fn refuse_half_recovered(machine: &StateMachine, identity: Identity, settings: &DiskSettings) -> Result<(), StartError> {
+pub fn refuse_half_recovered(machine: &StateMachine, identity: Identity, settings: &DiskSettings) -> Result<(), StartError> {
     match machine.shared().recoveries().iter().find(|r| r.former == identity.cluster) {
         Some(cut) => Err(StartError::HalfRecovered { id: cut.id.clone(), path: settings.data_dir.clone() }),
         None => Ok(()),

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// A member whose WAL and database are open for writing.
-pub(crate) struct OpenMember {
+pub struct OpenMember {
     pub identity: Identity,
     pub wal: Wal,
     pub replay: Replay,
@@ -26,7 +26,7 @@ pub(crate) struct OpenMember {
 }
 
 /// Opens the member in the data directory. If there is none, `founding` creates it.
-pub(crate) fn open_member(
+pub fn open_member(
     settings: &DiskSettings,
     founding: Option<&BootstrapPlan>,
     files: &Arc<dyn Files>,

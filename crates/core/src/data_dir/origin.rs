@@ -22,7 +22,7 @@ pub fn ancestry_of(machine: &StateMachine, cluster: u64) -> Ancestry {
 /// Returns the origin of a member that starts with the state of `machine`. `seed` identifies its cluster.
 ///
 /// The hash covers what clients can read. It omits what differs between members of one cluster, such as unswept rows.
-pub(super) fn hash_content(machine: &StateMachine, seed: u64) -> Result<u64, StartError> {
+pub fn hash_content(machine: &StateMachine, seed: u64) -> Result<u64, StartError> {
     let (store, mut hash) = (machine.store(), Xxh3::with_seed(seed));
     let mut add = |key: &[u8], value: &[u8]| {
         for part in [key, value] {

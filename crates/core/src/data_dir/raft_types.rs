@@ -4,7 +4,7 @@ use crate::wal::LogEntry;
 use quorate_proto::state::Configuration;
 use raft::eraftpb::{ConfState, Entry};
 
-pub(crate) fn conf_state(c: Configuration) -> ConfState {
+pub fn conf_state(c: Configuration) -> ConfState {
     ConfState {
         voters: c.voters,
         learners: c.learners,
@@ -14,7 +14,7 @@ pub(crate) fn conf_state(c: Configuration) -> ConfState {
     }
 }
 
-pub(crate) fn configuration(cs: &ConfState) -> Configuration {
+pub fn configuration(cs: &ConfState) -> Configuration {
     Configuration {
         voters: cs.voters.clone(),
         learners: cs.learners.clone(),

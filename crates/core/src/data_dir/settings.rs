@@ -16,12 +16,12 @@ pub struct DiskSettings {
 
 impl DiskSettings {
     /// Returns these options for a member in `data_dir`, with its WAL inside.
-    pub(super) fn in_dir(&self, data_dir: &std::path::Path) -> Self {
+    pub fn in_dir(&self, data_dir: &std::path::Path) -> Self {
         Self { data_dir: data_dir.to_path_buf(), wal_dir: None, ..self.clone() }
     }
 
-    #[cfg(test)]
-    pub(crate) fn small(data_dir: &std::path::Path) -> Self {
+    /// Returns the smallest useful options, for tests.
+    pub fn small(data_dir: &std::path::Path) -> Self {
         Self {
             data_dir: data_dir.to_path_buf(),
             wal_dir: None,
@@ -31,7 +31,7 @@ impl DiskSettings {
     }
 }
 
-pub(crate) struct Paths {
+pub struct Paths {
     pub dir: PathBuf,
     pub wal: PathBuf,
 }

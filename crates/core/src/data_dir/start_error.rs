@@ -139,13 +139,13 @@ impl StartError {
     }
 }
 
-pub(crate) fn io(path: &Path) -> impl FnOnce(std::io::Error) -> StartError {
+pub fn io(path: &Path) -> impl FnOnce(std::io::Error) -> StartError {
     let path = path.to_path_buf();
     move |error| StartError::Io { path, error }
 }
 
 /// A log that should be there and is not.
-pub(super) fn no_log(e: WalError, dir: &Path) -> StartError {
+pub fn no_log(e: WalError, dir: &Path) -> StartError {
     match e {
         WalError::Missing { .. } => StartError::NoLog { dir: dir.to_path_buf() },
         WalError::Read { source, .. } if source.kind() == std::io::ErrorKind::NotFound => {

@@ -160,7 +160,7 @@ impl StoreVersion {
 
 #[cfg(test)]
 mod tests {
-    use crate::mvcc::hooked_engine::{At, Hooked};
+    use crate::engine::hooked::{At, Hooked};
     use crate::mvcc::{FlushPolicy, Store};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};

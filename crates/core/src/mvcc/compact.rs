@@ -226,9 +226,9 @@ impl StoreVersion {
 #[cfg(test)]
 mod tests {
     use super::{Latest, Ordering};
+    use crate::engine::hooked::Hooked;
     use crate::engine::schema::{hist, log, sys};
     use crate::engine::{Batch, ColumnFamilyId, Engine, MemEngine};
-    use crate::mvcc::hooked_engine::Hooked;
     use crate::mvcc::{FlushPolicy, Store};
     use crate::types::{KeyRange, RangeEnd, Revision};
     use std::sync::Arc;

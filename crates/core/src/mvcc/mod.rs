@@ -21,8 +21,6 @@ pub mod encode;
 mod events;
 mod hash;
 mod history;
-#[cfg(test)]
-pub(crate) mod hooked_engine;
 mod import;
 mod interval_counts;
 mod key_hash;

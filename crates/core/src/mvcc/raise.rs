@@ -29,7 +29,7 @@ impl Store {
     }
 
     /// Records a pending raise.
-    pub(crate) fn defer_raise(&self) {
+    pub fn defer_raise(&self) {
         self.put_sys(Bytes::from_static(PENDING), Some(Bytes::new()));
     }
 

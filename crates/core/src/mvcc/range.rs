@@ -187,7 +187,7 @@ const LOAD_FIRST: usize = 4;
 
 #[cfg(test)]
 mod tests {
-    use crate::mvcc::hooked_engine::{At, Hooked};
+    use crate::engine::hooked::{At, Hooked};
     use crate::mvcc::{FlushPolicy, ReadError, Store};
     use crate::types::{KeyRange, RangeEnd};
     use std::sync::Arc;

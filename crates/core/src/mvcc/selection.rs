@@ -231,7 +231,7 @@ impl StoreVersion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mvcc::hooked_engine::Hooked;
+    use crate::engine::hooked::Hooked;
     use crate::mvcc::{FlushPolicy, Store};
     use proptest::prelude::*;
     use quorate_proto::mvccpb::KeyValue;

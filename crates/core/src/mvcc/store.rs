@@ -363,7 +363,7 @@ impl Store {
     }
 
     /// Passes each `sys` row in `range` to `visit`, in order and in bounded memory. `visit` may change the store.
-    pub(crate) fn for_each_sys(
+    pub fn for_each_sys(
         &self,
         (mut lower, upper): (Bytes, Bytes),
         mut visit: impl FnMut(Bytes, Bytes) -> Result<(), EngineError>,
@@ -489,7 +489,7 @@ impl Store {
     }
 
     /// Writes or deletes a row of the `sys` family; durable with the next checkpoint, together with the applied position.
-    pub(crate) fn put_sys(&self, key: Bytes, value: Option<Bytes>) {
+    pub fn put_sys(&self, key: Bytes, value: Option<Bytes>) {
         self.rows.load().put_sys(key.clone(), value);
         self.journal.note(&key);
     }
@@ -500,7 +500,7 @@ impl Store {
     }
 
     /// True when the active delta has reached its size.
-    pub(crate) fn wants_freeze(&self) -> bool {
+    pub fn wants_freeze(&self) -> bool {
         self.rows.load().wants_freeze()
     }
 
@@ -575,13 +575,13 @@ impl Store {
     }
 
     /// A sweep to run, when the compaction mark is ahead of the rows.
-    pub(crate) fn next_sweep(&self) -> Option<CompactionScan> {
+    pub fn next_sweep(&self) -> Option<CompactionScan> {
         self.rows.load().next_sweep()
     }
 
     /// Removes all compacted history of a store that serves no clients, and frees its disk space.
     /// All rows and the mark must be checkpointed.
-    pub(crate) fn sweep_offline(&self) -> Result<(), EngineError> {
+    pub fn sweep_offline(&self) -> Result<(), EngineError> {
         self.rows.load_full().sweep_offline()?;
         while matches!(self.reclaim_step(ReclaimScope::Excess), ReclaimStep::Progress { .. }) {}
         Ok(())

@@ -136,7 +136,7 @@ impl RevisionReader {
 mod tests {
     use std::sync::Arc;
 
-    use crate::mvcc::hooked_engine::{At, Hooked};
+    use crate::engine::hooked::{At, Hooked};
     use crate::mvcc::{FlushPolicy, ReadError, Store};
     use crate::types::KeyRange;
 

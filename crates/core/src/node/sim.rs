@@ -25,7 +25,7 @@ use crate::env::files_sim::SimFiles;
 use crate::mvcc::{EventSink, FlushPolicy, Store, Thresholds};
 use crate::queue::Receiver;
 use crate::snapshot::data_dirs_mem::MemFolders;
-use crate::snapshot::{Chunk, PinnedSnapshot, ReadCursor, Receiver as SnapshotReceiver, RestoreOptions, Restoring, SnapshotError};
+use crate::snapshot::{Chunk, PinnedSnapshot, ReadCursor, Receiver as SnapshotReceiver, SnapshotError};
 use crate::state::ancestry::Ancestry;
 use crate::state::{ApplyResponse, StateMachine};
 use crate::types::MemberId;
@@ -148,19 +148,26 @@ impl MemDisk {
         self.folders.kept_databases()
     }
 
-    /// Makes a member on an empty disk from the database of `source`, as a restore does.
+    /// Copies the database of `source` to this empty disk, and returns the copy.
     ///
     /// # Errors
-    /// When the disk is not empty or refuses.
-    pub fn restore(&self, settings: &SteppedSettings, founding: &BootstrapPlan, source: &Self) -> Result<(), StartError> {
+    /// When the disk refuses.
+    pub fn copy_database(&self, source: &Self) -> Result<Arc<dyn Engine>, StartError> {
         let (from, to) = (source.folders.current(), self.folders.current());
         let mut batch = Batch::default();
         for family in ColumnFamilyId::ALL {
             from.durable_rows(family).into_iter().for_each(|(key, value)| batch.put(family, key, value));
         }
         to.write(batch)?;
-        Restoring::of_member(Arc::new(to.clone()), founding.cluster_id)?.end(&RestoreOptions::default())?;
-        let store = Arc::new(Store::open(Arc::new(to), settings.delta())?);
+        Ok(Arc::new(to))
+    }
+
+    /// Makes a member from the restored database on this disk.
+    ///
+    /// # Errors
+    /// When the database is inconsistent, or the disk has a log or refuses.
+    pub fn found_restored(&self, settings: &SteppedSettings, founding: &BootstrapPlan) -> Result<(), StartError> {
+        let store = Arc::new(Store::open(Arc::new(self.folders.current()), settings.delta())?);
         check_consistent(&StateMachine::open(store.clone())?)?;
         found_in_place(founding, true, Path::new(LOG_DIR), self.files.shared(), settings.wal(founding.member_id), &store)
     }

@@ -1,9 +1,8 @@
 //! Snapshots: the whole durable state as of one applied position, as rows, apart from how the rows are kept on disk.
 //!
 //! [`pinned`] pins the durable rows at a moment and cuts them into chunks; [`rows`] is the form of a chunk; [`receive`] builds new durable
-//! rows from chunks that arrive; [`data_dirs`] knows which folder of rows a member uses and switches it in one step. [`export`] writes a
-//! view out as a file, whose form is [`file`], or one of [`etcd`]; [`restore`] reads it back, or one of [`etcd`], and [`replay`] goes on from there with files
-//! of deltas. [`salvage()`] reads what is left of a damaged one.
+//! rows from chunks that arrive; [`data_dirs`] knows which folder of rows a member uses and switches it in one step. `quorate-offline`
+//! has the snapshot files.
 //!
 //! How a follower that is too far behind gets one: raft asks its log for a snapshot and is told what a pinned view holds; the peer
 //! module sends the view's rows; the receiver writes them into a folder of their own, checks everything, marks the folder as complete
@@ -13,50 +12,20 @@
 
 pub mod data_dirs;
 pub mod data_dirs_mem;
-mod etcd;
-pub mod export;
-pub mod file;
-mod history_row;
 pub mod kept_databases;
 pub mod pinned;
 pub mod receive;
-pub mod replay;
-pub mod restore;
 pub mod rows;
-mod salvage;
 
-pub use etcd::{EtcdAlarms, EtcdCluster, EtcdMember, etcd_v2_keys, read_etcd_cluster, write_etcd_member};
-pub use etcd::{Founding, etcd_auth_rows, export_for_etcd, export_without_checkpoint, founding, save as save_for_etcd};
-pub use export::{Export, export, export_with};
-pub use file::is_pipe;
 pub use pinned::{Chunk, PinnedSnapshot};
 pub use receive::{Receiver, Staging};
-pub use replay::{ChangeFiles, ReplayResult, ReplayTarget};
-pub use restore::Restoring;
-pub use restore::{FileStatus, RestoreOptions, status, verify, verify_for_restore};
 pub use rows::ReadCursor;
-pub use salvage::salvage;
 
 use crate::engine::EngineError;
 use std::io::ErrorKind;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-
-/// Bytes of snapshot files that this process has read so far.
-static READ: AtomicU64 = AtomicU64::new(0);
-
-/// Bytes of snapshot files that this process has read so far: how far an offline command is.
-pub fn bytes_read() -> u64 {
-    READ.load(Relaxed)
-}
-
-fn count_read(bytes: usize) {
-    READ.fetch_add(bytes as u64, Relaxed);
-}
 
 /// Starts the text of [`SnapshotError::Damaged`].
 pub const DAMAGED: &str = "damaged snapshot: ";
-/// Ends the error of a restore into a directory that is in use.
-pub const USE_ANOTHER_DIRECTORY: &str = "restore into another directory";
 
 /// Why a snapshot could not be read, taken in or written.
 #[derive(Debug, thiserror::Error)]

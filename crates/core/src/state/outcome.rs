@@ -165,7 +165,7 @@ pub enum ApplyError {
 }
 
 impl ApplyError {
-    pub(crate) fn is_permission_denied(&self) -> bool {
+    pub fn is_permission_denied(&self) -> bool {
         matches!(self, Self::Auth(AuthError::Denied))
     }
 }

@@ -135,7 +135,7 @@ impl StateMachine {
     }
 
     /// Works like [`Self::open`], but leaves the lease table empty. The result must not apply entries.
-    pub(crate) fn open_without_leases(store: Arc<Store>) -> Result<Self, EngineError> {
+    pub fn open_without_leases(store: Arc<Store>) -> Result<Self, EngineError> {
         let shared = Arc::new(Shared::default());
         let mut machine = Self {
             store,

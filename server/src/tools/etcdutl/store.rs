@@ -5,7 +5,6 @@
 
 use super::place::{self, DataPlace};
 use super::{ExitError, FAILED, failed};
-use crate::api::etcd_log;
 use crate::data_dir::{self, StartError};
 use crate::env::files::RealFiles;
 use crate::mvcc::Store;
@@ -50,13 +49,7 @@ fn look_into<T>(
     let scratch = private::temp_dir().map_err(|error| failed(FAILED, format!("{error}; {advice}")))?;
     let whole = std::fs::metadata(path).is_ok_and(|file| file.len() % 512 != 0);
     // The store is only read, so it needs no users and loses no v2 keys.
-    let options = RestoreOptions {
-        skip_hash: !whole,
-        without_auth: true,
-        discards_v2_keys: true,
-        read_request: Some(etcd_log::proposal),
-        ..Default::default()
-    };
+    let options = RestoreOptions { skip_hash: !whole, without_auth: true, discards_v2_keys: true, ..Default::default() };
     let rows = scratch.path().join("rows");
     let json = parsed.text("write-out") == "json";
     let opened = progress::reading("reading", &input, json, || data_dir::open_snapshot(path, &rows, &settings, &options));

@@ -5,7 +5,7 @@ use proc_macro2::{TokenStream, TokenTree};
 
 /// The crates whose messages users read.
 const CRATES: &[&str] =
-    &["backup", "bench", "cli", "client", "core", "ctl", "http2", "insight", "kubectl", "operator", "proto", "server"];
+    &["backup", "bench", "cli", "client", "core", "ctl", "http2", "insight", "kubectl", "offline", "operator", "proto", "server"];
 
 /// Help texts, tables and a shell's script, where blanks make columns.
 const COLUMNS: &[&str] = &[

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 /// Each module of a member, and those that it may know. `types` and the standard library are everybody's. Those of the crate `core` know
 /// nothing of the server's.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("api", &["auth", "net", "lease", "mvcc", "node", "space", "state", "telemetry", "watch"]),
+    ("api", &["auth", "net", "lease", "mvcc", "node", "request", "space", "state", "telemetry", "watch"]),
     ("auth", &["engine"]),
     ("backups", &["config", "env", "net", "node", "telemetry"]),
     ("engine", &["env"]),
@@ -23,10 +23,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("membership", &["api", "config", "data_dir", "env", "node", "peer", "state"]),
     ("mvcc", &["engine", "env"]),
     ("node", &["data_dir", "engine", "env", "lease", "mvcc", "queue", "snapshot", "state", "wal"]),
-    ("tools", &["api", "config", "data_dir", "env", "membership", "mvcc", "startup", "snapshot", "telemetry"]),
+    ("tools", &["config", "data_dir", "env", "membership", "mvcc", "startup", "snapshot", "telemetry"]),
     ("peer", &["lease", "node", "snapshot", "telemetry"]),
     ("proxy", &["api", "net", "startup", "telemetry"]),
     ("queue", &[]),
+    ("request", &[]),
     (
         "startup",
         &[
@@ -53,7 +54,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "watch",
         ],
     ),
-    ("snapshot", &["engine", "bolt", "env", "mvcc"]),
+    ("snapshot", &["engine", "bolt", "env", "mvcc", "request"]),
     ("space", &["auth", "config", "mvcc", "node", "state"]),
     ("state", &["auth", "engine", "env", "lease", "mvcc"]),
     ("switch", &["config", "data_dir", "env", "membership", "net", "node", "peer", "snapshot", "startup", "tools"]),
@@ -67,13 +68,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
 /// Names that only these modules may use.
 const CONFINED: &[(&str, &[&str])] = &[
     ("RawNode", &["node"]),
-    ("etcdserverpb", &["api", "discovery", "gateway", "membership", "proxy", "v2"]),
+    ("etcdserverpb", &["api", "discovery", "gateway", "membership", "proxy", "request", "snapshot", "v2"]),
     ("rocksdb::", &["engine"]),
 ];
 
 /// Module, file and text of each source, without its tests and comments.
 fn modules() -> Vec<(String, String, String)> {
-    [modules_of("core"), modules_of("server")].concat()
+    [modules_of("core"), modules_of("offline"), modules_of("server")].concat()
 }
 
 /// The same of any crate.
@@ -158,7 +159,7 @@ fn dependencies_are_those_of_the_table() {
 /// Of two modules of a program at most one knows the other, by however many steps.
 #[test]
 fn there_are_no_circles() {
-    for name in ["backup", "core", "http2", "insight", "server", "operator", "cli", "ctl", "kubectl", "client"] {
+    for name in ["backup", "core", "offline", "http2", "insight", "server", "operator", "cli", "ctl", "kubectl", "client"] {
         let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (module, _, text) in modules_of(name).into_iter().filter(|(module, ..)| module != "main") {
             known.entry(module).or_default().extend(named(&text));
@@ -182,7 +183,7 @@ fn circle(mut known: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTr
 #[test]
 fn sibling_modules_have_no_import_cycle() {
     let mut cycles = Vec::new();
-    for program in ["backup", "core", "http2", "insight", "server", "operator", "ctl", "kubectl", "client"] {
+    for program in ["backup", "core", "offline", "http2", "insight", "server", "operator", "ctl", "kubectl", "client"] {
         let all = modules_of(program);
         let directories = all.iter().flat_map(|(_, file, _)| file.match_indices('/').map(|(at, _)| &file[..=at]));
         for directory in directories.collect::<BTreeSet<_>>() {

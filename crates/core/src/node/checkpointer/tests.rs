@@ -1,7 +1,7 @@
 use super::*;
+use crate::engine::hooked::{At, Hooked};
 use crate::env::clock::ManualClock;
 use crate::mvcc::FlushPolicy;
-use crate::mvcc::hooked_engine::{At, Hooked};
 use crate::queue;
 use crate::snapshot::data_dirs_mem::MemFolders;
 

@@ -373,7 +373,7 @@ fn make() {
         }
         lines
     });
-    let out = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates/core/src/snapshot/etcd/fixtures");
+    let out = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates/offline/src/snapshot/etcd/fixtures");
     std::fs::create_dir_all(&out).expect("a folder");
     let version = run("etcdctl", &["version"]);
     let version = version.lines().next().and_then(|line| line.rsplit(' ').next()).expect("a version").to_string();

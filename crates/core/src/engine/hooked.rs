@@ -10,7 +10,7 @@ type Work = Box<dyn FnOnce() + Send>;
 
 /// What is done before something happens.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum At {
+pub enum At {
     /// A cursor over the log is made.
     LogCursor,
     /// A cursor over the system rows is opened.
@@ -22,7 +22,7 @@ pub(crate) enum At {
 }
 
 #[derive(Default)]
-pub(crate) struct Hooked {
+pub struct Hooked {
     rows: Arc<MemEngine>,
     /// Values asked for.
     pub asked: AtomicUsize,

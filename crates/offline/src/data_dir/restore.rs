@@ -112,7 +112,7 @@ fn read_rows(file: &Path, folder: &Path, settings: &DiskSettings, options: &Rest
     let mut rows = Restoring::begin(file, folder, settings.rocks, options)?;
     let requests = std::mem::take(&mut rows.requests);
     if !requests.is_empty() {
-        rows.applied = take_up(&rows, requests, settings, options)?;
+        rows.applied = take_up(&rows, requests, settings)?;
     }
     Ok(rows)
 }
@@ -149,17 +149,11 @@ pub fn open_damaged_snapshot(file: &Path, folder: &Path, settings: &DiskSettings
 }
 
 /// Does what etcd's log has beyond its database, as a member here would.
-fn take_up(
-    rows: &Restoring,
-    requests: Vec<Bytes>,
-    settings: &DiskSettings,
-    options: &RestoreOptions,
-) -> Result<Applied, SnapshotError> {
+fn take_up(rows: &Restoring, requests: Vec<Bytes>, settings: &DiskSettings) -> Result<Applied, SnapshotError> {
     let refused = |why: String| {
         let text = "the log of that etcd is ahead of its database, with entries that cannot be converted";
         SnapshotError::Refused(format!("{text} ({why}): start that etcd, write one key and stop it. Then its database is complete"))
     };
-    let read = options.read_request.ok_or_else(|| refused("nothing of it".into()))?;
     // The store takes its revision from this row.
     let mut batch = engine::Batch::default();
     batch.put(ColumnFamilyId::Sys, sys::single(sys::APPLIED), rows.applied.encode_to_vec());
@@ -167,7 +161,7 @@ fn take_up(
     let store = Arc::new(Store::open(rows.base.clone(), settings.delta)?);
     let mut machine = StateMachine::open(store.clone())?;
     for (request, index) in requests.into_iter().zip(1..) {
-        let Some(proposal) = read(request).map_err(refused)? else { continue };
+        let Some(proposal) = snapshot::etcd_proposal(request).map_err(refused)? else { continue };
         let is_txn = matches!(proposal.command.as_ref().and_then(|command| command.op.as_ref()), Some(Op::Txn(_)));
         let batch = Batch { version: 1, time_ms: 0, proposals: vec![proposal] };
         let results = machine.apply(index, 1, batch.encode_to_vec().into(), &())?.results;

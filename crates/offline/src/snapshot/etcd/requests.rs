@@ -1,6 +1,6 @@
 //! What etcd keeps in its log, as commands of our own: for whoever takes over the data of an etcd whose log is ahead of its database.
 
-use super::decode;
+use crate::request::{self as decode, InvalidRequest};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::entry::{self, Command, Proposal, command::Op};
@@ -90,7 +90,7 @@ pub fn proposal(data: Bytes) -> Result<Option<Proposal>, String> {
     if request.is_of_auth() {
         return Err("users, roles or authentication changed there".into());
     }
-    let refused = |refusal: super::ApiError| refusal.text().to_string();
+    let refused = |invalid: InvalidRequest| invalid.to_string();
     let op = if let Some(put) = request.put {
         Op::Put(decode::put(put).map_err(refused)?)
     } else if let Some(delete) = request.delete_range {

@@ -102,8 +102,8 @@ fn replaced_ranges(delta: &Delta) -> Option<Vec<(Bytes, Bytes)>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::hooked::{At, Hooked};
     use crate::mvcc::FlushPolicy;
-    use crate::mvcc::hooked_engine::{At, Hooked};
     use std::sync::Arc;
 
     #[test]

@@ -8,13 +8,10 @@ use crate::engine::schema::sys;
 use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::entry::{AlarmKind, Proposal};
+use quorate_proto::entry::AlarmKind;
 use quorate_proto::state::{Applied, SnapshotHeader};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// Reads a request of etcd's log: the proposal it stands for, if it changes data, or what it is that is not done here.
-pub type ReadRequest = fn(Bytes) -> Result<Option<Proposal>, String>;
 
 /// Chooses which of the given files continue a snapshot of `cluster`, or returns why none can.
 /// The snapshot's `index` is 0 if its position is unknown, and its `epochs` may be empty.
@@ -39,8 +36,6 @@ pub struct RestoreOptions {
     pub rejects_corrupt_alarm: bool,
     /// What follows the file, and how far to go.
     pub deltas: ChangeFiles,
-    /// Reads a request of etcd's log, for data directories of etcd: `None` for one that changes no data.
-    pub read_request: Option<ReadRequest>,
     /// Replaces `deltas` before the replay, if that has files.
     pub plan_files: Option<PlanFiles>,
 }
