@@ -95,6 +95,11 @@ spec:
                   The backup to restore. The restore raises the revision far above both the backup's and the
                   cluster's, so that clients detect the change and list again.
                 properties:
+                  acceptDataLoss:
+                    description: |-
+                      Restore even if the backups lack a part of the requested state, which the condition
+                      `TargetCovered` then describes. Default: false.
+                    type: boolean
                   backupRef:
                     description: A QuorateBackup in the same namespace.
                     nullable: true

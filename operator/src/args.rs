@@ -21,10 +21,11 @@ pub enum Command {
     /// Print the custom resource definitions as YAML
     Crd,
     /// List, verify or restore the backups in a store, without Kubernetes
+    #[command(disable_help_flag = true)]
     Backups {
-        /// The subcommand
-        #[command(subcommand)]
-        command: Box<quorate_backup::host::BackupsCommand>,
+        /// The arguments of `quorate backups`, which runs in place of this program
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<std::ffi::OsString>,
     },
     /// Take, restore or verify backups (the operator runs this in backup pods)
     Agent {
@@ -81,14 +82,9 @@ mod tests {
                 "deltas --folder /d --in a/ --holder h --endpoint http://m:2379",
                 "incremental --folder /d --prefix a/ --gc-hold h --endpoint http://m:2379",
             ),
-            ("look --folder /d --object a/", "preflight --folder /d --object a/"),
             (
                 "backup --folder /d --object a --endpoint http://m:2379 --schedule s --prune-deltas",
                 "backup --folder /d --object a --endpoint http://m:2379 --schedule s --prune-incremental",
-            ),
-            (
-                "verify --folder /d --object a --expect-revision 1 --expect-hash 2 --expect-compacted 0 --expect-keys 1 --chain",
-                "verify --folder /d --object a --expect-revision 1 --expect-hash 2 --expect-compacted 0 --expect-keys 1 --with-incremental",
             ),
         ];
         let read = |line: &str| {

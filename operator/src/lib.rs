@@ -38,6 +38,7 @@ mod once;
 #[cfg(test)]
 mod reference_tests;
 pub mod restore;
+pub mod server_program;
 pub mod task;
 pub mod types;
 

@@ -29,8 +29,11 @@ fn main() -> ExitCode {
             print!("{}", crd::stream());
             ExitCode::SUCCESS
         }
-        Command::Agent { work } => agent(&work),
-        Command::Backups { command } => backups(&command),
+        Command::Agent { work } => quorate_backup::pod::run(quorate_operator::agent::work(&work)),
+        Command::Backups { arguments } => {
+            eprintln!("error: {}", quorate_operator::server_program::exec("backups", &arguments));
+            ExitCode::FAILURE
+        }
         Command::Run(settings) => {
             let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into());
             tracing_subscriber::fmt().json().with_env_filter(filter).init();
@@ -44,40 +47,6 @@ fn main() -> ExitCode {
             }
         }
     }
-}
-
-fn backups(command: &quorate_backup::host::BackupsCommand) -> ExitCode {
-    use std::io::Write;
-    let sibling = std::env::current_exe().ok().map(|own| own.with_file_name("quorate")).filter(|path| path.exists());
-    let (error, code) = match quorate_backup::host::main(command, &sibling.unwrap_or_else(|| "quorate".into())) {
-        Ok(output) => match writeln!(std::io::stdout(), "{output}") {
-            Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => (error.to_string(), 1),
-            _ => return ExitCode::SUCCESS,
-        },
-        Err(failure) => failure,
-    };
-    eprintln!("error: {error}");
-    ExitCode::from(code)
-}
-
-/// Where Kubernetes keeps a container's last words.
-const LAST_WORDS: &str = "/dev/termination-log";
-
-fn agent(work: &quorate_operator::agent::AgentCommand) -> ExitCode {
-    tracing_subscriber::fmt().json().with_env_filter("info").init();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let (words, code) = match runtime.map(|runtime| runtime.block_on(quorate_operator::agent::work(work))) {
-        Ok(Ok(words)) => (words, ExitCode::SUCCESS),
-        Ok(Err(error)) if error.refutes() => (error.to_string(), ExitCode::from(quorate_backup::REFUTED)),
-        Ok(Err(error)) => (error.to_string(), ExitCode::FAILURE),
-        Err(error) => (error.to_string(), ExitCode::FAILURE),
-    };
-    println!("{words}");
-    // Outside a pod there is nobody to keep them.
-    if let Err(error) = std::fs::write(LAST_WORDS, &words) {
-        tracing::debug!(%error, "cannot write the termination message");
-    }
-    code
 }
 
 /// How long the API server may be silent on a request that is no watch.

@@ -406,8 +406,8 @@ names! {
         /// No operation is running, or the cluster is paused.
         /// Remedy: None.
         Settled,
-        /// The restored state may be older than the requested one.
-        /// Remedy: Read the message, and check the data before you delete the old volumes.
+        /// The backups lack a part of the requested state, so the restore starts only with `acceptDataLoss`.
+        /// Remedy: Select another state, or accept the loss and check the data before you delete the old volumes.
         Shortfall,
         /// The cluster has one member, so it tolerates no failure.
         /// Remedy: For high availability, set `spec.replicas` to 3.

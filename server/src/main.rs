@@ -49,6 +49,9 @@ fn main() -> ExitCode {
         };
     }
     let words = || std::env::args_os().skip(1).collect();
+    if let Some(code) = quorate::tools::run_pod(words()) {
+        return code;
+    }
     if let Some(done) = quorate::tools::run(words()).or_else(|| quorate::proxy::run(words())) {
         return match done {
             Ok(text) if text.is_empty() => ExitCode::SUCCESS,

@@ -1,39 +1,36 @@
 //! Backups and point-in-time restores, for the operator's agents and for `quorate` itself. `DESIGN.md` has the rules.
 //!
 //! [`bucket`] opens stores and [`store`] reads and writes their objects. [`catalog`] decides what the objects can
-//! restore. [`full_backup`], [`incremental`], [`restore`], [`verify`] and [`volume`] do the work, and [`host`] is the
-//! command line.
+//! restore. [`full_backup`] and [`incremental`] write backups. [`plan`] selects the files of a restore and [`download`]
+//! streams them; `quorate-offline` turns them into a member.
 //!
-//! Invariants: an object is in the store whole or not at all; its digest was checked while it was written; a volume that holds a
-//! member is not touched; only objects whose names were handed in, or that [`catalog`] reports as expired, are deleted.
+//! Invariants: an object is in the store whole or not at all; its digest was checked while it was written; only
+//! objects whose names were handed in, or that [`catalog`] reports as expired, are deleted.
 
 pub mod bucket;
 pub mod catalog;
 mod compression;
 pub mod continuous;
+pub mod download;
 pub mod encryption;
 mod error;
 pub mod full_backup;
-pub mod host;
 pub mod incremental;
 mod listing;
 pub mod loose_files;
 mod members;
 pub mod patience;
-mod plan;
+pub mod plan;
+pub mod pod;
 mod report;
 pub mod restore;
 pub mod restore_plan;
 pub mod retention;
-mod segment_pipes;
 #[cfg(test)]
 mod standin;
 pub mod store;
 mod store_tls;
-mod temporary_server;
 pub mod upload;
-pub mod verify;
-pub mod volume;
 
 use std::path::Path;
 use std::time::Duration;
@@ -48,8 +45,7 @@ use catalog::RestoreTarget;
 pub use error::{Error, REFUTED, io};
 pub use full_backup::BackupResult;
 pub use report::Report;
-pub use restore::Restored;
-pub use verify::Verified;
+pub use restore::{Restored, Verified};
 
 /// Bytes of the digest that ends a snapshot.
 const DIGEST: usize = 32;
@@ -69,11 +65,14 @@ pub struct Source {
     /// The newest epoch of the branch to restore
     #[arg(skip)]
     pub branch: Option<u64>,
+    /// Proceed even if the backups lack a part of the requested state
+    #[arg(long)]
+    pub accept_data_loss: bool,
 }
 
 impl Source {
     /// Returns the requested state, or `None` if it is the named backup itself.
-    fn target(&self) -> Option<RestoreTarget> {
+    pub fn target(&self) -> Option<RestoreTarget> {
         let newest = (catalog::folder(&self.object) == self.object).then_some(RestoreTarget::Newest);
         self.revision.map(RestoreTarget::Revision).or(self.time.map(|time| RestoreTarget::Time(time.as_millisecond()))).or(newest)
     }
@@ -82,11 +81,6 @@ impl Source {
 /// Returns the wall clock in Unix milliseconds.
 pub fn now_ms() -> i64 {
     jiff::Timestamp::now().as_millisecond()
-}
-
-/// Creates a temporary directory that only this user can read.
-fn private_directory() -> Result<tempfile::TempDir, Error> {
-    quorate_cli::private::temp_dir().map_err(io("TMPDIR"))
 }
 
 /// Runs `work`, and fails if `stop` completes first.
@@ -122,7 +116,7 @@ pub fn stop_signal() -> Result<tokio::sync::watch::Receiver<bool>, Error> {
 }
 
 /// A client of these members, with the certificate in the folder.
-fn client(endpoints: &[String], tls: Option<&Path>) -> Result<Client, Error> {
+pub fn client(endpoints: &[String], tls: Option<&Path>) -> Result<Client, Error> {
     let mut config = Config::new(endpoints.iter().cloned());
     config.timeout = Some(Duration::from_secs(15));
     config.dial_timeout = Duration::from_secs(5);

@@ -7,21 +7,23 @@ use quorate_client::proto::backup;
 use quorate_client::proto::segment;
 use quorate_client::proto::state::SnapshotHeader;
 
-use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment, abridge, format_time};
+use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment, abridge};
 use crate::compression::Decompressor;
-use crate::plan::UNDATED_AUTH;
+use crate::plan::{UNDATED_AUTH, ends_early, may_lack_auth_changes};
 use crate::{Error, full_backup, now_ms};
 
 /// The files to replay, in order, and what the user should know about them.
 pub struct LoosePlan {
     pub files: Vec<PathBuf>,
+    /// The reasons why the state may differ from the requested one.
+    pub shortfalls: Vec<String>,
     pub warnings: Vec<String>,
 }
 
 /// Selects those of `paths` that lead from the snapshot with `header` to `target`.
 ///
 /// # Errors
-/// If the files do not hold that state, or might give another one.
+/// If the files do not hold that state, or hold two such states.
 pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -> Result<LoosePlan, Error> {
     let (mut listing, mut found, manifest) = (Listing::default(), BTreeMap::new(), full_backup::describe(header));
     for path in paths {
@@ -61,16 +63,14 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
     let is_whole = || catalog.resolve(RestoreTarget::Newest, Choice::None).is_ok_and(|newest| newest.shortfalls.is_empty());
     let mut selection =
         catalog.resolve(target, Choice::None).map_err(|why| if is_whole() { Error::Refused(why) } else { Error::Refuted(why) })?;
-    // This command's result has no field for a shortfall.
-    if !selection.shortfalls.is_empty() {
-        return Err(Error::Refuted(abridge(selection.shortfalls).join("; ")));
+    let files: Vec<PathBuf> = selection.segments.iter().map(|file| found[file].clone()).collect();
+    let last = files.last().and_then(|path| read(path).ok());
+    if let (RestoreTarget::Time(wanted_ms), Some(end_ms)) = (target, selection.ends_early_ms) {
+        selection.shortfalls.insert(0, ends_early(end_ms, wanted_ms));
+    } else if selection.may_lack_auth || last.is_some_and(|(file, _)| may_lack_auth_changes(&file.deltas, target)) {
+        selection.shortfalls.push(UNDATED_AUTH.into());
     }
-    let end = selection.ends_early_ms.map(|end_ms| format!("the files end at {}, before the requested time", format_time(end_ms)));
-    selection.warnings.splice(..0, end.or(selection.may_lack_auth.then(|| UNDATED_AUTH.into())));
-    Ok(LoosePlan {
-        files: selection.segments.iter().map(|file| found[file].clone()).collect(),
-        warnings: abridge(selection.warnings),
-    })
+    Ok(LoosePlan { files, shortfalls: abridge(selection.shortfalls), warnings: abridge(selection.warnings) })
 }
 
 fn read(path: &Path) -> Result<(backup::Segment, [u8; 32]), String> {

@@ -11,12 +11,16 @@ use crate::restore_plan::RestorePlan;
 pub(super) const UNDATED_AUTH: &str =
     "no incremental backup was running at that point: the keys are exact, but recent changes to users and roles may be missing";
 
+const MAX_LISTINGS: usize = 3;
+
 /// A plan with all its files.
-pub(super) struct Planned {
+pub struct Planned {
     pub plan: RestorePlan,
     /// `None` for a snapshot that no agent took.
     pub manifest: Option<Manifest>,
     pub segments: Vec<Segment>,
+    /// Until when the selected history is known to be backed up, in Unix milliseconds. 0 if unknown.
+    pub covered_ms: i64,
 }
 
 impl Planned {
@@ -30,12 +34,13 @@ impl Planned {
             time: manifest.as_ref().map(|manifest| format_time(manifest.time_ms)),
             ..RestorePlan::default()
         };
-        Self { plan, manifest, segments: Vec::new() }
+        let covered_ms = manifest.as_ref().map_or(0, Manifest::seen_ms);
+        Self { plan, manifest, segments: Vec::new(), covered_ms }
     }
 
     /// Finds the files of an earlier plan. Files that were added since do not affect the result.
     pub async fn load(store: &Store, plan: &RestorePlan) -> Result<Self, Error> {
-        let mut planned = Self { plan: plan.clone(), manifest: store.manifest(&plan.backup).await?, segments: Vec::new() };
+        let mut planned = Self { plan: plan.clone(), ..Self::of_backup(&plan.backup, store.manifest(&plan.backup).await?) };
         let [first, last] = [&plan.first_file, &plan.last_file].map(|name| name.as_deref().and_then(Segment::parse));
         let Some((first, last)) = first.zip(last) else { return Ok(planned) };
         for &file in store.segments(&planned.segment_directory(), first.after).await?.ancestors(last) {
@@ -63,7 +68,7 @@ impl Planned {
 }
 
 /// Plans a restore, and plans it again if the chosen full backup is damaged.
-pub(super) struct Planner<'a> {
+pub struct Planner<'a> {
     store: &'a Store,
     source: &'a Source,
     catalog: Catalog,
@@ -77,6 +82,21 @@ pub(super) struct Planner<'a> {
 impl<'a> Planner<'a> {
     /// Reads the backups of the cluster that `source` names. A plan never starts from a backup that `is_excluded`.
     pub async fn new(store: &'a Store, source: &'a Source, is_excluded: impl Fn(&Manifest) -> bool) -> Result<Self, Error> {
+        // A running agent changes the store during a listing, which can look like a lost object. Such a shortfall does not repeat.
+        let (mut earlier, mut listings) = (Vec::new(), 0);
+        loop {
+            let planner = Self::read(store, source, &is_excluded).await?;
+            let selection = source.target().and_then(|target| planner.resolve(target).ok());
+            let shortfalls = selection.map(|selection| selection.shortfalls).unwrap_or_default();
+            listings += 1;
+            if shortfalls.is_empty() || shortfalls == earlier || listings == MAX_LISTINGS {
+                return Ok(planner);
+            }
+            earlier = shortfalls;
+        }
+    }
+
+    async fn read(store: &'a Store, source: &'a Source, is_excluded: impl Fn(&Manifest) -> bool) -> Result<Self, Error> {
         let (scope, directory) = (catalog::scope(&source.object), catalog::folder(&source.object));
         let mut catalog = store.catalog(scope).await;
         let mut warnings = Vec::new();
@@ -123,7 +143,7 @@ impl<'a> Planner<'a> {
                 (self.highest_revision, catalog::abridge(self.warnings.clone()));
             return Ok(planned);
         };
-        let Selection { full, segments, ends_early_ms, mut may_lack_auth, mut shortfalls, warnings } =
+        let Selection { full, segments, covered_ms, ends_early_ms, mut may_lack_auth, mut shortfalls, warnings } =
             self.resolve(target).map_err(|why| match &self.failure {
                 // The backups may be intact.
                 _ if !self.catalog.unreachable_manifests.is_empty() => Error::Refused(why),
@@ -140,7 +160,7 @@ impl<'a> Planner<'a> {
             return Err(Error::Refuted(format!("the newest backup, {}, {why}", full.name)));
         }
         let mut reached = (full.manifest.time_ms, full.manifest.revision);
-        let mut planned = Planned { segments, ..Planned::of_backup(&full.name, Some(full.manifest)) };
+        let mut planned = Planned { segments, covered_ms, ..Planned::of_backup(&full.name, Some(full.manifest)) };
         if let [earlier @ .., last] = &planned.segments[..] {
             let start = earlier.last().map_or(reached, |file| later(reached, file.time_ms, file.revision));
             let (file, _) = self.store.segment(&format!("{}{last}", planned.segment_directory())).await?;
@@ -159,11 +179,7 @@ impl<'a> Planner<'a> {
             return Err(Error::Refuted(failure.to_string()));
         }
         if let (RestoreTarget::Time(wanted_ms), Some(end_ms)) = (target, ends_early_ms) {
-            let (end, seconds) = (format_time(end_ms), (wanted_ms - end_ms) as f64 / 1000.0);
-            shortfalls.insert(
-                0,
-                format!("the backups end at {end}, {seconds:.3} s before the requested time: any later writes are missing"),
-            );
+            shortfalls.insert(0, ends_early(end_ms, wanted_ms));
         } else if may_lack_auth {
             shortfalls.push(UNDATED_AUTH.into());
         }
@@ -185,8 +201,14 @@ impl<'a> Planner<'a> {
     }
 }
 
+/// Returns the shortfall of backups that end at `end_ms`, before `wanted_ms`.
+pub fn ends_early(end_ms: i64, wanted_ms: i64) -> String {
+    let (end, seconds) = (format_time(end_ms), wanted_ms.saturating_sub(end_ms) as f64 / 1000.0);
+    format!("the backups end at {end}, {seconds:.3} s before the requested time: any later writes are missing")
+}
+
 /// Returns true if `target` is in a period whose changes to users and roles are recorded only at its end.
-fn may_lack_auth_changes(deltas: &[Delta], target: RestoreTarget) -> bool {
+pub(super) fn may_lack_auth_changes(deltas: &[Delta], target: RestoreTarget) -> bool {
     let first_skipped = deltas.iter().find(|delta| match target {
         RestoreTarget::Time(wanted) => delta.time_ms > wanted,
         RestoreTarget::Revision(wanted) => delta.revision > wanted,

@@ -52,6 +52,9 @@ pub struct Restore {
     /// Restore the state at this revision
     #[arg(long, value_name = "N")]
     revision: Option<i64>,
+    /// Restore even if the backups lack a part of the requested state
+    #[arg(long)]
+    accept_data_loss: bool,
     /// Replace the cluster's data without a confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -176,6 +179,9 @@ impl Restore {
         if let Some(revision) = self.revision {
             source["revision"] = json!(revision);
         }
+        if self.accept_data_loss {
+            source["acceptDataLoss"] = json!(true);
+        }
         source
     }
 
@@ -293,11 +299,13 @@ mod tests {
             location: Some("a/b/".into()),
             time: "2026-12-01T12:00:00Z".parse().ok(),
             revision: None,
+            accept_data_loss: true,
             yes: true,
         };
         let spec = json!({"clusterRef": {"name": "kv"}, "confirm": "1", "source": restore.source()});
         let made: QuorateRestore = serde_json::from_value(new("QuorateRestore", "kv", spec)).unwrap();
         assert_eq!(made.spec.source.location.as_deref(), Some("a/b/"));
+        assert!(made.spec.source.accept_data_loss);
         assert_eq!(made.metadata.generate_name.as_deref(), Some("kv-"));
     }
 }

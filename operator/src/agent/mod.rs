@@ -1,17 +1,17 @@
-//! The command line of the backup, restore and import pods. `quorate_backup` does the work of the first two.
+//! The command line of the backup and import pods. Pods that restore or verify run `quorate agent`.
 //!
 //! A result goes to the pod's termination message and exit code. A long-running agent serves its state on a [`page`].
 
 pub mod import;
 pub mod page;
 
+use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_backup::full_backup::{self, Tidied};
-use quorate_backup::restore_plan::RestorePlan;
-use quorate_backup::{BackupResult, Error, Source, StoreFlags, catalog, incremental, restore, store, verify, volume};
+use quorate_backup::{BackupResult, Error, StoreFlags, catalog, incremental, store};
 use quorate_backup::{io, stop_signal, told_to_stop, unless_stopped};
 use serde::Serialize;
 use tokio::sync::Notify;
@@ -25,15 +25,11 @@ const MAX_DELETED: usize = 16;
 /// The operator sets `--fallback-endpoints` through this variable, because an older agent would reject the flag.
 pub const FALLBACK_ENDPOINTS: &str = "QUORATE_FALLBACK_ENDPOINTS";
 
-/// The operator sets `--plan` through this variable, because an older agent would reject the flag.
-pub const RESTORE_PLAN: &str = "QUORATE_RESTORE_PLAN";
-
 /// Sets `--safety`, for the same reason.
 pub const SAFETY_BACKUP: &str = "QUORATE_SAFETY_BACKUP";
 
-fn parse_plan(json: &str) -> serde_json::Result<Box<RestorePlan>> {
-    serde_json::from_str(json)
-}
+/// The commands of `quorate agent`. They need the storage engine, which this program does not link.
+pub const SERVER_COMMANDS: [&str; 5] = ["look", "restore", "restore-volume", "verify", "verify-volume"];
 
 /// What the agent does.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -71,34 +67,6 @@ pub enum AgentCommand {
         #[arg(long, value_name = "NAME")]
         delete: Vec<String>,
     },
-    /// Restore a backup to an empty data directory
-    Restore {
-        /// The store
-        #[command(flatten)]
-        store: StoreFlags,
-        /// What is restored
-        #[command(flatten)]
-        source: Source,
-        /// The plan that `preflight` printed for the same source; default: resolve the source now
-        #[arg(long, env = RESTORE_PLAN, value_name = "JSON", value_parser = parse_plan)]
-        plan: Option<Box<RestorePlan>>,
-        /// The member that is made
-        #[command(flatten)]
-        member: NewMember,
-    },
-    /// Check that a backup can be restored, without writing anything
-    #[command(alias = "look")]
-    Preflight {
-        /// The store
-        #[command(flatten)]
-        store: StoreFlags,
-        /// What would be restored
-        #[command(flatten)]
-        source: Source,
-        /// Succeed without a plan if the directory holds no object
-        #[arg(long)]
-        allow_empty: bool,
-    },
     /// Print the catalog of a directory as JSON
     Catalog {
         /// The store
@@ -107,47 +75,6 @@ pub enum AgentCommand {
         /// The directory, ending in a slash
         #[arg(long, value_name = "NAME")]
         object: String,
-    },
-    /// Verify a backup by restoring it to a temporary server
-    Verify {
-        /// The store
-        #[command(flatten)]
-        store: StoreFlags,
-        /// Name of the backup object
-        #[arg(long, value_name = "NAME")]
-        object: String,
-        /// Values recorded with the backup
-        #[command(flatten)]
-        expected: verify::Expected,
-        /// Also replay the backup's chain of incremental files
-        #[arg(long = "with-incremental", alias = "chain")]
-        chain: bool,
-        /// An empty scratch directory
-        #[arg(long, default_value = "/scratch", value_name = "DIR")]
-        scratch: PathBuf,
-        /// Path of the server binary
-        #[arg(long, default_value = "/usr/bin/quorate", value_name = "FILE")]
-        server: PathBuf,
-    },
-    /// Initialize a member from a volume that was created from a VolumeSnapshot
-    RestoreVolume(NewMember),
-    /// Verify a snapshot of a member's volume by starting a temporary server on a volume created from it
-    VerifyVolume {
-        /// The data directory on that volume
-        #[arg(long, value_name = "DIR")]
-        data_dir: PathBuf,
-        /// Minimum revision that the snapshot must contain
-        #[arg(long, value_name = "N")]
-        expect_revision: i64,
-        /// Client URL of a running member to compare with
-        #[arg(long, value_name = "URL")]
-        endpoint: String,
-        /// Directory with tls.crt, tls.key and ca.crt
-        #[arg(long, value_name = "DIR")]
-        tls: Option<PathBuf>,
-        /// Path of the server binary
-        #[arg(long, default_value = "/usr/bin/quorate", value_name = "FILE")]
-        server: PathBuf,
     },
     /// Write incremental backups continuously
     #[command(alias = "deltas")]
@@ -161,36 +88,9 @@ pub enum AgentCommand {
     },
     /// Copy a running etcd into a new cluster, and replicate its writes until the cutover
     Import(import::Settings),
-}
-
-/// The first member of a new cluster.
-#[derive(Clone, Debug, clap::Args)]
-pub struct NewMember {
-    /// The member's data directory
-    #[arg(long, value_name = "DIR")]
-    pub data_dir: PathBuf,
-    /// The member's name
-    #[arg(long, value_name = "NAME")]
-    pub name: String,
-    /// The member's peer URL
-    #[arg(long, value_name = "URL")]
-    pub peer_url: String,
-    /// Token of the new cluster (--initial-cluster-token)
-    #[arg(long, value_name = "TEXT")]
-    pub token: String,
-    /// Amount to add to the revision before the clock raises it
-    #[arg(long, default_value_t = 1, value_name = "N")]
-    pub bump_revision: i64,
-    /// Path of the server binary
-    #[arg(long, default_value = "/usr/bin/quorate", value_name = "FILE")]
-    pub server: PathBuf,
-}
-
-impl NewMember {
-    fn member(&self) -> restore::Member<'_> {
-        let Self { data_dir, name, peer_url, token, server, .. } = self;
-        restore::Member { data_dir, name, peer_url, token, flags: &[], server }
-    }
+    /// One of [`SERVER_COMMANDS`].
+    #[command(external_subcommand)]
+    InServer(Vec<OsString>),
 }
 
 fn words(value: &impl Serialize) -> String {
@@ -214,8 +114,6 @@ fn words_of_taken(mut taken: BackupResult) -> String {
 /// # Errors
 /// Why it could not be done.
 pub async fn work(work: &AgentCommand) -> Result<String, Error> {
-    // The library for object stores takes the process' provider; two in one place would each want to be it.
-    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     // One that keeps deltas writes what it has read before it ends, and one that takes a backup leaves no parts of it behind.
     let stops_itself = matches!(work, AgentCommand::Incremental { .. } | AgentCommand::Import(_) | AgentCommand::Backup { .. });
     let work = std::pin::pin!(carry_out(work));
@@ -249,23 +147,10 @@ async fn carry_out(work: &AgentCommand) -> Result<String, Error> {
                 tokio::select! { tidied = tidy => tidied, _ = told_to_stop() => Tidied::default() };
             Ok(words_of_taken(BackupResult { manifest, deleted, left, windows }))
         }
-        AgentCommand::Restore { store, source, plan, member } => {
-            let store = store::Store::open(store)?;
-            Ok(words(&restore::restore(&store, source, plan.as_deref(), &member.member(), member.bump_revision).await?))
-        }
-        AgentCommand::Preflight { store, source, allow_empty } => {
-            Ok(words(&restore::look(&store::Store::open(store)?, source, *allow_empty).await?))
-        }
         AgentCommand::Catalog { store, object } => {
             Ok(words(&catalog::Summary::from(store::Store::open(store)?.catalog(object).await?)))
         }
-        AgentCommand::Verify { store, object, expected, chain, scratch, server } => {
-            Ok(words(&verify::verify(&store::Store::open(store)?, object, expected, *chain, scratch, server).await?))
-        }
-        AgentCommand::RestoreVolume(new) => Ok(words(&volume::restore(&new.member(), new.bump_revision).await?)),
-        AgentCommand::VerifyVolume { data_dir, expect_revision, endpoint, tls, server } => {
-            Ok(words(&volume::verify(data_dir, *expect_revision, (endpoint, tls.as_deref()), server).await?))
-        }
+        AgentCommand::InServer(arguments) => Err(crate::server_program::exec("agent", arguments)),
         AgentCommand::Import(settings) => import::run(settings).await.map(|()| "stopped".to_string()),
         AgentCommand::Incremental { settings, listen } => {
             let (store, report) = (store::Store::open(&settings.store)?, Arc::default());

@@ -33,7 +33,8 @@ pub(super) fn expand_auto(spec: &mut BootstrapSpec, status: &ClusterStatus, has_
     if has_old_volumes || status.origin.is_some() {
         spec.from_volumes = true;
     } else if !record.is_some_and(|record| record.no_backups) {
-        spec.restore = Some(RestoreSource { store_ref: Some(auto.store_ref), ..RestoreSource::default() });
+        let (store_ref, accept_data_loss) = (Some(auto.store_ref), auto.accept_data_loss);
+        spec.restore = Some(RestoreSource { store_ref, accept_data_loss, ..RestoreSource::default() });
     }
 }
 
@@ -158,6 +159,10 @@ async fn fill(
         }
     }
     let plan = record.plan.as_ref();
+    if let Some(loss) = restore::unaccepted_loss(plan, source) {
+        let advice = format!("set acceptDataLoss in spec.bootstrap, or fix the cause and delete job {job} to try again");
+        return Ok(RestoreStage::Failed(format!("cannot restore the requested state exactly: {loss}; {advice}")));
+    }
     let bump = plan.map(|plan| revision_bump(plan, 0));
     let filling = VolumeRestore { source, plan, job: cluster.named("restore"), token: &cluster.uid, bump };
     Ok(match restore::advance(context, cluster, &filling).await? {
@@ -184,6 +189,18 @@ mod tests {
         };
         assert_eq!([expand("s", true, true), expand("s", true, false)], [(true, false), (false, false)]);
         assert_eq!([expand("s", false, false), expand("other", true, false)], [(false, true); 2]);
+    }
+
+    #[test]
+    fn shortfall_is_rejected_until_auto_accepts_it() {
+        let plan = crate::crd::restore_plan::RestorePlan { shortfall: Some("a file is missing".into()), ..Default::default() };
+        let [strict, lenient] = [false, true].map(|accepts| {
+            let mut spec = serde_json::from_value(json!({"auto": {"storeRef": {"name": "s"}, "acceptDataLoss": accepts}})).unwrap();
+            expand_auto(&mut spec, &ClusterStatus::default(), false);
+            (restore::unaccepted_loss(Some(&plan), spec.restore.as_ref().unwrap()), request_hash(&spec))
+        });
+        assert_eq!((strict.0, lenient.0), (Some("a file is missing"), None));
+        assert_ne!(strict.1, lenient.1, "accepting the loss starts the bootstrap again");
     }
 
     #[test]

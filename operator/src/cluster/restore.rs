@@ -73,6 +73,11 @@ pub fn target_covered(plan: &RestorePlan) -> (bool, Reason, String) {
     (plan.shortfall.is_none(), if plan.shortfall.is_none() { Reason::Covered } else { Reason::Shortfall }, plan.to_string())
 }
 
+/// Returns the shortfall of `plan`, unless `source` accepts it.
+pub fn unaccepted_loss<'a>(plan: Option<&'a RestorePlan>, source: &RestoreSource) -> Option<&'a str> {
+    plan?.shortfall.as_deref().filter(|_| !source.accept_data_loss)
+}
+
 /// Returns the store of the cluster's incremental backups, else of its full backups, else the only store.
 /// Stores of volume snapshots do not count. The inner error says why the choice is not unique.
 pub async fn default_store(client: &Client, (namespace, cluster): (&str, &str)) -> kube::Result<Result<String, String>> {
@@ -262,7 +267,8 @@ pub fn restore_job(
         format!("--token={token}"),
     ];
     let bump = bump.map(|bump| format!("--bump-revision={bump}"));
-    let arguments = arguments.into_iter().chain(bump).chain(source.arguments()).collect();
+    let accept = (source.accept_data_loss && snapshot.is_none()).then(|| "--accept-data-loss".into());
+    let arguments = arguments.into_iter().chain(bump).chain(accept).chain(source.arguments()).collect();
     let claim = cluster.claim(0);
     let worker = AgentJob {
         labels: job_labels(cluster),

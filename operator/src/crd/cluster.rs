@@ -187,6 +187,10 @@ pub struct BootstrapSpec {
 pub struct AutoBootstrap {
     /// The QuorateBackupStore that the cluster's schedule writes to. Volume snapshots are not supported.
     pub store_ref: NameReference,
+    /// Restore even if the backups lack a part of the newest state, which the condition
+    /// `TargetCovered` then describes. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_data_loss: bool,
 }
 
 impl BootstrapSpec {
@@ -235,6 +239,10 @@ pub struct RestoreSource {
     /// selects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,
+    /// Restore even if the backups lack a part of the requested state, which the condition
+    /// `TargetCovered` then describes. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_data_loss: bool,
 }
 
 impl RestoreSource {

@@ -13,7 +13,7 @@ use kube::{Api, ResourceExt};
 
 use crate::cluster::admission;
 use crate::cluster::preflight::{self, Preflight, PreflightResult};
-use crate::cluster::restore::{Located, NotLocated, locate, target_covered};
+use crate::cluster::restore::{Located, NotLocated, locate, target_covered, unaccepted_loss};
 use crate::cluster::{Error, ReconcileContext, agent_job};
 use crate::conditions::{self, LifecycleFields, PhaseUpdate, set_condition};
 use crate::crd::restore::RestoreStatus;
@@ -187,6 +187,10 @@ async fn prepare(
         && let Some(outcome) = check_source(context, restore, cluster, &source, status).await?
     {
         return Ok(outcome);
+    }
+    if let Some(loss) = unaccepted_loss(status.plan.as_ref(), &restore.spec.source) {
+        let advice = "To accept that loss, create a restore with spec.source.acceptDataLoss (kubectl quorate: --accept-data-loss)";
+        return Ok((Phase::Failed, format!("cannot restore the requested state exactly: {loss}; nothing was changed. {advice}")));
     }
     // Once is enough, and the safety backup's pod would count against the quota.
     if status.safety_backup.is_none()

@@ -9,7 +9,7 @@ use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_cli::help;
 
 use super::arguments::{USAGE_ERROR, usage};
-use super::{convert, export, recover, restore, salvage, status};
+use super::{backups, convert, export, recover, restore, salvage, status};
 use crate::config;
 use crate::startup::ExitError;
 
@@ -72,11 +72,11 @@ static ROOT: Command<Run> = group("", "Offline commands", &[FORMAT], COMMANDS);
 /// Returns `None` if `args` name no such command. As with etcdutl, the output format may come first.
 ///
 /// # Errors
-/// Exit code 2 for a wrong command line, 3 for a directory in use, 4 for damaged or foreign data, and
-/// 5 for a failing disk.
+/// Exit code 2 for a wrong command line, 3 for a directory in use, 4 for damaged or foreign data,
+/// 5 for a failing disk, and 10 for backups that lack the requested state.
 pub fn run(args: Vec<OsString>) -> Option<Result<String, ExitError>> {
     if args.first()? == "backups" {
-        return Some(backups(args));
+        return Some(backups::run_on_host(args.into_iter().skip(1)));
     }
     let name_at = match args.first()?.to_str()? {
         "-w" | "--write-out" => 2,
@@ -85,13 +85,6 @@ pub fn run(args: Vec<OsString>) -> Option<Result<String, ExitError>> {
     };
     let name = args.get(name_at)?;
     COMMANDS.iter().any(|command| name == command.name).then(|| dispatch(args))
-}
-
-/// Runs `quorate backups`, which has its own parser, and exits with 10 if the backups lack the requested state.
-fn backups(args: Vec<OsString>) -> Result<String, ExitError> {
-    let command = quorate_backup::host::parse(args.into_iter().skip(1));
-    let server = std::env::current_exe().unwrap_or_else(|_| PROGRAM.into());
-    quorate_backup::host::main(&command, &server).map_err(|(text, code)| ExitError { text, code: code.into() })
 }
 
 fn dispatch(args: Vec<OsString>) -> Result<String, ExitError> {

@@ -7,7 +7,7 @@
 use super::arguments::{only_path, usage};
 use super::input::Input;
 use super::{progress, recover, source};
-use crate::data_dir::{StartError, is_member, open_snapshot, open_still, require_etcd_data, verify_snapshot};
+use crate::data_dir::{StartError, is_member, load_snapshot, open_still, require_etcd_data, verify_snapshot};
 use crate::env::files::RealFiles;
 use crate::snapshot::{ReplayTarget, SnapshotError, is_pipe, save_for_etcd};
 use crate::startup::ExitError;
@@ -31,6 +31,7 @@ pub(super) const FLAGS: &[Flag] = &[
     source::DELTA,
     source::TO_REVISION,
     source::TO_TIME,
+    source::ACCEPT_LOSS,
     source::MAP_SIZE,
 ];
 
@@ -113,8 +114,10 @@ fn export(parsed: &Parsed, name: &Path, out: &Path) -> Result<i64, ExitError> {
         member.complete_raise().map_err(fail)?;
         save(&member.store)?
     } else {
-        let open = || open_snapshot(input.path(), &begun.rows, &settings, &options);
-        save(progress::reading("reading", &input, json, open).map_err(fail)?.as_ref())?
+        let open = || load_snapshot(input.path(), &begun.rows, &settings, &options);
+        let (store, reached) = progress::reading("reading", &input, json, open).map_err(fail)?;
+        source::print_warnings(&reached);
+        save(store.as_ref())?
     };
     begun.out = None;
     Ok(revision)

@@ -2,14 +2,15 @@
 //! Both may be Quorate's or etcd's. [`etcdutl`] offers them under etcdutl's names.
 
 mod arguments;
+mod backups;
 mod commands;
 mod convert;
 pub mod etcdutl;
 mod export;
-mod incremental_plan;
 mod input;
 mod liveness;
 mod member_dir;
+mod new_member;
 mod output;
 mod progress;
 mod recover;
@@ -19,6 +20,7 @@ mod salvage;
 mod source;
 mod status;
 
+pub use backups::run_pod;
 pub use commands::run;
 pub(crate) use convert::conversion_options;
 pub use convert::{check_etcd_data, convert_etcd_data};

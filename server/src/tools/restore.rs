@@ -1,18 +1,13 @@
 //! `quorate snapshot restore`: creates the data directory of a new cluster's member.
 
-use std::ffi::OsString;
-
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 
-use super::arguments::{only_path, usage};
+use super::arguments::only_path;
 use super::input::Input;
+use super::new_member::NewMember;
 use super::{progress, source};
-use crate::config::{self, Config};
-use crate::data_dir;
-use crate::env::files::RealFiles;
-use crate::membership::bootstrap;
-use crate::snapshot::USE_ANOTHER_DIRECTORY;
-use crate::startup::{self, ExitError};
+use crate::startup::ExitError;
+use crate::{config, data_dir};
 
 pub(super) const FLAGS: &[Flag] = &[
     flag("data-dir", Kind::Text, "data directory to create (default: NAME.etcd)"),
@@ -36,49 +31,26 @@ pub(super) const FLAGS: &[Flag] = &[
     source::DELTA,
     source::TO_REVISION,
     source::TO_TIME,
+    source::ACCEPT_LOSS,
     source::MAP_SIZE,
 ];
 
 /// Reads the server's flags among those of the command.
-fn server_config(parsed: &Parsed) -> Result<Box<Config>, ExitError> {
+fn new_member(parsed: &Parsed) -> Result<NewMember, ExitError> {
     let settings = parsed.occurrences.iter().filter(|(name, _)| config::flags().iter().any(|flag| flag.name == *name));
-    let args = settings.map(|(name, value)| OsString::from(format!("--{name}={value}")));
-    match Config::from_env_and_args(args, std::iter::empty(), |path| std::fs::read(path), || None) {
-        Ok(config::Parsed::Run(config, _)) => Ok(config),
-        Ok(_) => Err(usage("--version and --check-config do not apply to a restore")),
-        Err(e) => Err(ExitError { text: e.to_string(), code: i32::from(e.exit_code()) }),
-    }
+    NewMember::from_flags(settings.map(|(name, value)| (*name, value.as_str())))
 }
 
 pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
-    let (name, mut options, config) = (only_path(parsed)?, source::options(parsed)?, server_config(parsed)?);
-    let (dir, json) = (config.data_dir.display(), parsed.text("write-out") == "json");
-    let plan = bootstrap::plan_of_flags(&config).map_err(|e| ExitError { text: e.to_string(), code: 1 })?;
-    let founding = plan.form.ok_or_else(|| usage("a restored member forms a new cluster: use --initial-cluster-state=new"))?;
-    if data_dir::holds_etcd_data(&config.data_dir) {
-        return Err(ExitError { text: format!("{dir} holds etcd's data; {USE_ANOTHER_DIRECTORY}"), code: 4 });
-    }
-    if data_dir::read_identity(&config.data_dir)?.is_some() {
-        return Err(ExitError { text: format!("{dir} already holds a member; {USE_ANOTHER_DIRECTORY}"), code: 5 });
-    }
-    let settings = startup::disk_settings(&config);
-    let neighbours = data_dir::refuse_foreign(&settings)?;
-    if !neighbours.is_empty() {
-        let files = neighbours.join(", ");
-        return Err(ExitError { text: format!("the data directory {dir} holds {files}; {USE_ANOTHER_DIRECTORY}"), code: 4 });
-    }
+    let (name, mut options, member) = (only_path(parsed)?, source::options(parsed)?, new_member(parsed)?);
+    let (dir, json) = (member.data_dir().display(), parsed.text("write-out") == "json");
     data_dir::require_etcd_data(&name)?;
     let input = Input::open_stream(&name)?;
     let file = input.path();
     progress::reading("checking", &input, json, || data_dir::verify_snapshot(file, &mut options)).map_err(|e| input.error(e))?;
-    let is_new = !config.data_dir.exists();
-    startup::make_data_dir(&config.data_dir)?;
-    let make = || data_dir::restore(file, &settings, &founding, &options, &RealFiles::shared());
-    let reached = progress::reading("restoring", &input, json, make).map_err(|e| input.error(e)).inspect_err(|_| {
-        if is_new {
-            let _ = std::fs::remove_dir(&config.data_dir);
-        }
-    })?;
+    let reached =
+        progress::reading("restoring", &input, json, || member.restore(file.into(), &options)).map_err(|e| input.error(e))?;
+    source::print_warnings(&reached);
     if reached.has_nospace_alarm {
         eprintln!(
             "warning: the snapshot has a NOSPACE alarm. If it stays on below 90% of the quota, run `quoratectl alarm disarm`"

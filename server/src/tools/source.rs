@@ -7,7 +7,7 @@ use quorate_cli::point_in_time;
 use quorate_cli::scalar::{parse_uint, parse_uint_or_bytes};
 
 use super::arguments::usage;
-use crate::snapshot::{ReplayTarget, RestoreOptions};
+use crate::snapshot::{ReplayResult, ReplayTarget, RestoreOptions};
 use crate::startup::ExitError;
 
 pub(super) const SKIP_HASH: Flag =
@@ -22,6 +22,8 @@ pub(super) const DELTA: Flag = flag("delta", Kind::Text, "the former name of --i
 pub(super) const TO_REVISION: Flag = flag("to-revision", Kind::Text, "last revision to apply from the incremental backups");
 pub(super) const TO_TIME: Flag =
     flag("to-time", Kind::Text, "last point in time to apply from the incremental backups, such as 2026-11-21T10:15:00Z");
+pub(super) const ACCEPT_LOSS: Flag =
+    flag("accept-data-loss", Kind::Bool, "proceed even if the incremental backups lack a part of the requested state");
 pub(super) const KEEP_REVISION: Flag = flag(
     "keep-revision",
     Kind::Bool,
@@ -38,7 +40,7 @@ pub(super) fn options(parsed: &Parsed) -> Result<RestoreOptions, ExitError> {
         without_auth: parsed.bool("without-auth"),
         mark_compacted: parsed.given("mark-compacted") && parsed.bool("mark-compacted"),
         discards_v2_keys: parsed.bool("discard-v2-keys"),
-        plan_files: Some(super::incremental_plan::plan_files),
+        accepts_loss: parsed.bool("accept-data-loss"),
         ..RestoreOptions::default()
     };
     for (name, value) in &parsed.occurrences {
@@ -72,6 +74,11 @@ pub(super) fn options(parsed: &Parsed) -> Result<RestoreOptions, ExitError> {
     let is_incremental = parsed.given("incremental") || parsed.given("delta") || options.deltas.until != ReplayTarget::Newest;
     options.raises_revision = must_raise || (is_incremental && !must_keep);
     Ok(options)
+}
+
+/// Prints the accepted shortfalls and the warnings of a replay.
+pub(super) fn print_warnings(reached: &ReplayResult) {
+    reached.shortfalls.iter().chain(&reached.warnings).for_each(|text| eprintln!("warning: {text}"));
 }
 
 /// Returns the file at `path`, or the files of the directory in the order of their names.

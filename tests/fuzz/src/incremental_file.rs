@@ -132,7 +132,7 @@ mod tests {
     fn seed_replays_to_its_last_revision() {
         let files: Vec<_> = input::records(&seeds()[0][2..]).into_iter().map(file).collect();
         let (engine, reached) = replay(&files, ReplayTarget::Newest).unwrap();
-        assert_eq!(reached, ReplayResult { revision: 9, time_ms: 90, deltas: 3, has_nospace_alarm: false });
+        assert_eq!((reached.revision, reached.time_ms, reached.deltas, reached.has_nospace_alarm), (9, 90, 3, false));
         assert_eq!(store::open(engine).unwrap().compact_revision(), 6);
     }
 

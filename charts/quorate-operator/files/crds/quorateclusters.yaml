@@ -83,6 +83,11 @@ spec:
                       backup of that name. Start empty only if the backup store has nothing under that name.
                     nullable: true
                     properties:
+                      acceptDataLoss:
+                        description: |-
+                          Restore even if the backups lack a part of the newest state, which the condition
+                          `TargetCovered` then describes. Default: false.
+                        type: boolean
                       storeRef:
                         description: The QuorateBackupStore that the cluster's schedule writes to. Volume snapshots are not supported.
                         properties:
@@ -170,6 +175,11 @@ spec:
                       detect the change and list again.
                     nullable: true
                     properties:
+                      acceptDataLoss:
+                        description: |-
+                          Restore even if the backups lack a part of the requested state, which the condition
+                          `TargetCovered` then describes. Default: false.
+                        type: boolean
                       backupRef:
                         description: A QuorateBackup in the same namespace.
                         nullable: true

@@ -5,9 +5,10 @@ use super::timeline::Timeline;
 use super::{Catalog, FullBackup, RESTART, Segment, format_time};
 
 /// The requested state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RestoreTarget {
     /// The newest state.
+    #[default]
     Newest,
     /// The state at a revision.
     Revision(i64),
@@ -33,6 +34,8 @@ pub struct Selection {
     pub full: FullBackup,
     /// The incremental files to replay, in order. Only the last one may extend past the target.
     pub segments: Vec<Segment>,
+    /// The last time at which the state of the selected chain is known, or 0.
+    pub covered_ms: i64,
     /// Set if the target is later than all backups: the time at which they end.
     pub ends_early_ms: Option<i64>,
     /// Users and roles may have changed between the last file and the target.
@@ -144,14 +147,18 @@ impl Catalog {
                 "the clock later stepped back to {step}: if it was ahead before that, the state is older than requested"
             ));
         }
-        let mut others =
+        let others =
             timeline.branches.iter().map(|at| &timeline.lines[*at]).filter(|other| wants_newest && !std::ptr::eq(*other, line));
         if let Some(other) = others.clone().find(|other| timeline.ends_in_the_future(other)) {
             shortfalls
                 .push(format!("another history ends after this host's clock, and may be newer: {}", describe(timeline, other)));
         }
-        // A member that lost its disk starts an empty history, which is then the newest one.
-        if let Some(other) = others.find(|other| other.head.revision > line.head.revision) {
+        if let Some(other) = others.clone().find(|other| may_hide(timeline, line, other)) {
+            shortfalls.push(format!(
+                "the newest history may have started empty; to restore the one before it, use its --branch or name its backup: {}",
+                describe(timeline, other)
+            ));
+        } else if let Some(other) = others.clone().find(|other| other.head.revision > line.head.revision) {
             warnings.push(format!("an earlier history reached a higher revision: {}", describe(timeline, other)));
         }
         for fault in self.faults() {
@@ -168,8 +175,29 @@ impl Catalog {
                 false => warnings.push(fault.text),
             }
         }
-        Ok(Selection { full: full.clone(), segments, ends_early_ms, may_lack_auth, shortfalls, warnings })
+        Ok(Selection {
+            full: full.clone(),
+            segments,
+            covered_ms: line.end_ms(),
+            ends_early_ms,
+            may_lack_auth,
+            shortfalls,
+            warnings,
+        })
     }
+}
+
+/// Returns true if the branch of `own` shares no state with `other`, and began below its revision. A member that lost its
+/// disk starts such a history, whereas a restore continues above the backed-up revisions.
+fn may_hide(timeline: &Timeline<'_>, own: &Line<'_>, other: &Line<'_>) -> bool {
+    let first = timeline.lines.iter().filter(|line| timeline.is_on(line, own)).map(|line| line.state(0));
+    let first = first.min_by_key(|state| state.revision).unwrap_or(own.head);
+    let have_positions = first.position.is_known() && other.head.position.is_known();
+    let is_rollback = match have_positions {
+        true => timeline.ancestries.have_common_epoch(own.head.position, other.head.position),
+        false => timeline.ancestries.precedes(first, other.head),
+    };
+    !is_rollback && first.revision < other.head.revision
 }
 
 /// Returns true if the names of both full backups start with a time, and that of `name` is earlier.

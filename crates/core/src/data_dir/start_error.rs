@@ -68,17 +68,22 @@ pub enum StartError {
     Snapshot(#[from] SnapshotError),
     #[error("{0}")]
     Raft(String),
+    /// A restore would not give the requested state.
+    #[error("{0}. To accept that loss, pass --accept-data-loss")]
+    Shortfall(String),
     /// A conversion from or to etcd's format failed. `code` is the exit code.
     #[error("{text}")]
     Conversion { text: String, code: i32 },
 }
 
 impl StartError {
-    /// The process's exit code: 3 for a folder that is in use, 4 for damaged or foreign data, 5 for anything else of the disk.
+    /// The process's exit code: 3 for a folder that is in use, 4 for damaged or foreign data, 10 for a shortfall,
+    /// 5 for anything else of the disk.
     pub fn exit_code(&self) -> i32 {
         match self {
             _ if self.is_in_use() => 3,
             StartError::Conversion { code, .. } => *code,
+            StartError::Shortfall(_) => 10,
             StartError::Wal(WalError::Corrupt { .. } | WalError::Foreign { .. } | WalError::Version { .. }) => 4,
             StartError::Base(EngineError::Corrupt(_) | EngineError::Newer(_))
             | StartError::BadIdentity { .. }

@@ -6,6 +6,8 @@
 
 mod conversion;
 mod defragment;
+mod download;
+mod exactness;
 mod exchange;
 mod has_data;
 mod layout;
@@ -29,7 +31,9 @@ pub use recover::{
     MemberDiskState, OfflineMember, RecoveryOptions, open_still, recover, recovered_cluster, stand_alone, survey,
     survey_for_recovery,
 };
-pub use restore::{check_v2_keys, open_damaged_snapshot, open_snapshot, restore, verify_snapshot};
+pub use restore::{
+    RESTORED_ALONE, RestoreSource, check_v2_keys, load_snapshot, open_damaged_snapshot, open_snapshot, restore, verify_snapshot,
+};
 pub use salvage::{SalvagedMember, salvage_member};
 pub use switch::{StoppedMember, Switch, check_switch};
 pub use take_up::take_up;

@@ -2,6 +2,8 @@
 //! run.
 
 use super::bootstrap::{BootstrapPlan, found};
+use super::download;
+use super::exactness::replay_loose_files;
 use super::identity::holds_etcd_data;
 use super::member_rows::{is_member, take_over};
 use super::open::open_rows;
@@ -16,11 +18,29 @@ use crate::snapshot::{self, ReplayResult, RestoreOptions, Restoring, SnapshotErr
 use crate::state::{ApplyError, FEATURE_LEVEL, StateMachine};
 use bytes::Bytes;
 use prost::Message;
+use quorate_backup::download::Download;
 use quorate_cli::private;
 use quorate_proto::entry::{Batch, command::Op};
 use quorate_proto::state::Applied;
 use std::path::Path;
 use std::sync::Arc;
+
+/// The file in `member` that [`RestoreOptions::marks_single_member`] creates.
+pub const RESTORED_ALONE: &str = "restored-alone";
+
+/// The input of a [`restore`].
+pub enum RestoreSource<'a> {
+    /// A snapshot file, or the data directory of a stopped member.
+    Path(&'a Path),
+    /// The files of a plan, from a backup store.
+    Download(Box<Download>),
+}
+
+impl<'a, P: AsRef<Path> + ?Sized> From<&'a P> for RestoreSource<'a> {
+    fn from(path: &'a P) -> Self {
+        Self::Path(path.as_ref())
+    }
+}
 
 /// Checks a snapshot file before a restore with the same `options`. See [`snapshot::verify_for_restore`].
 ///
@@ -35,13 +55,14 @@ pub fn verify_snapshot(file: &Path, options: &mut RestoreOptions) -> Result<(), 
     Ok(snapshot::verify_for_restore(file, options, FEATURE_LEVEL)?)
 }
 
-/// Makes a member of a new cluster whose store is that of a snapshot file, or of a member that does not run, by its data directory. Each
-/// founding member does this from the same one.
+/// Creates a member of a new cluster from `source`. Every restore is a call of this function, and the member appears only
+/// after all its checks. Each initial member of the cluster restores the same source.
 ///
 /// # Errors
-/// When a member lives in the data folder already, what is restored is damaged or in use, or the disk fails; no member is made then.
-pub fn restore(
-    file: &Path,
+/// Fails if the data directory has a member, if `source` is damaged, in use or has a shortfall that `options` do not accept,
+/// or if the disk fails. No member is created then.
+pub fn restore<'a>(
+    source: impl Into<RestoreSource<'a>>,
     settings: &DiskSettings,
     founding: &BootstrapPlan,
     options: &RestoreOptions,
@@ -53,11 +74,15 @@ pub fn restore(
     }
     let mut reached = ReplayResult::default();
     let made = found(settings, founding, founding.restored_index(), files, |db| {
-        let rows = match is_member(file) {
-            true => take_over(file, db, settings, files)?,
-            false => read_rows(file, db, settings, options)?,
+        reached = match source.into() {
+            RestoreSource::Download(files) => download::load(*files, db, settings, options)?,
+            RestoreSource::Path(dir) if is_member(dir) => replay_loose_files(take_over(dir, db, settings, files)?, options)?,
+            RestoreSource::Path(file) => replay_loose_files(read_rows(file, db, settings, options)?, options)?,
         };
-        reached = rows.end(options)?;
+        if options.marks_single_member && founding.members.len() == 1 {
+            let mark = db.with_file_name(RESTORED_ALONE);
+            private::create_file(&mark).map_err(io(&mark))?;
+        }
         if options.raises_revision { raise_restored(db, settings, founding) } else { Ok(()) }
     });
     if made.is_err() {
@@ -127,12 +152,25 @@ pub fn open_snapshot(
     settings: &DiskSettings,
     options: &RestoreOptions,
 ) -> Result<Arc<Store>, StartError> {
-    read_rows(file, folder, settings, options)?.end(options)?;
+    Ok(load_snapshot(file, folder, settings, options)?.0)
+}
+
+/// Works like [`open_snapshot`], and also returns the state that was reached.
+///
+/// # Errors
+/// As [`open_snapshot`].
+pub fn load_snapshot(
+    file: &Path,
+    folder: &Path,
+    settings: &DiskSettings,
+    options: &RestoreOptions,
+) -> Result<(Arc<Store>, ReplayResult), StartError> {
+    let reached = replay_loose_files(read_rows(file, folder, settings, options)?, options)?;
     let store = open_rows(folder, settings)?;
     if options.raises_revision {
         raise_revision(&store)?;
     }
-    Ok(store)
+    Ok((store, reached))
 }
 
 /// The store of what can still be read of a damaged snapshot, to look things up in, and what is lost. Its rows lie in `folder`, as above.

@@ -21,7 +21,7 @@ use std::io::{BufReader, Read};
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
-pub(super) const MAGIC: &[u8; 8] = b"QUORSNAP";
+pub(crate) const MAGIC: &[u8; 8] = b"QUORSNAP";
 const VERSION: u32 = 1;
 /// The stream's length is a multiple of this, so that a file with a checksum is told from one without.
 pub(super) const ALIGN: u64 = 512;
@@ -151,10 +151,34 @@ pub fn read(
     skip_hash: bool,
     visit: impl FnMut(&SnapshotHeader, u32, &Bytes) -> Result<(), SnapshotError>,
 ) -> Result<Contents, SnapshotError> {
-    read_frames(path, skip_hash, visit).map_err(|e| match e {
-        SnapshotError::Damaged(text) => damaged(format!("{}: {text}", path.display())),
-        e => e,
-    })
+    let fail = |error| SnapshotError::Io { path: path.to_path_buf(), error };
+    let file = File::open(path).map_err(fail)?;
+    let length = file.metadata().map_err(fail)?.len();
+    // A pipe tells its length by its end.
+    let size = match length % ALIGN {
+        _ if is_pipe(path) => Ok(u64::MAX),
+        0 if skip_hash => Ok(length),
+        HASH => Ok(length - HASH),
+        0 => Err(damaged(NO_HASH)),
+        _ => Err(damaged(format!("it is truncated: no snapshot has only {length} bytes"))),
+    };
+    size.and_then(|size| read_frames(path, file, size, skip_hash, visit)).map_err(|error| with_name(path, error))
+}
+
+/// Works like [`read`] for the snapshot `name`, whose `input` verifies the SHA-256 before it ends.
+pub(super) fn read_verified(
+    name: &Path,
+    input: impl Read,
+    visit: impl FnMut(&SnapshotHeader, u32, &Bytes) -> Result<(), SnapshotError>,
+) -> Result<Contents, SnapshotError> {
+    read_frames(name, input, u64::MAX, true, visit).map_err(|error| with_name(name, error))
+}
+
+fn with_name(name: &Path, error: SnapshotError) -> SnapshotError {
+    match error {
+        SnapshotError::Damaged(text) => damaged(format!("{}: {text}", name.display())),
+        error => error,
+    }
 }
 
 /// Whether a file that begins like this is one that this program reads.
@@ -170,22 +194,14 @@ fn check_format(start: &[u8; 12]) -> Result<(), SnapshotError> {
 
 fn read_frames(
     path: &Path,
+    file: impl Read,
+    size: u64,
     skip_hash: bool,
     mut visit: impl FnMut(&SnapshotHeader, u32, &Bytes) -> Result<(), SnapshotError>,
 ) -> Result<Contents, SnapshotError> {
     let fail = |error: std::io::Error| match error.kind() {
         std::io::ErrorKind::UnexpectedEof => damaged("it is truncated"),
         _ => SnapshotError::Io { path: path.to_path_buf(), error },
-    };
-    let file = File::open(path).map_err(fail)?;
-    let length = file.metadata().map_err(fail)?.len();
-    // A pipe tells its length by its end.
-    let size = match length % ALIGN {
-        _ if is_pipe(path) => u64::MAX,
-        0 if skip_hash => length,
-        HASH => length - HASH,
-        0 => return Err(damaged(NO_HASH)),
-        _ => return Err(damaged(format!("it is truncated: no snapshot has only {length} bytes"))),
     };
     let hash = (!skip_hash).then(|| Context::new(&SHA256));
     let mut input = Hashing { from: BufReader::with_capacity(1 << 20, file), hash, count: 0 };

@@ -5,16 +5,18 @@
 //! out of order fails the replay, and the caller must then discard the database.
 //!
 //! [`chain`] reads the files, [`partial`] holds a revision until it is complete, and [`side`]
-//! restores leases, alarms and authentication. Memory is bounded by the largest file.
+//! restores leases, alarms and authentication. [`preflight()`] checks the files without a database. Memory is bounded by the largest file.
 
 mod chain;
 mod partial;
+mod preflight;
 mod side;
 #[cfg(test)]
 mod tests;
 
 use self::chain::Chain;
 use self::partial::PartialRevision;
+pub use self::preflight::preflight;
 use self::side::SideWriter;
 use super::{SnapshotError, history_row};
 use crate::engine::schema::sys;
@@ -22,27 +24,18 @@ use crate::engine::{Engine, EngineError};
 use crate::mvcc::{FlushPolicy, HistoryRow, ReadError, Store};
 use crate::types::Revision;
 use prost::Message;
+use quorate_backup::download::IncrementalFile;
 use quorate_proto::backup::{Delta, Row};
 use quorate_proto::segment;
 use quorate_proto::state::Applied;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// Where to stop. A time applies only to the last file, because a wrong clock may have dated earlier ones in the future.
+pub use quorate_backup::catalog::RestoreTarget as ReplayTarget;
+
 /// Bytes of rows in memory before they are written. Tests use a small limit.
 const FREEZE: usize = if cfg!(test) { 16 << 10 } else { 16 << 20 };
-
-/// Where to stop.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ReplayTarget {
-    /// With the last delta.
-    #[default]
-    Newest,
-    /// With this revision.
-    Revision(i64),
-    /// Before the first delta of the last file that is later than this time, in milliseconds since 1970.
-    /// Earlier files are replayed whole, because a wrong clock may have dated them in the future.
-    Time(i64),
-}
 
 /// Files of deltas, in order, and where to stop.
 #[derive(Clone, Debug, Default)]
@@ -51,8 +44,15 @@ pub struct ChangeFiles {
     pub until: ReplayTarget,
 }
 
+impl ChangeFiles {
+    /// Reads the files one at a time.
+    pub(crate) fn read(&self) -> impl ExactSizeIterator<Item = Result<IncrementalFile, SnapshotError>> {
+        self.files.iter().map(|path| chain::read_file(path))
+    }
+}
+
 /// How far a restored state is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplayResult {
     pub revision: i64,
     /// The time of the last applied delta, or of the snapshot.
@@ -61,6 +61,10 @@ pub struct ReplayResult {
     pub deltas: usize,
     /// The restored store has a NOSPACE alarm.
     pub has_nospace_alarm: bool,
+    /// The reasons why the state may differ from the requested one.
+    pub shortfalls: Vec<String>,
+    /// The faults of the backups that do not affect the state.
+    pub warnings: Vec<String>,
 }
 
 fn damaged(text: impl Into<String>) -> SnapshotError {
@@ -85,24 +89,26 @@ pub(super) fn replay(
     base: &Arc<dyn Engine>,
     cluster: u64,
     applied: &mut Applied,
-    deltas: &ChangeFiles,
+    files: impl ExactSizeIterator<Item = Result<IncrementalFile, SnapshotError>>,
+    until: ReplayTarget,
     spool_dir: Option<&Path>,
 ) -> Result<ReplayResult, SnapshotError> {
-    let full = ReplayResult { revision: applied.revision, time_ms: applied.time_ms, deltas: 0, has_nospace_alarm: false };
-    match deltas.until {
+    let full = ReplayResult { revision: applied.revision, time_ms: applied.time_ms, ..ReplayResult::default() };
+    let count = files.len();
+    match until {
         ReplayTarget::Revision(wanted) if wanted < full.revision => {
             return Err(SnapshotError::Refused(format!(
                 "the snapshot is at revision {}, after the wanted revision {wanted}: restore an older snapshot",
                 full.revision
             )));
         }
-        ReplayTarget::Time(wanted) if wanted < full.time_ms && deltas.files.is_empty() => {
+        ReplayTarget::Time(wanted) if wanted < full.time_ms && count == 0 => {
             return Err(SnapshotError::Refused(format!("the snapshot is of {} ms already, after {wanted} ms", full.time_ms)));
         }
         _ => {}
     }
-    if deltas.files.is_empty() {
-        return at_target(full, deltas.until);
+    if count == 0 {
+        return at_target(full, until);
     }
     // The store takes its revision from this row.
     let mut batch = crate::engine::Batch::default();
@@ -118,17 +124,19 @@ pub(super) fn replay(
         side: SideWriter::new(&store),
         early: None,
     };
-    for (path, number) in deltas.files.iter().zip(1..) {
-        let until = match deltas.until {
-            ReplayTarget::Time(_) if number < deltas.files.len() => ReplayTarget::Newest,
+    for (file, number) in files.zip(1..) {
+        let file = file?;
+        chain.add(&file)?;
+        let until = match until {
+            ReplayTarget::Time(_) if number < count => ReplayTarget::Newest,
             until => until,
         };
-        if writer.apply_file(path, chain.read_next(path)?.deltas, until)? {
+        if writer.apply_file(Path::new(&file.name), file.content.deltas, until)? {
             break;
         }
     }
-    let reached = at_target(writer.reached, deltas.until)?;
-    writer.side.add_missing_leases(reached.time_ms)?;
+    let mut reached = at_target(writer.reached, until)?;
+    reached.shortfalls.extend(side::lease_shortfall(writer.side.add_missing_leases(reached.time_ms)?));
     checkpoint(&store)?;
     (applied.revision, applied.time_ms) = (reached.revision, reached.time_ms);
     store.put_sys(sys::single(sys::APPLIED), Some(applied.encode_to_vec().into()));
@@ -212,8 +220,7 @@ impl ReplayWriter<'_> {
                 if let ReplayTarget::Revision(wanted) = until {
                     self.apply_rows(path, rows.into_iter().take_while(|row| row.main <= wanted), wanted)?;
                 }
-                let mut sides = std::iter::once(delta).chain(deltas).map(|delta| delta.side);
-                self.side.set_later(sides.find(|side| !side.is_empty()).unwrap_or_default());
+                self.side.set_later(std::iter::once(delta).chain(deltas).flat_map(|delta| delta.side));
                 return Ok(true);
             }
             let is_only_a_part = rows.first().is_some_and(|row| row.main > delta.revision);

@@ -2,20 +2,18 @@
 
 use super::file::{self, Contents};
 use super::history_row::MAX_REVISION;
-use super::replay::{self, ChangeFiles, ReplayResult};
+use super::replay::{self, ChangeFiles, ReplayResult, ReplayTarget};
 use super::{SnapshotError, etcd, rows};
 use crate::engine::schema::sys;
 use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
 use bytes::Bytes;
 use prost::Message;
+use quorate_backup::download::IncrementalFile;
 use quorate_proto::entry::AlarmKind;
 use quorate_proto::state::{Applied, SnapshotHeader};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// Chooses which of the given files continue a snapshot of `cluster`, or returns why none can.
-/// The snapshot's `index` is 0 if its position is unknown, and its `epochs` may be empty.
-pub type PlanFiles = fn(cluster: u64, snapshot: &Applied, given: &ChangeFiles) -> Result<ChangeFiles, SnapshotError>;
 
 /// How a restored store differs from the saved one.
 #[derive(Clone, Debug, Default)]
@@ -36,8 +34,10 @@ pub struct RestoreOptions {
     pub rejects_corrupt_alarm: bool,
     /// What follows the file, and how far to go.
     pub deltas: ChangeFiles,
-    /// Replaces `deltas` before the replay, if that has files.
-    pub plan_files: Option<PlanFiles>,
+    /// Proceeds even if the backups lack a part of the requested state.
+    pub accepts_loss: bool,
+    /// Marks a single member, so that it does not start with the flags of a larger cluster.
+    pub marks_single_member: bool,
 }
 
 /// What a snapshot file holds.
@@ -121,7 +121,7 @@ pub struct Restoring {
     /// The position of the rows in their cluster. An `index` of 0 is unknown.
     pub applied: Applied,
     /// The cluster they are of; 0 when it was one of etcd, which no deltas follow.
-    cluster: u64,
+    pub(crate) cluster: u64,
     /// What a stopped etcd has in its log and not in its database yet, in order: to be done to the rows before they are ended.
     pub requests: Vec<Bytes>,
     /// The directory of `base`, for temporary files.
@@ -153,8 +153,10 @@ impl Restoring {
     ) -> Result<Self, SnapshotError> {
         if file::is_ours(path)? {
             let base = open()?;
-            let (cluster, applied) = own_rows(path, base.as_ref(), options.skip_hash)?;
-            return Ok(Self { base, applied, cluster, requests: Vec::new(), folder: None });
+            let mut applied = Applied::default();
+            let load = |_: &SnapshotHeader, family, chunk: &Bytes| load_chunk(base.as_ref(), &mut applied, family, chunk);
+            let cluster = file::read(path, options.skip_hash, load)?.header.cluster;
+            return Self::of_loaded(base, applied, cluster);
         }
         let (source, base, applied) = etcd::Source::read_while_hashing(path, options.skip_hash, |source| {
             let base = open()?;
@@ -173,6 +175,18 @@ impl Restoring {
         let Applied { index, term, time_ms, epochs, .. } = position.unwrap_or_default();
         let applied = Applied { index, term, time_ms, epochs, ..applied };
         Ok(Self { base, applied, cluster, requests, folder: None })
+    }
+
+    /// Works like [`Restoring::begin`] for the snapshot `name` in Quorate's format, whose `input` verifies the SHA-256.
+    pub(crate) fn begin_verified(name: &Path, input: impl Read, folder: &Path, rocks: RocksOptions) -> Result<Self, SnapshotError> {
+        let (base, mut applied) = (Arc::new(RocksEngine::open(folder, rocks)?), Applied::default());
+        let contents = file::read_verified(name, input, |_, family, chunk| load_chunk(base.as_ref(), &mut applied, family, chunk))?;
+        Ok(Self::of_loaded(base, applied, contents.header.cluster)?.in_folder(folder))
+    }
+
+    fn of_loaded(base: Arc<dyn Engine>, applied: Applied, cluster: u64) -> Result<Self, SnapshotError> {
+        base.flush()?;
+        Ok(Self { base, applied, cluster, requests: Vec::new(), folder: None })
     }
 
     /// Goes on from a member's own rows, which are complete, and lets go of what belonged to its cluster, as above.
@@ -203,11 +217,19 @@ impl Restoring {
     /// # Errors
     /// As [`replay::replay`], or when the folder cannot be written.
     pub fn end(self, options: &RestoreOptions) -> Result<ReplayResult, SnapshotError> {
+        self.end_with(options.deltas.read(), options.deltas.until, options)
+    }
+
+    /// Works like [`Restoring::end`], but replays `files` up to `until` instead of the files in `options`.
+    pub(crate) fn end_with(
+        self,
+        files: impl ExactSizeIterator<Item = Result<IncrementalFile, SnapshotError>>,
+        until: ReplayTarget,
+        options: &RestoreOptions,
+    ) -> Result<ReplayResult, SnapshotError> {
         let Self { base, mut applied, cluster, folder, .. } = self;
         let saved_revision = applied.revision;
-        let plan = options.plan_files.filter(|_| !options.deltas.files.is_empty());
-        let planned = plan.map(|plan| plan(cluster, &applied, &options.deltas)).transpose()?;
-        let reached = replay::replay(&base, cluster, &mut applied, planned.as_ref().unwrap_or(&options.deltas), folder.as_deref())?;
+        let reached = replay::replay(&base, cluster, &mut applied, files, until, folder.as_deref())?;
         if !(0..=MAX_REVISION).contains(&applied.revision) {
             return Err(SnapshotError::Damaged(format!("its revision {} is out of range", applied.revision)));
         }
@@ -234,24 +256,20 @@ impl Restoring {
     }
 }
 
-/// Writes the rows of a file of our own into `base`, without what belonged to the old cluster; gives that cluster's id and how far the rows are.
-fn own_rows(path: &Path, base: &dyn Engine, skip_hash: bool) -> Result<(u64, Applied), SnapshotError> {
-    let mut applied = Applied::default();
-    let contents = file::read(path, skip_hash, |_, number, chunk| {
-        let family = rows::family(number).expect("checked by read");
-        let mut batch = Batch::default();
-        rows::each(chunk, |key, value| {
-            if family != ColumnFamilyId::Sys || is_kept(&key) {
-                batch.put(family, key, value);
-            } else if key == sys::single(sys::APPLIED) {
-                applied = Applied::decode(value).map_err(|e| SnapshotError::Damaged(format!("applied position: {e}")))?;
-            }
-            Ok(())
-        })?;
-        Ok(base.load(batch)?)
+/// Writes a `chunk` of the column family `number` into `base`, without the rows that belong to the old cluster.
+/// Stores the snapshot's position in `applied`.
+fn load_chunk(base: &dyn Engine, applied: &mut Applied, number: u32, chunk: &Bytes) -> Result<(), SnapshotError> {
+    let family = rows::family(number).expect("checked by read");
+    let mut batch = Batch::default();
+    rows::each(chunk, |key, value| {
+        if family != ColumnFamilyId::Sys || is_kept(&key) {
+            batch.put(family, key, value);
+        } else if key == sys::single(sys::APPLIED) {
+            *applied = Applied::decode(value).map_err(|e| SnapshotError::Damaged(format!("applied position: {e}")))?;
+        }
+        Ok(())
     })?;
-    base.flush()?;
-    Ok((contents.header.cluster, applied))
+    Ok(base.load(batch)?)
 }
 
 /// Deletes the CORRUPT alarms, under which the new cluster would serve no client. Returns true if a

@@ -7,6 +7,7 @@ use clap::ValueEnum;
 use serde_json::{Map, Value, json};
 
 use super::references::{AZURE_KEYS, GCS_KEYS, ReferencedObjects, S3_KEYS, Sharing};
+use crate::agent::SERVER_COMMANDS;
 use crate::cluster::build::{self, merge, pod_template};
 use crate::cluster::container::AGENT;
 use crate::cluster::validate::ValidatedCluster;
@@ -249,7 +250,8 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
     variables.extend(worker.is_safety_backup.then(|| json!({"name": crate::agent::SAFETY_BACKUP, "value": "true"})));
     if let Some(plan) = worker.plan {
         // Kubernetes would expand `$(NAME)` in an object's name.
-        variables.push(json!({"name": crate::agent::RESTORE_PLAN, "value": json!(plan).to_string().replace('$', "$$")}));
+        variables
+            .push(json!({"name": quorate_backup::restore::PLAN_VARIABLE, "value": json!(plan).to_string().replace('$', "$$")}));
     }
     if let Some(encryption) = &store.encryption {
         volumes.push(json!({"name": "keys", "secret": {"secretName": encryption.secret_ref.name, "defaultMode": 0o440}}));
@@ -278,8 +280,12 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
         mounts.push(json!({"name": "scratch", "mountPath": "/scratch"}));
     }
     let image = super::image::choose(cluster, worker.image);
+    // Without the operator's image, the members' may be too old to have `quorate agent`.
+    let is_in_server =
+        worker.image.is_some() && worker.arguments.first().is_some_and(|name| SERVER_COMMANDS.contains(&name.as_str()));
+    let program = if is_in_server { "/usr/bin/quorate" } else { "/usr/bin/quorate-operator" };
     let mut container = json!({
-        "name": AGENT, "image": image, "command": ["/usr/bin/quorate-operator"], "args": arguments,
+        "name": AGENT, "image": image, "command": [program], "args": arguments,
         "env": variables, "volumeMounts": mounts,
         "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
         "terminationMessagePath": "/dev/termination-log", "terminationMessagePolicy": "FallbackToLogsOnError",

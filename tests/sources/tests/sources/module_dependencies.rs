@@ -68,7 +68,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 /// Names that only these modules may use.
 const CONFINED: &[(&str, &[&str])] = &[
     ("RawNode", &["node"]),
-    ("etcdserverpb", &["api", "discovery", "gateway", "membership", "proxy", "request", "snapshot", "v2"]),
+    ("etcdserverpb", &["api", "discovery", "gateway", "membership", "proxy", "request", "snapshot", "tools", "v2"]),
     ("rocksdb::", &["engine"]),
 ];
 

@@ -1,7 +1,7 @@
 //! Reads incremental files in order, and checks that each continues the one before it.
 
 use super::{SnapshotError, damaged};
-use quorate_proto::backup::Segment;
+use quorate_backup::download::IncrementalFile;
 use quorate_proto::segment;
 use std::path::Path;
 
@@ -18,11 +18,9 @@ impl Chain {
         Self { cluster, revision: snapshot_revision, hash: None }
     }
 
-    pub fn read_next(&mut self, path: &Path) -> Result<Segment, SnapshotError> {
-        let at = path.display();
-        let bytes = std::fs::read(path).map_err(|error| SnapshotError::Io { path: path.to_path_buf(), error })?;
-        let bytes = decompress(bytes).map_err(|e| damaged(format!("{at} cannot be decompressed: {e}")))?;
-        let (segment, hash) = segment::decode(&bytes).map_err(|e| damaged(format!("{at} {e}")))?;
+    /// Checks that `file` continues the chain.
+    pub fn add(&mut self, file: &IncrementalFile) -> Result<(), SnapshotError> {
+        let IncrementalFile { name: at, content: segment, hash } = file;
         if segment.cluster != self.cluster {
             return Err(damaged(format!(
                 "{at} belongs to cluster {:016x}, the snapshot to cluster {:016x}",
@@ -42,9 +40,18 @@ impl Chain {
         if must_continue && self.hash.is_some_and(|hash| segment.previous != hash[..]) {
             return Err(damaged(format!("{at} does not continue the file before it: that one was replaced")));
         }
-        (self.revision, self.hash) = (segment.revision, Some(hash));
-        Ok(segment)
+        (self.revision, self.hash) = (segment.revision, Some(*hash));
+        Ok(())
     }
+}
+
+/// Reads the incremental file at `path`.
+pub(super) fn read_file(path: &Path) -> Result<IncrementalFile, SnapshotError> {
+    let name = path.display().to_string();
+    let bytes = std::fs::read(path).map_err(|error| SnapshotError::Io { path: path.to_path_buf(), error })?;
+    let bytes = decompress(bytes).map_err(|e| damaged(format!("{name} cannot be decompressed: {e}")))?;
+    let (content, hash) = segment::decode(&bytes).map_err(|e| damaged(format!("{name} {e}")))?;
+    Ok(IncrementalFile { name, content, hash })
 }
 
 /// Returns the content of an incremental file, which the backup agent may have compressed with zstd.

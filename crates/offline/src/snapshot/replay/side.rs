@@ -2,7 +2,7 @@
 //!
 //! A delta has the side rows of one moment, so a lease can come and go between two deltas. If a key
 //! is attached to a missing lease at the end, the lease is taken from the delta after or before. If
-//! neither has it, it lived only between the two, and gets a short TTL.
+//! neither has it, it lived only between the two, and gets a short TTL. That is a shortfall.
 
 use super::{SnapshotError, checkpoint_if_full, damaged};
 use crate::engine::EngineError;
@@ -22,7 +22,7 @@ pub(super) struct SideWriter<'a> {
     store: &'a Store,
     /// Leases that were removed while they still had keys.
     gone: BTreeMap<Bytes, Bytes>,
-    /// The first side rows after the target.
+    /// The first version of each side row after the target.
     later: BTreeMap<Bytes, Bytes>,
 }
 
@@ -63,12 +63,16 @@ impl<'a> SideWriter<'a> {
         checkpoint_if_full(self.store)
     }
 
-    pub fn set_later(&mut self, rows: Vec<SideRow>) {
-        self.later = rows.into_iter().filter(|row| !row.gone).map(|row| (row.key, row.value)).collect();
+    pub fn set_later(&mut self, rows: impl Iterator<Item = SideRow>) {
+        for row in rows.filter(|row| !row.gone) {
+            self.later.entry(row.key).or_insert(row.value);
+        }
     }
 
     /// Adds a row for each lease that has keys but no row. `time_ms` is the time of the restored state.
-    pub fn add_missing_leases(&self, time_ms: i64) -> Result<(), EngineError> {
+    /// Returns the number of leases whose TTL is unknown.
+    pub fn add_missing_leases(&self, time_ms: i64) -> Result<usize, EngineError> {
+        let mut unknown = 0;
         let mut previous = None;
         self.store.for_each_sys(sys::tag_range(sys::LEASE_KEY), |attachment, _| {
             let Some(id) = sys::id_of(&attachment).map(|id| id as LeaseId) else { return Ok(()) };
@@ -78,10 +82,19 @@ impl<'a> SideWriter<'a> {
             }
             let short = || LeaseRow { id, ttl: SHORT_LEASE_SECONDS, granted_at_ms: time_ms, ..Default::default() };
             let known = self.later.get(&key).or_else(|| self.gone.get(&key)).cloned();
+            unknown += usize::from(known.is_none());
             self.store.put_sys(key, Some(known.unwrap_or_else(|| short().encode_to_vec().into())));
             checkpoint_if_full(self.store)
-        })
+        })?;
+        Ok(unknown)
     }
+}
+
+/// Returns the shortfall of a state in which the TTL of `count` leases is unknown.
+pub(super) fn lease_shortfall(count: usize) -> Option<String> {
+    (count > 0).then(|| {
+        format!("the backups lack the TTL of {count} of the leases, so their keys expire {SHORT_LEASE_SECONDS} s after the restore")
+    })
 }
 
 /// Returns the key ranges of which `delta` has every row, or `None` if its page of leases has invalid bounds.

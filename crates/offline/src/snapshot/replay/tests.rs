@@ -1,7 +1,6 @@
 use super::*;
 use crate::engine::MemEngine;
 use crate::lease::LeaseTable;
-use crate::snapshot::{RestoreOptions, Restoring};
 use crate::types::KeyRange;
 use bytes::Bytes;
 use quorate_proto::backup::{Segment, SideRow};
@@ -48,7 +47,8 @@ fn write_files(dir: &Path, files: &[&[Delta]]) -> Vec<PathBuf> {
 fn restore_files(dir: &Path, files: Vec<PathBuf>, until: ReplayTarget) -> Result<(ReplayResult, Store), String> {
     let base: Arc<dyn Engine> = Arc::new(MemEngine::new());
     let mut applied = Applied { index: 10, revision: 1, time_ms: 100, ..Applied::default() };
-    let reached = replay(&base, 0, &mut applied, &ChangeFiles { files, until }, Some(dir)).map_err(|e| e.to_string())?;
+    let files = ChangeFiles { files, until };
+    let reached = replay(&base, 0, &mut applied, files.read(), until, Some(dir)).map_err(|e| e.to_string())?;
     Ok((reached, Store::open(base, POLICY).unwrap()))
 }
 
@@ -132,21 +132,24 @@ fn page_of_leases_outside_the_lease_rows_is_rejected() {
 }
 
 #[test]
-fn planner_chooses_the_files_or_refuses_them() {
-    let dir = tempfile::tempdir().unwrap();
-    let files = write_files(dir.path(), &[&[delta(2, 200, &[])], &[delta(3, 300, &[])]]);
-    let end = |files: &[PathBuf]| {
-        let options = RestoreOptions {
-            deltas: ChangeFiles { files: files.to_vec(), until: ReplayTarget::Newest },
-            plan_files: Some(|_, snapshot, given| match &given.files[..] {
-                [first, _] => Ok(ChangeFiles { files: vec![first.clone()], ..given.clone() }),
-                _ => Err(SnapshotError::Refused(format!("nothing continues index {}", snapshot.index))),
-            }),
-            ..RestoreOptions::default()
-        };
-        let mut restoring = Restoring::of_member(Arc::new(MemEngine::new()), 0).unwrap();
-        restoring.applied = Applied { index: 10, revision: 1, ..Applied::default() };
-        restoring.end(&options).map(|reached| reached.revision).map_err(|e| e.to_string())
+fn lease_without_a_row_is_a_shortfall_that_the_preflight_predicts() {
+    let rows = source(2).1;
+    let lease = |revision, gone| {
+        let side = vec![SideRow { key: sys::lease(7), value: Bytes::new(), gone }];
+        Delta { side, ..delta(revision, 400, &[]) }
     };
-    assert_eq!([end(&files), end(&files[..1]), end(&[])], [Ok(2), Err("nothing continues index 10".into()), Ok(1)]);
+    let (put, delete) = (delta(2, 200, &rows[..2]), delta(3, 300, &rows[2..]));
+    let other_side = Delta { side: vec![SideRow { key: sys::lease(8), ..SideRow::default() }], ..delete.clone() };
+    for (deltas, revision, unknown) in [
+        (vec![put.clone()], 2, 1),
+        (vec![put.clone()], 1, 0),
+        (vec![put.clone(), delete.clone(), lease(3, true)], 2, 1),
+        (vec![put.clone(), other_side, lease(3, false)], 2, 0),
+        (vec![lease(1, false), put, delete, lease(3, true)], 3, 0),
+    ] {
+        let mut audit = preflight::LeaseAudit::default();
+        deltas.iter().for_each(|delta| audit.add_delta(delta, 1, revision));
+        let (reached, _) = restore(&[&deltas], ReplayTarget::Revision(revision)).unwrap();
+        assert_eq!((reached.shortfalls.len(), audit.count_unknown()), (unknown, unknown), "revision {revision} of {deltas:?}");
+    }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use quorate_client::proto::etcdserverpb as pb;
 use serde_json::Value;
-use system_tests::backup::{Bucket, Follower, Place, Server, operator, server};
+use system_tests::backup::{Bucket, Follower, Place, Server, loopback, operator, server};
 
 const DIRECTORY: &str = "ns/kv/uid/";
 
@@ -29,6 +29,15 @@ fn backups(place: &Place, arguments: &[&str]) -> Result<Value, String> {
 
 fn restore(place: &Place, time: Timestamp, data_dir: &Path) -> Result<Value, String> {
     backups(place, &["restore", "ns/kv", &format!("--time={time}"), "--data-dir", data_dir.to_str().unwrap()])
+}
+
+/// Asserts that a restore to `time` fails without a trace unless the loss is accepted. Returns the shortfall.
+fn restore_with_loss(place: &Place, time: Timestamp, data_dir: &Path) -> String {
+    let error = restore(place, time, data_dir).unwrap_err();
+    assert!(error.contains("--accept-data-loss") && !data_dir.exists(), "{error}");
+    let time = format!("--time={time}");
+    let result = backups(place, &["restore", "ns/kv", &time, "--accept-data-loss", "--data-dir", data_dir.to_str().unwrap()]);
+    result.unwrap()["plan"]["shortfall"].as_str().unwrap().into()
 }
 
 fn back_up(place: &Place, source: &Server, name: &str) {
@@ -86,7 +95,7 @@ async fn restore_to_times(store: &Place, dir: &Path) {
     drop(source);
 
     let gap = quiet_moment().await;
-    assert!(restore(&place, gap, &dir.join("late")).unwrap()["plan"]["shortfall"].as_str().unwrap().contains("the backups end at"));
+    assert!(restore_with_loss(&place, gap, &dir.join("late")).contains("the backups end at"));
     restore(&place, states[0].0, &dir.join("second")).unwrap();
     let source = Server::start(&dir.join("second")).await;
     catch_up(&place, &source, dir).await;
@@ -125,9 +134,8 @@ async fn restore_into_an_agent_outage_reports_that_roles_may_be_missing() {
     source.put("a", "1").await;
     let after_last_write = quiet_moment().await;
     catch_up(&place, &source, dir).await;
-    let shortfall = |time, name| restore(&place, time, &dir.join(name)).unwrap()["plan"]["shortfall"].take();
-    assert!(shortfall(in_outage, "early").as_str().unwrap().contains("users and roles"));
-    assert_eq!(shortfall(after_last_write, "late"), Value::Null);
+    assert!(restore_with_loss(&place, in_outage, &dir.join("early")).contains("users and roles"));
+    assert_eq!(restore(&place, after_last_write, &dir.join("late")).unwrap()["plan"]["shortfall"], Value::Null);
     let restored = Server::start(&dir.join("late")).await;
     assert_eq!(restored.client.role_list(pb::AuthRoleListRequest {}).await.unwrap().roles, ["reader"]);
 }
@@ -144,12 +152,71 @@ async fn full_backup_keeps_its_roles_despite_older_files_of_the_same_revision() 
     let between = quiet_moment().await;
     source.client.role_add(pb::AuthRoleAddRequest { name: "new".into() }).await.unwrap();
     back_up(&place, &source, "2");
-    assert!(
-        restore(&place, between, &dir.join("early")).unwrap()["plan"]["shortfall"].as_str().unwrap().contains("users and roles")
-    );
-    restore(&place, quiet_moment().await, &dir.join("late")).unwrap();
+    assert!(restore_with_loss(&place, between, &dir.join("early")).contains("users and roles"));
+    restore_with_loss(&place, quiet_moment().await, &dir.join("late"));
     let restored = Server::start(&dir.join("late")).await;
     assert_eq!(restored.client.role_list(pb::AuthRoleListRequest {}).await.unwrap().roles, ["new"]);
+}
+
+/// Runs `quorate` in `dir`. Returns its exit code and its standard error.
+fn quorate(dir: &Path, line: &str) -> (Option<i32>, String) {
+    let output = Command::new(server()).args(line.split(' ')).current_dir(dir).output().unwrap();
+    (output.status.code(), String::from_utf8_lossy(&output.stderr).into())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_command_rejects_an_unknown_ttl_a_late_time_and_a_lost_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    catch_up(&place, &source, dir).await;
+    back_up(&place, &source, "1");
+    let lease = source.client.lease_grant(pb::LeaseGrantRequest { ttl: 3600, id: 0 }).await.unwrap().id;
+    let put = source.client.put(pb::PutRequest { key: "leased".into(), lease, ..Default::default() }).await.unwrap();
+    let leased = put.header.unwrap().revision;
+    source.client.lease_revoke(pb::LeaseRevokeRequest { id: lease }).await.unwrap();
+    catch_up(&place, &source, dir).await;
+    let files: Vec<_> = place.objects().await.into_iter().filter(|name| name.ends_with(".segment")).collect();
+    let loose = format!("store/{DIRECTORY}1.snapshot --incremental store/{}", files[0].rsplit_once('/').unwrap().0);
+
+    let rejects = |line: String, why: &str| {
+        let (code, error) = quorate(dir, &line);
+        assert!(code == Some(10) && error.contains(why) && !dir.join("out").exists(), "{line}: {code:?} {error}");
+    };
+    let late = "time=2100-01-01T00:00:00Z".to_string();
+    for (target, why) in [(format!("revision={leased}"), "lack the TTL"), (late, "the backups end at")] {
+        rejects(format!("backups restore ./store/ns/kv --data-dir out --{target}"), why);
+        rejects(format!("backups verify ./store/ns/kv --{target}"), why);
+        rejects(format!("snapshot restore {loose} --data-dir out --to-{target}"), why);
+        rejects(format!("snapshot export {loose} --out out --to-{target}"), why);
+        let plan = place.run("preflight", &["--object=ns/kv/".into(), format!("--{target}")]).unwrap()["plan"].take();
+        assert!(plan["shortfall"].as_str().unwrap().contains(why), "{plan}");
+    }
+    let (code, warning) =
+        quorate(dir, &format!("snapshot restore {loose} --data-dir ok --to-revision={leased} --accept-data-loss"));
+    assert!(code == Some(0) && warning.contains("lack the TTL"), "{warning}");
+
+    rejects("backups verify ./store/ns/kv --max-age 1ms --accept-data-loss".into(), "the backups are stale");
+    assert_eq!(quorate(dir, "backups verify ./store/ns/kv --max-age 1h").0, Some(0));
+    std::fs::remove_file(dir.join("store").join(files.last().unwrap())).unwrap();
+    rejects("backups restore ./store/ns/kv --data-dir out".into(), "is missing");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn member_that_was_restored_alone_does_not_start_as_one_of_three() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    back_up(&Place::folder(&dir.join("store")), &Server::start(&dir.join("source")).await, "1");
+    assert_eq!(quorate(dir, "backups restore ./store/ns/kv --data-dir restored").0, Some(0));
+    let [a, b, c, client] = [(); 4].map(|()| loopback());
+    let mut member = Command::new("timeout");
+    member.arg("60").arg(server()).args(["--data-dir=restored", "--name=a", &format!("--initial-cluster=a={a},b={b},c={c}")]);
+    member.args(["listen", "initial-advertise"].map(|flag| format!("--{flag}-peer-urls={a}")));
+    member.args(["listen", "advertise"].map(|flag| format!("--{flag}-client-urls={client}")));
+    let output = member.current_dir(dir).output().unwrap();
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("cluster of one"), "{output:?}");
+    drop(Server::start(&dir.join("restored")).await);
+    assert!(!dir.join("restored/member/restored-alone").exists(), "a member that has started may ignore the flag");
 }
 
 #[tokio::test(flavor = "multi_thread")]

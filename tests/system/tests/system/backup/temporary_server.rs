@@ -44,10 +44,7 @@ async fn compact(member: &Server, revision: i64) {
 /// Writes a server program that records its flags in `server.flags`, and runs `prelude` before it serves.
 fn wrapped_server(dir: &Path, prelude: &str) -> PathBuf {
     let (source, path) = (dir.join("server.sh"), dir.join("server"));
-    let script = format!(
-        "#!/bin/sh\nprintf '%s\\n' \"$@\" >\"$0.flags\"\n[ \"$1\" = snapshot ] || {prelude}\nexec '{}' \"$@\"\n",
-        server().display()
-    );
+    let script = format!("#!/bin/sh\nprintf '%s\\n' \"$@\" >\"$0.flags\"\n{prelude}\nexec '{}' \"$@\"\n", server().display());
     std::fs::write(&source, script).unwrap();
     // A file that this process wrote could still be open in a forked child, and fail with ETXTBSY.
     assert!(Command::new("cp").arg(source).arg(&path).status().unwrap().success());

@@ -8,15 +8,19 @@
 //! or of the room in which it was tried.
 
 use std::path::Path;
+use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use quorate_backup::catalog::{self, format_time};
+use quorate_backup::plan::{Planned, Planner};
+use quorate_backup::restore_plan::RestorePlan;
+use quorate_backup::store::Store;
+use quorate_backup::{Error, Manifest, Restored, Source, Verified, io, now_ms};
+use quorate_cli::scalar::show_duration;
+use quorate_proto::segment::MAX_CLOCK_SKEW_MS;
 
-use super::plan::Planner;
-use super::restore::{Member, fetch_and_make};
-use super::store::Store;
-use super::temporary_server::{Measured, PEER_URL, TemporaryServer};
-use super::{Error, Manifest, Restored, Source, io};
-use crate::restore_plan::RestorePlan;
+use super::from_store;
+use super::temporary_server::{Measured, TemporaryServer, member_in};
+use crate::snapshot::RestoreOptions;
 
 /// What was recorded when the backup was taken.
 #[derive(Clone, Debug, clap::Args)]
@@ -35,34 +39,6 @@ pub struct Expected {
     pub keys: i64,
 }
 
-/// The last words of a backup that was proved.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Verified {
-    /// HashKV, equal to what was recorded.
-    pub hash: u32,
-    /// Expected number of live keys, as many as were recorded.
-    pub keys: i64,
-    /// With `--with-incremental`, the revision that the replay reached: the backup's own if no incremental file continues it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub chain_revision: Option<i64>,
-    /// The full backup before it, from which deltas lead to the same.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub led_from: Option<String>,
-    /// The revision, of a volume snapshot: it is known only now.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub revision: Option<i64>,
-    /// The compaction revision that the hash was taken at, likewise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub compacted: Option<i64>,
-    /// A living member shows the same as the volume snapshot.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_same: bool,
-    /// Why the volume snapshot's HashKV was not compared with a running member's.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub not_compared: Option<String>,
-}
-
 /// Proves one.
 ///
 /// # Errors
@@ -75,7 +51,8 @@ pub async fn verify(
     scratch: &Path,
     server: &Path,
 ) -> Result<Verified, Error> {
-    let alone = Source { object: object.to_string(), ..Source::default() };
+    // A shortfall does not refute this backup. The chain is checked for one below.
+    let alone = Source { object: object.to_string(), accept_data_loss: true, ..Source::default() };
     let (_, found) = show(store, &alone, |_| false, &scratch.join("full"), server, expected.compacted).await?;
     found.compare(expected)?;
     // A restore to a revision or time, and every one once Kubernetes' own objects are gone, goes by the manifest.
@@ -88,7 +65,7 @@ pub async fn verify(
         return Ok(verified);
     }
     verified.chain_revision = Some(expected.revision);
-    let find_lineage = async || store.catalog(super::catalog::folder(object)).await?.lineage(object).map_err(Error::Refuted);
+    let find_lineage = async || store.catalog(catalog::folder(object)).await?.lineage(object).map_err(Error::Refuted);
     let Some(lineage) = find_lineage().await? else { return Ok(verified) };
     let is_unrelated = |manifest: &Manifest| !lineage.manifests.contains(manifest);
     let newest = Source { revision: Some(lineage.last_revision), branch: lineage.branch, ..alone };
@@ -104,7 +81,11 @@ pub async fn verify(
             restored.revision, found.revision
         )));
     }
+    reject_shortfall(restored.plan.as_ref())?;
     verified.chain_revision = Some(restored.revision);
+    // Only a plan for the newest state shows that the last files are lost.
+    let tip = Source { object: catalog::folder(object).into(), revision: None, ..newest.clone() };
+    reject_shortfall(Planner::new(store, &tip, |_| false).await?.plan().await.ok().as_ref().map(|planned| &planned.plan))?;
     let is_excluded = |manifest: &Manifest| manifest.revision >= expected.revision || is_unrelated(manifest);
     let here = Source { revision: Some(expected.revision), ..newest.clone() };
     // The first of a run of deltas has none before it, and the newest may not be in the store yet.
@@ -121,6 +102,30 @@ pub async fn verify(
         verified.led_from = Some(restored.full);
     }
     Ok(verified)
+}
+
+fn reject_shortfall(plan: Option<&RestorePlan>) -> Result<(), Error> {
+    match plan.and_then(|plan| plan.shortfall.as_ref()) {
+        Some(shortfall) => {
+            Err(Error::Refused(format!("the full backup is intact, but the newest state is not exact: {shortfall}")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Fails unless the backups that `source` selects hold every write that is older than `max_age`.
+pub(super) async fn check_age(store: &Store, source: &Source, max_age: Duration) -> Result<(), Error> {
+    let start_ms = now_ms();
+    let Planned { covered_ms, .. } = Planner::new(store, source, |_| false).await?.plan().await?;
+    if !(1..=now_ms() + MAX_CLOCK_SKEW_MS).contains(&covered_ms) {
+        return Err(Error::Refuted("the age of the backups is unknown, because a clock is wrong or a manifest is missing".into()));
+    }
+    let age = Duration::from_millis((start_ms - covered_ms).max(0).unsigned_abs());
+    if age <= max_age {
+        return Ok(());
+    }
+    let (end, age, max_age) = (format_time(covered_ms), show_duration(age), show_duration(max_age));
+    Err(Error::Refuted(format!("the backups are stale: they end at {end}, {age} ago, and --max-age is {max_age}")))
 }
 
 /// Restores the state that `source` selects, and compares its full backup with the manifest. Returns the
@@ -177,10 +182,10 @@ async fn show(
     compacted: i64,
 ) -> Result<(Restored, Measured), Error> {
     quorate_cli::private::create_dir(folder).map_err(io(folder.display().to_string()))?;
-    let data_dir = folder.join("data");
-    let member = Member { data_dir: &data_dir, name: "verify", peer_url: PEER_URL, token: "verify", flags: &[], server };
-    let restored = fetch_and_make(store, source, is_excluded, &member).await?;
-    let asked = TemporaryServer::run(&member, folder, async |copy| copy.measure(compacted).await).await;
+    let member = member_in(&folder.join("data"));
+    let run = async |planned: &Planned| from_store::restore(store, source, planned, &member, RestoreOptions::default()).await;
+    let restored = from_store::with_fallback(Planner::new(store, source, is_excluded).await?, run).await?;
+    let asked = TemporaryServer::run(&member, server, folder, async |copy| copy.measure(compacted).await).await;
     let _ = tokio::fs::remove_dir_all(folder).await;
     Ok((restored, asked?))
 }

@@ -8,23 +8,24 @@ use std::path::Path;
 use quorate_client::Client;
 use quorate_client::proto::etcdserverpb as pb;
 
-use super::full_backup::READ_ALL;
-use super::restore::{Member, raise_flags, run_restore};
-use super::temporary_server::{Measured, PEER_URL, TemporaryServer};
-use super::verify::Verified;
-use super::{Error, Restored, client, io};
+use quorate_backup::full_backup::READ_ALL;
+use quorate_backup::{Error, Restored, Verified, client, io};
+
+use super::member::{self, Member, raise_by};
+use super::temporary_server::{Measured, TemporaryServer, member_in};
+use crate::snapshot::RestoreOptions;
 
 /// Makes the member; its revision is raised by more than `bump`.
 ///
 /// # Errors
 /// When the volume holds no member, or its data cannot be used.
-pub async fn restore(member: &Member<'_>, bump: i64) -> Result<Restored, Error> {
-    let revision = make_over(member, &raise_flags(bump)).await?;
+pub async fn restore(member: &Member, bump: i64) -> Result<Restored, Error> {
+    let revision = make_over(member, raise_by(bump)).await?;
     Ok(Restored { revision: revision.unwrap_or_default(), ..Restored::default() })
 }
 
-async fn make_over(member: &Member<'_>, flags: &[String]) -> Result<Option<i64>, Error> {
-    let data = member.data_dir;
+async fn make_over(member: &Member, options: RestoreOptions) -> Result<Option<i64>, Error> {
+    let data = &member.data_dir;
     let (former, done) = (data.with_extension("former"), data.with_extension("restored"));
     let failed = |path: &Path| io(path.display().to_string());
     // The volume that this one was made from may have been restored itself: only this restore's own mark counts.
@@ -39,16 +40,17 @@ async fn make_over(member: &Member<'_>, flags: &[String]) -> Result<Option<i64>,
         tokio::fs::rename(data, &former).await.map_err(failed(data))?;
     }
     remove(data).await?;
-    let revision = run_restore(member, &former, flags).await?;
+    let (new_member, source) = (member.prepare()?, former.clone());
+    let reached = member::spawn(move || new_member.restore(source.as_path().into(), &options)).await.map_err(member::to_error)?;
     let new = data.with_extension("restored.new");
-    tokio::fs::write(&new, member.token).await.map_err(failed(&new))?;
+    tokio::fs::write(&new, &member.token).await.map_err(failed(&new))?;
     tokio::fs::File::open(&new).await.map_err(failed(&new))?.sync_all().await.map_err(failed(&new))?;
     tokio::fs::rename(&new, &done).await.map_err(failed(&done))?;
     if let Some(volume) = data.parent() {
         tokio::fs::File::open(volume).await.map_err(failed(volume))?.sync_all().await.map_err(failed(volume))?;
     }
     remove(&former).await?;
-    Ok(revision)
+    Ok(Some(reached.revision))
 }
 
 async fn remove(folder: &Path) -> Result<(), Error> {
@@ -64,10 +66,10 @@ async fn remove(folder: &Path) -> Result<(), Error> {
 /// # Errors
 /// What is wrong, or why it could not be found out.
 pub async fn verify(data_dir: &Path, least: i64, (endpoint, tls): (&str, Option<&Path>), server: &Path) -> Result<Verified, Error> {
-    let member = Member { data_dir, name: "verify", peer_url: PEER_URL, token: "verify", flags: &[], server };
-    make_over(&member, &[]).await?;
+    let member = member_in(data_dir);
+    make_over(&member, RestoreOptions::default()).await?;
     let folder = data_dir.parent().unwrap_or(data_dir);
-    let (found, not_compared) = TemporaryServer::run(&member, folder, async |copy| {
+    let (found, not_compared) = TemporaryServer::run(&member, server, folder, async |copy| {
         let found = copy.measure(-1).await?;
         if found.revision < least {
             let why = format!("the volume snapshot ends at revision {}, but {least} was acknowledged before it", found.revision);
@@ -125,43 +127,28 @@ async fn hash_of_running(running: &Client, found: &Measured) -> quorate_client::
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
+    use crate::data_dir::{BootstrapPlan, DiskSettings, open_member, read_identity};
+    use crate::env::files::RealFiles;
 
-    /// Stands in for the server's program: the new member's data are the former ones' with a word more. Fails while there is a file `full`.
-    const PROGRAM: &str = r#"#!/bin/sh
-[ ! -e "$(dirname "$0")/full" ] || { echo no space >&2; exit 5; }
-for word; do case $word in --data-dir=*) to=${word#--data-dir=} ;; esac; done
-mkdir -p "$to/member" && cat "$3/member/rows" > "$to/member/rows" && echo new >> "$to/member/rows"
-"#;
-
-    /// A try that failed or was cut short at any step is taken up by the next; one that came to its end is not done again, though a volume that is
-    /// made from this one is.
     #[tokio::test]
-    async fn a_volume_is_made_over_once() {
+    async fn failed_restore_resumes_and_a_finished_one_repeats_only_with_another_token() {
         let volume = tempfile::tempdir().unwrap();
         let at = |name: &str| volume.path().join(name);
-        let rows = || std::fs::read_to_string(at("data/member/rows")).unwrap();
-        let (data, server) = (at("data"), at("server"));
-        std::fs::write(&server, PROGRAM).unwrap();
-        std::fs::set_permissions(&server, std::fs::Permissions::from_mode(0o755)).unwrap();
-        let member =
-            |token| Member { data_dir: &data, name: "m", peer_url: "http://127.0.0.1:1", token, flags: &[], server: &server };
+        let member = |token: &str| Member { token: token.into(), ..member_in(&at("data")) };
+        let cluster = || read_identity(&at("data")).unwrap().unwrap().cluster;
+        assert!(restore(&member("a"), 1).await.unwrap_err().refutes());
 
-        let refused = restore(&member("a"), 1).await.unwrap_err();
-        assert!(refused.refutes(), "{refused}");
-        std::fs::create_dir_all(at("data/member")).unwrap();
-        std::fs::write(at("data/member/rows"), "old\n").unwrap();
-        std::fs::write(at("full"), "").unwrap();
-        assert!(!restore(&member("a"), 1).await.unwrap_err().refutes());
-        std::fs::remove_file(at("full")).unwrap();
-        // What a try that was cut short had made so far.
+        let members = vec![quorate_proto::state::Member { id: 7, ..Default::default() }];
+        let founding = BootstrapPlan { cluster_id: 1, member_id: 7, members, ..Default::default() };
+        std::fs::create_dir(at("data")).unwrap();
+        drop(open_member(&DiskSettings::small(&at("data")), Some(&founding), &RealFiles::shared()).unwrap());
+        let invalid = Member { peer_urls: "invalid".into(), ..member("a") };
+        assert!(!restore(&invalid, 1).await.unwrap_err().refutes() && at("data.former").exists());
         std::fs::create_dir_all(at("data/member.new")).unwrap();
-        restore(&member("a"), 1).await.unwrap();
-        assert_eq!(rows(), "old\nnew\n");
+        assert_eq!(restore(&member("a"), 1).await.unwrap().revision, 1);
         assert!(!at("data.former").exists() && !at("data/member.new").exists());
-        restore(&member("a"), 1).await.unwrap();
-        assert_eq!(rows(), "old\nnew\n");
-        restore(&member("b"), 1).await.unwrap();
-        assert_eq!(rows(), "old\nnew\nnew\n");
+        let first = cluster();
+        assert_eq!((restore(&member("a"), 1).await.unwrap().revision, cluster()), (0, first));
+        assert!(restore(&member("b"), 1).await.unwrap().revision > 1 && ![1, first].contains(&cluster()));
     }
 }

@@ -4,7 +4,7 @@
 //! leases do not expire.
 
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -12,12 +12,13 @@ use quorate_client::proto::etcdserverpb as pb;
 use quorate_client::{Client, Code};
 use tokio::process::Command;
 
-use super::full_backup::READ_ALL;
-use super::restore::{Member, WRONG_DATA};
-use super::{Error, client, io, private_directory};
+use quorate_backup::full_backup::READ_ALL;
+use quorate_backup::{Error, client, io};
+
+use super::member::{Member, WRONG_DATA};
 
 /// The server has no peers. A port chosen before the restore could be taken by the time it starts.
-pub(super) const PEER_URL: &str = "http://127.0.0.1:0";
+const PEER_URL: &str = "http://127.0.0.1:0";
 /// Limits the startup and all measurements together.
 const MAX_LIFETIME: Duration = Duration::from_secs(300 + READ_ALL.as_secs());
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -31,6 +32,22 @@ pub(super) struct Measured {
     pub keys: i64,
 }
 
+/// Returns the member that a temporary server runs in `data_dir`.
+pub(super) fn member_in(data_dir: &Path) -> Member {
+    Member {
+        data_dir: data_dir.into(),
+        name: "verify".into(),
+        peer_urls: PEER_URL.into(),
+        token: "verify".into(),
+        ..Member::default()
+    }
+}
+
+/// Returns the path of this program, which is the default of `--server`.
+pub(super) fn own_program() -> PathBuf {
+    std::env::current_exe().unwrap_or_else(|_| "quorate".into())
+}
+
 /// A connection to the running server.
 pub(super) struct TemporaryServer {
     client: Client,
@@ -39,9 +56,10 @@ pub(super) struct TemporaryServer {
 }
 
 impl TemporaryServer {
-    /// Runs `member` until `inspect` returns. Writes the server's log into `log_dir`.
+    /// Runs `member` with the program `server` until `inspect` returns. Writes the server's log into `log_dir`.
     pub(super) async fn run<T>(
-        member: &Member<'_>,
+        member: &Member,
+        server: &Path,
         log_dir: &Path,
         inspect: impl AsyncFnOnce(&Self) -> Result<T, Error>,
     ) -> Result<T, Error> {
@@ -49,7 +67,7 @@ impl TemporaryServer {
         let tls = root_certificate()?;
         let log = std::fs::File::create(&log_path).map_err(io("the server's log"))?;
         let mut child =
-            command(member, &client_url, tls.path()).stderr(log).spawn().map_err(io(member.server.display().to_string()))?;
+            command(member, server, &client_url, tls.path()).stderr(log).spawn().map_err(io(server.display().to_string()))?;
         let inspection = async { inspect(&Self::connect(client_url, tls.path()).await?).await };
         let result = tokio::select! {
             result = tokio::time::timeout(MAX_LIFETIME, inspection) => {
@@ -106,7 +124,7 @@ impl TemporaryServer {
     }
 }
 
-fn command(Member { data_dir, name, peer_url, server, .. }: &Member<'_>, client_url: &str, tls: &Path) -> Command {
+fn command(Member { data_dir, name, peer_urls: peer_url, .. }: &Member, server: &Path, client_url: &str, tls: &Path) -> Command {
     let is_setting = |name: &str| name.starts_with("ETCD_") || name.starts_with("QUORATE_");
     let mut command = Command::new(server);
     command
@@ -148,7 +166,7 @@ fn root_certificate() -> Result<tempfile::TempDir, Error> {
         let leaf_pem = leaf.signed_by(&key, &rcgen::Issuer::new(ca, ca_key))?.pem();
         Ok::<_, rcgen::Error>([("ca.crt", ca_pem), ("tls.crt", leaf_pem), ("tls.key", key.serialize_pem())])
     };
-    let directory = private_directory()?;
+    let directory = quorate_cli::private::temp_dir().map_err(io("TMPDIR"))?;
     for (name, pem) in issue().map_err(|error| Error::Refused(format!("cannot create a certificate: {error}")))? {
         std::fs::write(directory.path().join(name), pem).map_err(io(name))?;
     }

@@ -1,15 +1,22 @@
-//! `quorate backups` and `quorate-operator backups`: lists, verifies and restores backups on a host without Kubernetes.
+//! `quorate backups`: lists, verifies and restores backups on a host without Kubernetes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_backup::catalog::{Summary, directory, folder};
+use quorate_backup::download::DownloadError;
+use quorate_backup::plan::{Planned, Planner};
+use quorate_backup::restore::revision_bump;
+use quorate_backup::restore_plan::RestorePlan;
+use quorate_backup::store::Store;
+use quorate_backup::{Error, REFUTED, Source, StoreFlags, bucket, io, told_to_stop, unless_stopped};
 use serde_json::{Value, json};
 
-use super::catalog::{Summary, directory, folder};
-use super::restore::{self, Member};
-use super::restore_plan::RestorePlan;
-use super::store::Store;
-use super::{Error, REFUTED, Source, StoreFlags, bucket, private_directory, told_to_stop, unless_stopped, verify};
+use super::member::{Member, raise_by};
+use super::temporary_server::own_program;
+use super::{from_store, verify};
+use crate::snapshot::RestoreOptions;
+use crate::startup::ExitError;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -21,14 +28,9 @@ struct Arguments {
     command: BackupsCommand,
 }
 
-/// Parses the arguments after `quorate backups`. Exits the process after help or a usage error.
-pub fn parse(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> BackupsCommand {
-    <Arguments as clap::Parser>::parse_from(arguments).command
-}
-
 /// The subcommands.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub enum BackupsCommand {
+enum BackupsCommand {
     /// List the clusters, their backups and the restorable periods
     List {
         /// s3://BUCKET/PREFIX, gs://…, az://… or a path; with a store flag, a directory in that store
@@ -43,6 +45,9 @@ pub enum BackupsCommand {
         /// The state
         #[command(flatten)]
         state: State,
+        /// Fail if the backups end longer ago than this, such as 5m; an idle cluster records its coverage every 30 s
+        #[arg(long, value_name = "DURATION", value_parser = quorate_cli::scalar::parse_duration, conflicts_with_all = ["time", "revision"])]
+        max_age: Option<Duration>,
         /// The store
         #[command(flatten)]
         common: Common,
@@ -63,7 +68,7 @@ pub enum BackupsCommand {
 
 /// The member flags of `snapshot restore`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct MemberFlags {
+struct MemberFlags {
     /// The data directory to create; default: NAME.etcd
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -92,7 +97,7 @@ pub struct MemberFlags {
 
 /// The flags of every subcommand.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Common {
+struct Common {
     /// Output format
     #[arg(short, long, default_value = "text", value_parser = ["text", "json"], value_name = "FORMAT")]
     output: String,
@@ -102,7 +107,7 @@ pub struct Common {
 
 /// The flags that select and load a state.
 #[derive(Clone, Debug, clap::Args)]
-pub struct State {
+struct State {
     /// s3://BUCKET/PREFIX, gs://…, az://… or a path, of a cluster's backups or of one .snapshot object
     #[arg(value_name = "URL")]
     location: String,
@@ -115,7 +120,10 @@ pub struct State {
     /// After a disk rollback or a clone, select the branch with this ID, as `list` shows it
     #[arg(long, value_name = "ID", value_parser = |id: &str| u64::from_str_radix(id, 16))]
     branch: Option<u64>,
-    /// Path of the server binary; default: this program, or quorate next to it or in PATH
+    /// Proceed even if the backups lack a part of the requested state
+    #[arg(long)]
+    accept_data_loss: bool,
+    /// Path of the binary that runs the temporary server of a verification; default: this program
     #[arg(long, value_name = "FILE")]
     server: Option<PathBuf>,
 }
@@ -124,37 +132,39 @@ impl State {
     fn source(&self, location: &str) -> Source {
         let directory = directory(location);
         let object = if location.ends_with(".snapshot") { directory.trim_end_matches('/').into() } else { directory };
-        Source { object, revision: self.revision, time: self.time, branch: self.branch }
+        Source { object, revision: self.revision, time: self.time, branch: self.branch, accept_data_loss: self.accept_data_loss }
     }
 }
 
-/// Runs `command` and returns its output, or an error and its exit code. Prints the progress to standard error.
-/// `server` is the default of `--server`.
-pub fn main(command: &BackupsCommand, server: &Path) -> Result<String, (String, u8)> {
+/// Runs the command with the `arguments` after `quorate backups`, and returns its output. Prints the progress to standard
+/// error. Exits the process after help or a usage error.
+pub fn run(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<String, ExitError> {
+    let command = &<Arguments as clap::Parser>::parse_from(arguments).command;
+    let failed = |error: &dyn std::fmt::Display| ExitError { text: error.to_string(), code: 1 };
     let _ = tracing_subscriber::fmt().with_env_filter("warn").with_ansi(false).with_writer(std::io::stderr).try_init();
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     // The proxy variables are meant for the backup store, not for a temporary server.
     quorate_client::proxy::disable();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| (error.to_string(), 1))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
     let (BackupsCommand::List { location, common }
-    | BackupsCommand::Verify { state: State { location, .. }, common }
+    | BackupsCommand::Verify { state: State { location, .. }, common, .. }
     | BackupsCommand::Restore { state: State { location, .. }, common, .. }) = command;
-    let (flags, location) = bucket::resolve_location(location, &common.store).map_err(|error| (error.to_string(), 1))?;
+    let (flags, location) = bucket::resolve_location(location, &common.store).map_err(|error| failed(&error))?;
     // A path is a name in the store `/`. Users may copy it from a message.
     let top = format!("{}/", location.split('/').next().unwrap_or_default());
     let is_path = flags.folder != common.store.folder && top != "/";
     let add_root = |word: &str| if is_path && word.starts_with(&top) { format!("/{word}") } else { word.into() };
     let show = |text: String| text.split_inclusive([' ', '\n']).map(add_root).collect::<String>();
-    match runtime.block_on(run(command, &flags, &location, server)) {
+    match runtime.block_on(with_progress(command, &flags, &location)) {
         Ok((json, _)) if common.output == "json" => Ok(format!("{json:#}")),
         Ok((_, text)) => Ok(show(text)),
-        Err(error) => Err((show(error.to_string()), if error.refutes() { REFUTED } else { 1 })),
+        Err(error) => Err(ExitError { text: show(error.to_string()), code: if error.refutes() { REFUTED.into() } else { 1 } }),
     }
 }
 
-async fn run(command: &BackupsCommand, flags: &StoreFlags, location: &str, server: &Path) -> Result<(Value, String), Error> {
+async fn with_progress(command: &BackupsCommand, flags: &StoreFlags, location: &str) -> Result<(Value, String), Error> {
     let store = Store::open(flags)?;
-    let mut work = Box::pin(unless_stopped(execute(command, &store, location, server), told_to_stop()));
+    let mut work = Box::pin(unless_stopped(execute(command, &store, location), told_to_stop()));
     loop {
         if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
             return result;
@@ -165,7 +175,7 @@ async fn run(command: &BackupsCommand, flags: &StoreFlags, location: &str, serve
 }
 
 /// Returns the result as JSON and as text.
-async fn execute(command: &BackupsCommand, store: &Store, location: &str, server: &Path) -> Result<(Value, String), Error> {
+async fn execute(command: &BackupsCommand, store: &Store, location: &str) -> Result<(Value, String), Error> {
     let warnings = |plan: &RestorePlan| {
         let shortfall = plan.shortfall.as_ref().map(|_| "this is a shortfall: the state may differ from the requested one");
         shortfall
@@ -180,15 +190,19 @@ async fn execute(command: &BackupsCommand, store: &Store, location: &str, server
             let summary = Summary::from(store.catalog(&directory).await?);
             Ok((json!(summary), summary.to_string()))
         }
-        BackupsCommand::Verify { state, .. } => {
-            let server = state.server.as_deref().unwrap_or(server);
-            let (plan, keys) = verify::state(store, &state.source(location), private_directory()?.path(), server).await?;
+        BackupsCommand::Verify { state, max_age, .. } => {
+            let (source, server) = (state.source(location), state.server.clone().unwrap_or_else(own_program));
+            if let Some(max_age) = max_age {
+                verify::check_age(store, &source, *max_age).await?;
+            }
+            let scratch = quorate_cli::private::temp_dir().map_err(io("TMPDIR"))?;
+            let (plan, keys) = verify::state(store, &source, scratch.path(), &server).await?;
             Ok((json!({"plan": plan, "keys": keys}), format!("verified {keys} keys: {plan}{}", warnings(&plan))))
         }
         BackupsCommand::Restore { state, member, .. } => {
             let data_dir = member.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", member.name).into());
-            let plan = member.restore(store, &state.source(location), &data_dir, state.server.as_deref().unwrap_or(server)).await?;
-            let bump = member.bump_revision.unwrap_or_else(|| restore::revision_bump(&plan, 0));
+            let plan = member.restore(store, &state.source(location), &data_dir).await?;
+            let bump = member.bump_revision.unwrap_or_else(|| revision_bump(&plan, 0));
             let (shown, warnings, next) = (data_dir.display(), warnings(&plan), member.next_step(&data_dir, bump));
             Ok((
                 json!({"plan": plan, "dataDir": data_dir.to_string_lossy(), "bumpRevision": bump}),
@@ -199,23 +213,44 @@ async fn execute(command: &BackupsCommand, store: &Store, location: &str, server
 }
 
 impl MemberFlags {
-    async fn restore(&self, store: &Store, source: &Source, data_dir: &Path, server: &Path) -> Result<RestorePlan, Error> {
+    async fn restore(&self, store: &Store, source: &Source, data_dir: &Path) -> Result<RestorePlan, Error> {
         let is_other = |entry: std::io::Result<std::fs::DirEntry>| !entry.is_ok_and(|entry| entry.file_name() == "lost+found");
         if data_dir.read_dir().is_ok_and(|mut entries| entries.any(is_other)) {
             return Err(Error::Refused(format!("{} is not empty: choose a new --data-dir", data_dir.display())));
         }
-        let (name, peer_url) = (&self.name, &self.initial_advertise_peer_urls);
-        let alone = || peer_url.split(',').map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",");
-        let mut flags = vec![format!("--initial-cluster={}", self.initial_cluster.clone().unwrap_or_else(alone))];
-        flags.extend(self.wal_dir.iter().map(|directory| format!("--wal-dir={}", directory.display())));
-        // A random token gives a single member an ID that no earlier history has.
-        let random = self.initial_cluster.is_none().then(|| format!("{:016x}", rand::random::<u64>()));
-        let token = &self.initial_cluster_token.clone().or(random).unwrap_or_default();
-        let member = Member { data_dir, name, peer_url, token, flags: &flags, server };
-        Ok(restore::on_host(store, source, &member, private_directory()?.path(), self.bump_revision)
-            .await?
-            .plan
-            .unwrap_or_default())
+        let run = async |planned: &Planned| {
+            let (plan, safe) = (&planned.plan, revision_bump(&planned.plan, 0));
+            let bump = self.bump_revision.unwrap_or(safe);
+            if bump < safe {
+                return Err(DownloadError::Other(Error::Refused(format!(
+                    "--bump-revision {bump} does not exceed revision {}, which the backups reach: omit the flag. If the other \
+                     members have started since their restore, add this one to them as a new member instead",
+                    plan.highest_revision.unwrap_or(0)
+                ))));
+            }
+            eprintln!("restoring {plan}");
+            eprintln!("replaying {} incremental files, and raising the revision", planned.segments.len());
+            let options = RestoreOptions { marks_single_member: true, ..raise_by(bump) };
+            from_store::restore(store, source, planned, &self.member(data_dir, plan, bump), options).await
+        };
+        Ok(from_store::with_fallback(Planner::new(store, source, |_| false).await?, run).await?.plan.unwrap_or_default())
+    }
+
+    fn member(&self, data_dir: &Path, plan: &RestorePlan, bump: i64) -> Member {
+        let default_token = || match self.initial_cluster {
+            // Members with different tokens would not form one cluster, so the token depends only on the plan.
+            Some(_) => format!("{}-{bump}", plan.sha256.as_deref().unwrap_or_default()),
+            // A random token gives a single member an ID that no earlier history has.
+            None => format!("{:016x}", rand::random::<u64>()),
+        };
+        Member {
+            data_dir: data_dir.into(),
+            wal_dir: self.wal_dir.clone(),
+            name: self.name.clone(),
+            peer_urls: self.initial_advertise_peer_urls.clone(),
+            initial_cluster: self.initial_cluster.clone(),
+            token: self.initial_cluster_token.clone().filter(|token| !token.is_empty()).unwrap_or_else(default_token),
+        }
     }
 
     fn next_step(&self, data_dir: &Path, bump: i64) -> String {
@@ -223,7 +258,10 @@ impl MemberFlags {
             self.initial_cluster.iter().flat_map(|members| members.split(',')).filter_map(|member| member.split_once('='));
         let (name, directory) = (&self.name, data_dir.display());
         if names.all(|(other, _)| other == name) {
-            return format!("next: start the member with --name {name} --data-dir {directory}, and then add the other members");
+            return format!(
+                "next: start the member with --name {name} --data-dir {directory}, and then add the other members. They must not \
+                 restore, because each would form a cluster of its own"
+            );
         }
         format!(
             "next: while all members are stopped, run this command on each other member, with its own --name and \

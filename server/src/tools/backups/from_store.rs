@@ -1,0 +1,78 @@
+//! Restores a state from a backup store, or checks that it can be restored.
+
+use std::pin::pin;
+
+use quorate_backup::download::{self, Download, DownloadError};
+use quorate_backup::plan::{Planned, Planner};
+use quorate_backup::restore_plan::RestorePlan;
+use quorate_backup::store::Store;
+use quorate_backup::{Error, Restored, Source};
+
+use super::member::{self, Member};
+use crate::data_dir::{RestoreSource, StartError};
+use crate::snapshot::{self, RestoreOptions, SnapshotError};
+use crate::startup::limit_or_available;
+
+/// Runs the plan of `planner`. If its full backup is damaged, plans again without that backup.
+pub(super) async fn with_fallback(
+    mut planner: Planner<'_>,
+    run: impl AsyncFn(&Planned) -> Result<Restored, DownloadError>,
+) -> Result<Restored, Error> {
+    loop {
+        let planned = planner.plan().await?;
+        let RestorePlan { backup, revision, .. } = &planned.plan;
+        tracing::info!(backup, revision, deltas = planned.segments.len(), "planned the restore");
+        match run(&planned).await {
+            Ok(restored) => return Ok(Restored { passed_over: planner.passed_over, ..restored }),
+            Err(DownloadError::FullBackup(error)) => planner.pass_over(planned.plan, error)?,
+            Err(DownloadError::Other(error)) => return Err(error),
+        }
+    }
+}
+
+/// Creates `member` from the files that were `planned` for `source`.
+pub(super) async fn restore(
+    store: &Store,
+    source: &Source,
+    planned: &Planned,
+    member: &Member,
+    options: RestoreOptions,
+) -> Result<Restored, DownloadError> {
+    let member = member.prepare().map_err(DownloadError::Other)?;
+    let options = RestoreOptions { accepts_loss: source.accept_data_loss, ..options };
+    let restore = move |files| member.restore(RestoreSource::Download(Box::new(files)), &options);
+    Ok(describe(planned, &consume(store, source, planned, restore).await?.shortfalls))
+}
+
+/// Reads and checks the files that were `planned` for `source`. The result's plan states any shortfall.
+pub(super) async fn preflight(store: &Store, source: &Source, planned: &Planned) -> Result<Restored, DownloadError> {
+    let found = consume(store, source, planned, |files| Ok(snapshot::preflight(files)?)).await?;
+    Ok(describe(planned, &Vec::from_iter(planned.plan.shortfall.clone().into_iter().chain(found))))
+}
+
+fn describe(Planned { plan, segments, .. }: &Planned, shortfalls: &[String]) -> Restored {
+    let plan = RestorePlan { shortfall: (!shortfalls.is_empty()).then(|| shortfalls.join("; ")), ..plan.clone() };
+    let (revision, full) = (plan.revision.unwrap_or(0), plan.backup.clone());
+    Restored { revision, full, deltas: segments.len(), plan: Some(plan), ..Restored::default() }
+}
+
+/// Downloads the `planned` files while `work` reads them. A failed download explains a failure of `work`.
+async fn consume<T: Send + 'static>(
+    store: &Store,
+    source: &Source,
+    planned: &Planned,
+    work: impl FnOnce(Download) -> Result<T, StartError> + Send + 'static,
+) -> Result<T, DownloadError> {
+    let started = download::start(store, planned, source.target().unwrap_or_default(), limit_or_available(None)).await;
+    let (files, fetch) = started.map_err(DownloadError::Other)?;
+    let (mut fetch, mut work) = (pin!(fetch), pin!(member::spawn(move || work(files))));
+    let (fetched, result) = tokio::select! {
+        fetched = &mut fetch => (fetched, work.await),
+        result = &mut work => match result {
+            Err(StartError::Snapshot(SnapshotError::Damaged(_))) => (fetch.await, result),
+            _ => (Ok(()), result),
+        },
+    };
+    fetched?;
+    result.map_err(|error| DownloadError::Other(member::to_error(error)))
+}
