@@ -19,6 +19,7 @@ mod memory_budget;
 mod metrics_observer;
 mod observers;
 mod public_space;
+mod restored_alone;
 mod root_password;
 mod services;
 mod sign_in;
@@ -31,7 +32,7 @@ mod traces;
 pub(crate) use announce::notify_ready;
 pub use check::check;
 pub use held_ports::HeldPorts;
-pub(crate) use memory_budget::{client_account, disk_settings};
+pub(crate) use memory_budget::{client_account, disk_settings, limit_or_available};
 pub use sockets::peer_dial;
 
 use self::member::Member;

@@ -35,7 +35,7 @@ const LONGEST_HEADER: usize = 64 << 10;
 /// Limits the windows in a backup's result, which must fit into a termination message.
 const MAX_WINDOWS: usize = 8;
 /// The longest that a member may take to hash its history, or to begin a snapshot: it reads everything once.
-pub(super) const READ_ALL: Duration = Duration::from_secs(1800);
+pub const READ_ALL: Duration = Duration::from_secs(1800);
 
 /// The last words of a backup that succeeded.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -62,6 +62,7 @@ pub const RESTORE: &[Flag] = &[
     flag("incremental", Kind::List, "incremental backup files to apply after the snapshot, or their directory"),
     flag("to-revision", Kind::Uint, "last revision to restore"),
     flag("to-time", Kind::Text, "last point in time to restore, such as 2026-11-21T10:15:00Z"),
+    flag("accept-data-loss", Kind::Bool, "proceed even if the incremental backups lack a part of the requested state"),
     flag("without-auth", Kind::Bool, "do not restore users and roles from an etcd snapshot"),
     flag(
         "raise-revision",

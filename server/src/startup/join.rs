@@ -66,6 +66,7 @@ pub(super) async fn founding(
             tracing::info!("skipping discovery: this member has its data and knows the other members");
         }
         check_stamp(config, &stamp)?;
+        super::restored_alone::admit(config)?;
         take_recovery(config, settings, &stamp)?;
         return Ok(None);
     }

@@ -45,7 +45,7 @@ fn memory_limit(config: &Config) -> u64 {
     limit_or_available(config.memory_limit_bytes)
 }
 
-fn limit_or_available(flag: Option<u64>) -> u64 {
+pub(crate) fn limit_or_available(flag: Option<u64>) -> u64 {
     flag.or_else(|| memory(|path| std::fs::read_to_string(path).ok())).unwrap_or(1 << 30)
 }
 

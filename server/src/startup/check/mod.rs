@@ -92,6 +92,7 @@ fn check_member(config: &Config, own_urls: &mut Vec<Url>, warn: Warn<'_>) -> Res
         return Ok((Contents::Nothing, urls));
     };
     join::check_stamp(config, &stamp)?;
+    super::restored_alone::check(config)?;
     paths::check_member_files(config)?;
     match data_dir::check_member(&settings, identity, &files) {
         Err(error) if error.is_in_use() => Ok((Contents::RunningMember, listed_urls.unwrap_or_default())),

@@ -59,7 +59,8 @@ func restoreFromOutage(ctx context.Context, l *lab, random *rand.Rand) (err erro
 		}
 		return err
 	}))
-	source := fmt.Sprintf(`{"paused":false,"bootstrap":{"restore":{"time":%q}}}`, point.Format(time.RFC3339Nano))
+	// The TTLs of the leases that began and ended during the outage are unknown.
+	source := fmt.Sprintf(`{"paused":false,"bootstrap":{"restore":{"time":%q,"acceptDataLoss":true}}}`, point.Format(time.RFC3339Nano))
 	if err = errors.Join(err, l.patch(ctx, restoredPath, source)); err != nil {
 		return err
 	}

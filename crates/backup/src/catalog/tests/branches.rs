@@ -47,6 +47,23 @@ fn chain_survives_a_lost_record_and_a_leader_of_an_older_release() {
 }
 
 #[test]
+fn history_that_started_empty_is_the_newest_state_only_with_a_shortfall() {
+    let shortfalls = |bucket: Bucket, choice| bucket.catalog().resolve(Newest, choice).unwrap().shortfalls;
+    let empty = || start().backup("n2", 1, (2000, 2001), &[at(2, 0xb, 2)]);
+    let overtaken = empty().delta((1, 9, 2010), (0, 2), at(2, 0xb, 10));
+    for bucket in [empty(), overtaken] {
+        assert!(shortfalls(bucket, Choice::None)[0].contains("may have started empty"));
+    }
+    let restored = start().backup("n2", 1000, (2000, 2001), &[at(2, 0xb, 2)]);
+    let rolled_back = start().backup("n2", 3, (2000, 2001), &[at(2, 0xa, 2), at(3, 0xb, 4)]);
+    for (bucket, choice) in
+        [(empty(), Choice::Branch(0xa)), (empty(), Choice::Branch(0xb)), (restored, Choice::None), (rolled_back, Choice::None)]
+    {
+        assert_eq!(shortfalls(bucket, choice), [""; 0], "{choice:?}");
+    }
+}
+
+#[test]
 fn files_after_a_downgrade_need_their_own_backup() {
     let downgraded = start().backup("n2", 4, (1010, 1011), &[at(2, 0xa, 4)]).delta((4, 6, 1020), (0, 2), Position::default());
     downgraded.check(DIR, Newest, "no newer full backup");
