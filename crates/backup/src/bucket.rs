@@ -5,6 +5,7 @@
 
 mod azure;
 mod environment;
+mod files;
 mod gcs;
 mod listing_guard;
 mod location;

@@ -127,6 +127,11 @@ impl Keys {
     pub fn current(&self) -> String {
         hex(&self.0[0].id)
     }
+
+    /// Returns whether one of the keys has `id`, which is hexadecimal as in a manifest.
+    pub fn holds(&self, id: &str) -> bool {
+        self.0.iter().any(|key| hex(&key.id) == id)
+    }
 }
 
 struct Length;

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use reqwest::Url;
@@ -31,6 +32,11 @@ impl Environment {
     pub(super) fn get(&self, name: &str) -> Result<Option<Setting>, Error> {
         let Some(setting) = self.untrimmed(name)? else { return Ok(None) };
         Ok(Some(Setting::new(name, &setting.value)?).filter(|setting| !setting.value.is_empty()))
+    }
+
+    /// Returns the path in a variable, or `None` if [`Self::get`] returns no value.
+    pub(super) fn path(&self, name: &str) -> Option<PathBuf> {
+        Some(self.get(name).ok()??.value.into())
     }
 
     /// Returns a variable that `object_store` reads by itself, and therefore without trimming.
