@@ -37,7 +37,7 @@ pub use sockets::peer_dial;
 use self::member::Member;
 use self::services::Services;
 use self::sockets::Sockets;
-use crate::backups::Supervisor;
+use crate::backups::{LastUpload, Supervisor};
 use crate::config::Config;
 use crate::data_dir::{REPLACEMENT_ADVICE, StartError};
 use crate::env::files::{Files, RealFiles};
@@ -51,7 +51,7 @@ use crate::telemetry::audit_log::AuditLog;
 use crate::telemetry::trace::Exporter;
 use crate::watch::WatchHub;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -122,6 +122,8 @@ pub struct Extensions {
     pub client_routes: axum::Router,
     /// Receives the node as soon as it runs, before it has a leader.
     pub on_node: Option<tokio::sync::oneshot::Sender<NodeHandle>>,
+    /// Is set once the member takes part in the backups.
+    pub last_upload: Arc<OnceLock<LastUpload>>,
     pub skips_initial_check: bool,
 }
 
@@ -188,12 +190,19 @@ pub async fn start(config: &Config, extensions: Extensions) -> Result<Server, Ex
     listeners::open(&client_listeners, sockets.client, &client)?;
 
     let node = member.node.handle();
-    let backups = config
-        .backup
-        .clone()
-        .zip(services.backups)
-        .map(|(settings, state)| Supervisor::start(settings, node.clone(), state, listeners::for_backup_agent(&client)));
-    let backups = backups.transpose().map_err(|e| ExitError::new(5, format!("cannot start a thread for backups: {e}")))?;
+    let backups = config.backup.clone().zip(services.backups).map(|(settings, state)| {
+        Supervisor::start(
+            settings,
+            &config.data_dir,
+            (node.clone(), member.peers.clone()),
+            state,
+            listeners::for_backup_agent(&client),
+        )
+    });
+    let backups = backups.transpose().map_err(|e| ExitError::new(5, format!("backups cannot start: {e}")))?;
+    if let Some(backups) = &backups {
+        let _ = extensions.last_upload.set(backups.last_upload());
+    }
     let mut upkeep = JoinSet::new();
     upkeep.spawn(version_monitor::run(node.clone(), sockets.dial.clone(), member.version, config.downgrade_check_interval));
     upkeep.spawn(crate::space::upkeep::run(node.clone(), space.clone(), config.quota_bytes, config.auto_compaction));

@@ -1,17 +1,24 @@
 //! The backups of `quorate --backup-url`: incremental files, full backups and retention in one loop.
 
+mod binding;
+mod reload;
+
 use std::cell::RefCell;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
-use crate::catalog::{self, Catalog, FullBackup};
+use self::binding::Applicant;
+pub use self::binding::Binding;
+use crate::catalog::{self, Catalog, FullBackup, Manifest};
+use crate::incremental::Guard;
 use crate::retention::{Candidate, Keep};
 use crate::store::Store;
-use crate::{Error, Report, StoreFlags, bucket, full_backup, incremental, now_ms};
+use crate::{Error, Report, StoreFlags, bucket, client, full_backup, incremental, now_ms};
 
 /// The `schedule` in the manifests, and the end of the backups' names. Retention deletes no other full backup.
 const SCHEDULE: &str = "continuous";
@@ -25,7 +32,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(3600);
 const MAX_URGENT_PAUSE: Duration = Duration::from_secs(60);
 
 /// The member's settings.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Settings {
     /// The store and the directory in it.
     pub url: String,
@@ -35,6 +42,27 @@ pub struct Settings {
     pub retention: Duration,
     /// The time between two full backups.
     pub full_interval: Duration,
+}
+
+/// The member that an agent backs up.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Member {
+    pub endpoint: String,
+    /// Its `--backup-url`, without credentials.
+    pub url: String,
+    /// Those of the other voters.
+    pub peer_urls: Vec<String>,
+}
+
+/// What an agent tells its member.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Status {
+    /// Shows no coverage while the incremental files continue no full backup.
+    pub report: Report,
+    /// The incremental files hold every write before this time, with or without a full backup.
+    pub uploaded_ms: i64,
+    /// The member gives the agent its binding, and stores a greater one.
+    pub binding: Option<Binding>,
 }
 
 fn millis(duration: Duration) -> i64 {
@@ -47,11 +75,20 @@ impl Settings {
         self.open().map(drop)
     }
 
+    /// Returns true if the location holds backups of any cluster.
+    pub async fn has_backups(&self) -> Result<bool, Error> {
+        let (store, directory) = self.open()?;
+        binding::has_backups(&store, &directory).await
+    }
+
+    fn resolve(&self) -> Result<(StoreFlags, String), Error> {
+        bucket::resolve_location(&self.url, &StoreFlags { keys: self.keys.clone(), ..StoreFlags::default() })
+    }
+
     /// Returns the store and the cluster's directory.
     fn open(&self) -> Result<(Store, String), Error> {
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let (flags, location) =
-            bucket::resolve_location(&self.url, &StoreFlags { keys: self.keys.clone(), ..StoreFlags::default() })?;
+        let (flags, location) = self.resolve()?;
         Ok((Store::open(&flags)?, catalog::directory(&location)))
     }
 
@@ -83,28 +120,13 @@ impl Settings {
         (expired.into_iter().map(|full| full.name.clone()).collect(), regular.fold(start_ms, i64::min))
     }
 
-    async fn take_full_backup(&self, store: &Store, directory: &str, endpoint: &str) -> Result<(), Error> {
-        let time = Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
-        let object = format!("{directory}{time}-{:08x}-{SCHEDULE}.snapshot", rand::random::<u32>());
-        let manifest = full_backup::backup(store, &object, &[endpoint.into()], None, Some(SCHEDULE.into()), false).await?;
-        tracing::info!(object, revision = manifest.revision, bytes = manifest.size, "took a full backup");
-        Ok(())
-    }
-
-    /// Deletes the expired objects. A failure is logged, and the next full backup tries again.
-    async fn apply_retention(&self, store: &Store, directory: &str) {
-        let (expired, since_ms) = match store.catalog(directory).await {
-            Ok(catalog) if catalog.unreachable_manifests.is_empty() => self.expired(&catalog, directory, now_ms()),
-            Ok(catalog) => return tracing::warn!(unreadable = ?catalog.unreachable_manifests, "cannot delete old backups"),
-            Err(error) => return tracing::warn!(%error, "cannot delete old backups"),
-        };
-        full_backup::tidy(store, directory, &expired, Some(SCHEDULE), true, Some(since_ms)).await;
-    }
-
-    /// Returns true if the chain has no full backup, or the newest one is too old. A clock that went back makes it so too.
+    /// Returns true if the chain has no full backup, or the newest one is too old or has a replaced key. A clock that went
+    /// back makes it too old.
     fn needs_full_backup(&self, chain: &Report) -> bool {
         let age_ms = now_ms().saturating_sub(chain.full_backup_ms).saturating_abs();
-        chain.no_full_backup_ms.is_some() || (chain.full_backup_ms > 0 && age_ms >= millis(self.full_interval))
+        chain.no_full_backup_ms.is_some()
+            || chain.has_outdated_key
+            || (chain.full_backup_ms > 0 && age_ms >= millis(self.full_interval))
     }
 }
 
@@ -121,58 +143,167 @@ async fn check_encryption(store: &Store, directory: &str) -> Result<(), Error> {
     }
 }
 
-/// Backs up the member at `endpoint` until `stop` is set, and then stores all that the member has committed. Updates
-/// `report` meanwhile. The report shows no coverage while the incremental files continue no full backup.
+/// Backs up `member` until `stop` is set, and then stores all that it has committed. Updates `status` meanwhile.
 ///
 /// # Errors
-/// If the settings cannot be used, or cannot be checked against the store, or the last upload fails. Other failures are
+/// If the settings cannot be used, or the location is not the cluster's, or the last upload fails. Other failures are
 /// reported and retried.
-pub async fn run(
+pub async fn run(settings: &Settings, member: &Member, status: &Mutex<Status>, stop: watch::Receiver<bool>) -> Result<(), Error> {
+    loop {
+        let changed = reload::changes(settings.resolve()?.0.files());
+        tokio::select! {
+            result = admit_and_back_up(settings, member, status, stop.clone()) => match result? {
+                Ending::Stopped => return Ok(()),
+                Ending::LostMarker => tracing::warn!("the backup store has lost this cluster's marker"),
+            },
+            () = changed => tracing::info!("a key, credential or CA file has changed: opening the backup store again"),
+        }
+        lock(status).report = Report::default();
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().expect("no holder panics")
+}
+
+enum Ending {
+    Stopped,
+    LostMarker,
+}
+
+async fn admit_and_back_up(
     settings: &Settings,
-    endpoint: &str,
-    report: &Arc<Mutex<Report>>,
+    member: &Member,
+    status: &Mutex<Status>,
     stop: watch::Receiver<bool>,
-) -> Result<(), Error> {
+) -> Result<Ending, Error> {
     let (store, directory) = settings.open()?;
+    let (mut binding, mut stopping) = (lock(status).binding.clone(), stop.clone());
+    let admit = async {
+        let identity = &incremental::identify(&client(std::slice::from_ref(&member.endpoint), None)?).await?;
+        let applicant =
+            Applicant { store: &store, directory: &directory, url: &member.url, identity, peer_urls: &member.peer_urls };
+        applicant.admit(&mut binding, |why| lock(status).report.error = Some(why)).await
+    };
+    // The last upload needs no admission, which needs a quorum: it only continues the member's own chain.
+    let admitted = tokio::select! {
+        biased;
+        _ = stopping.wait_for(|stop| *stop) => None,
+        guard = admit => Some(guard),
+    };
+    lock(status).binding.clone_from(&binding);
+    let guard = match (admitted, binding) {
+        (Some(guard), _) => Some(guard?),
+        (None, Some(binding)) => match binding.guard(&directory) {
+            None => return Ok(Ending::Stopped),
+            guard => guard,
+        },
+        (None, None) => None,
+    };
     check_encryption(&store, &directory).await?;
+    let location = Location { settings, store, directory, endpoint: &member.endpoint, guard: guard.map(Arc::new) };
+    let is_lost = async {
+        match &location.guard {
+            Some(guard) if !*stop.borrow() => guard.lost().await,
+            _ => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        biased;
+        () = is_lost => Ok(Ending::LostMarker),
+        result = back_up(&location, status, stop.clone()) => result.map(|()| Ending::Stopped),
+    }
+}
+
+/// A location that the cluster may use.
+struct Location<'a> {
+    settings: &'a Settings,
+    store: Store,
+    directory: String,
+    endpoint: &'a str,
+    guard: Option<Arc<Guard>>,
+}
+
+impl Location<'_> {
+    async fn check(&self) -> Result<(), Error> {
+        match &self.guard {
+            Some(guard) => guard.check(&self.store).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn take_full_backup(&self) -> Result<(), Error> {
+        self.check().await?;
+        let time = Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
+        let object = format!("{}{time}-{:08x}-{SCHEDULE}.snapshot", self.directory, rand::random::<u32>());
+        let retention_ms = Some(millis(self.settings.retention));
+        let labels = Manifest { schedule: Some(SCHEDULE.into()), retention_ms, ..Manifest::default() };
+        let manifest = full_backup::backup(&self.store, &object, &[self.endpoint.into()], None, labels).await?;
+        tracing::info!(object, revision = manifest.revision, bytes = manifest.size, "took a full backup");
+        Ok(())
+    }
+
+    /// Deletes the expired objects. A failure is logged, and the next full backup tries again.
+    async fn apply_retention(&self) {
+        let Self { store, directory, .. } = self;
+        let survey = async {
+            self.check().await?;
+            let identity = incremental::identify(&client(&[self.endpoint.into()], None)?).await?;
+            Ok::<_, Error>((identity, store.catalog(directory).await?))
+        };
+        let (identity, mut catalog) = match survey.await {
+            Ok((identity, catalog)) if catalog.unreachable_manifests.is_empty() => (identity, catalog),
+            Ok((_, catalog)) => return tracing::warn!(unreadable = ?catalog.unreachable_manifests, "cannot delete old backups"),
+            Err(error) => return tracing::warn!(%error, "cannot delete old backups"),
+        };
+        catalog.retain_expirable(directory, &identity);
+        let (expired, since_ms) = self.settings.expired(&catalog, directory, now_ms());
+        full_backup::tidy(store, directory, &expired, Some(SCHEDULE), true, Some(since_ms), Some(&identity)).await;
+    }
+}
+
+async fn back_up(location: &Location<'_>, status: &Mutex<Status>, stop: watch::Receiver<bool>) -> Result<(), Error> {
+    let Location { settings, store, directory, endpoint, guard } = location;
     let is_only_draining = *stop.borrow();
     let agent = incremental::Settings {
         store: StoreFlags::default(),
         object_folder: directory.clone(),
         holder: "backup-url".into(),
-        endpoints: vec![endpoint.into()],
+        endpoints: vec![(*endpoint).into()],
         tls: None,
         interval: INTERVAL_SECONDS,
         keeps_encryption: true,
         drains: true,
+        guard: guard.clone(),
     };
     let (chain, refresh, failure) = (Arc::<Mutex<Report>>::default(), Notify::new(), RefCell::new(None));
-    let read_chain = || chain.lock().expect("no holder panics").clone();
+    let read_chain = || lock(&chain).clone();
     let publish = async {
         loop {
             let chain = read_chain();
             let covered_ms = if chain.full_backup_ms > 0 { chain.covered_ms } else { 0 };
             let error = chain.error.clone().or_else(|| failure.borrow().clone());
-            *report.lock().expect("no holder panics") = Report { covered_ms, error, ..chain };
+            lock(status).uploaded_ms = chain.covered_ms;
+            lock(status).report = Report { covered_ms, error, ..chain };
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     let take_full_backups = async {
         // A full store accepts no upload until this has freed some space.
-        settings.apply_retention(&store, &directory).await;
+        location.apply_retention().await;
         let mut pause = MIN_PAUSE;
         loop {
             while !settings.needs_full_backup(&read_chain()) {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             let before = read_chain();
-            let taken = settings.take_full_backup(&store, &directory, endpoint).await;
+            let taken = location.take_full_backup().await;
             let error = taken.err().map(|error| format!("cannot take a full backup: {error}"));
             error.iter().for_each(|error| tracing::warn!("{error}"));
             let has_failed = error.is_some();
             failure.replace(error);
             // This also follows a failure, because the store may be full.
-            settings.apply_retention(&store, &directory).await;
+            location.apply_retention().await;
             let finished_ms = now_ms();
             refresh.notify_one();
             // The chain may have had a gap meanwhile, so only the next inventory shows whether the backup is a base.
@@ -200,7 +331,7 @@ pub async fn run(
         }
     };
     tokio::select! {
-        result = incremental::keep(&store, &agent, &chain, &refresh, stop) => result,
+        result = incremental::keep(store, &agent, &chain, &refresh, stop) => result,
         never = publish => never,
         never = take_full_backups, if !is_only_draining => never,
     }
@@ -209,7 +340,7 @@ pub async fn run(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::{Listing, Manifest, Position};
+    use crate::catalog::{Listing, Position};
 
     const DAY_MS: i64 = 86_400_000;
 

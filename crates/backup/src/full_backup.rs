@@ -17,7 +17,7 @@ use quorate_client::proto::state::SnapshotHeader;
 use quorate_client::{Client, EtcdError};
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{self, Manifest, Position};
+use super::catalog::{self, Identity, Manifest, Position};
 use super::compression::Compressor;
 use super::members::should_avoid;
 use super::store::Store;
@@ -55,6 +55,7 @@ pub struct BackupResult {
 }
 
 /// Takes a backup from the first of `endpoints`. If a member fails, the backup starts again from the next one.
+/// The manifest gets the `schedule`, `safety` and `retention_ms` of `labels`.
 ///
 /// # Errors
 /// If all members or the store fail; no object is left then.
@@ -63,8 +64,7 @@ pub async fn backup(
     object: &str,
     endpoints: &[String],
     tls: Option<&Path>,
-    schedule: Option<String>,
-    safety: bool,
+    labels: Manifest,
 ) -> Result<Manifest, Error> {
     match store.manifest(object).await {
         Ok(Some(manifest)) => {
@@ -96,7 +96,8 @@ pub async fn backup(
         };
         match copied {
             Ok(manifest) => {
-                let manifest = Manifest { schedule, safety, sequence, key: store.key_id(), ..manifest };
+                let Manifest { schedule, safety, retention_ms, .. } = labels;
+                let manifest = Manifest { schedule, safety, retention_ms, sequence, key: store.key_id(), ..manifest };
                 store.put_manifest(object, &manifest).await?;
                 return Ok(manifest);
             }
@@ -295,6 +296,7 @@ impl Tidied {
 
 /// Deletes the superseded full backups, and the expired incremental files if `prunes` is set. Objects that cannot be
 /// deleted are reported and left for the next backup. `since_ms` is the earliest time that must stay restorable.
+/// With an `owner`, only the files that this cluster may expire do.
 pub async fn tidy(
     store: &Store,
     object: &str,
@@ -302,6 +304,7 @@ pub async fn tidy(
     schedule: Option<&str>,
     prunes: bool,
     since_ms: Option<i64>,
+    owner: Option<&Identity>,
 ) -> Tidied {
     let mut tidied = Tidied::default();
     for old in delete {
@@ -326,6 +329,9 @@ pub async fn tidy(
         }
     };
     let directory = catalog::folder(object);
+    if let Some(owner) = owner {
+        catalog.retain_expirable(directory, owner);
+    }
     if let Some(name) = catalog.unreachable_manifests.iter().find(|name| prunes && catalog::folder(name) == directory) {
         tidied.leave(name, &Error::Refused("cannot read this manifest, and its backup may need the expired files".into()));
     } else if prunes && let Some((name, error)) = store.delete_all(catalog.remove_expired(directory, schedule, since_ms)).await {

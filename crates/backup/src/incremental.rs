@@ -7,6 +7,7 @@
 //! member is gone, and while it is being written nothing more is read, so memory is bounded by one file; an epoch's record is
 //! written before its first file.
 
+mod guard;
 mod inventory;
 mod pending;
 mod resume;
@@ -23,11 +24,12 @@ use quorate_client::proto::state::Epoch;
 use quorate_client::{Client, Code, EtcdError, Streaming};
 use tokio::sync::{Notify, mpsc, watch};
 
+pub use self::guard::Guard;
 use self::inventory::{Inventory, Tip};
 use self::pending::{Pending, Witness, has_changes};
 use self::resume::{ChainEnd, Found, MemberState};
 use super::bucket::StoreFlags;
-use super::catalog::{Coverage, EpochRecord, Position, Segment};
+use super::catalog::{Coverage, EpochRecord, Identity, Position, Segment};
 use super::members::should_avoid;
 use super::store::Store;
 use super::{Error, Report, catalog, client, io, now_ms};
@@ -65,12 +67,15 @@ pub struct Settings {
     /// Seconds between uploads while there are changes
     #[arg(long, default_value_t = 5, value_name = "N")]
     pub interval: u64,
-    /// Fail without keys if the stored files are encrypted, instead of starting an unencrypted chain
+    /// Fail if the key of the stored files is missing, instead of starting a new chain
     #[arg(skip)]
     pub keeps_encryption: bool,
     /// Before stopping, store everything that the first member has committed; that member must be of this release
     #[arg(skip)]
     pub drains: bool,
+    /// Checked before each write
+    #[arg(skip)]
+    pub guard: Option<Arc<Guard>>,
 }
 
 type ChangePage = Arc<Mutex<Report>>;
@@ -104,6 +109,7 @@ pub async fn keep(
         last: None,
         distrusts: false,
         keeps_encryption: settings.keeps_encryption,
+        guard: settings.guard.as_deref(),
         tips,
         inventories,
         recorded: None,
@@ -172,6 +178,7 @@ struct IncrementalWriter<'a> {
     /// The member that sent the last files was found to be corrupt, so a new chain must start.
     distrusts: bool,
     keeps_encryption: bool,
+    guard: Option<&'a Guard>,
     tips: watch::Sender<Option<Tip>>,
     inventories: mpsc::Receiver<Inventory>,
     /// The last coverage record that was written.
@@ -185,6 +192,13 @@ struct IncrementalWriter<'a> {
 impl IncrementalWriter<'_> {
     fn stopping(&self) -> bool {
         *self.stop.borrow()
+    }
+
+    async fn check_location(&self) -> Result<(), Error> {
+        match self.guard {
+            Some(guard) => guard.check(self.store).await,
+            None => Ok(()),
+        }
     }
 
     fn tell(&self, change: impl FnOnce(&mut Report)) {
@@ -203,7 +217,7 @@ impl IncrementalWriter<'_> {
             (report.since, report.revision, report.error) = (last.since, last.file.revision, None);
         });
         self.last = Some(last);
-        let (mut pending, mut ancestry, mut recorded) = (Pending::default(), Vec::new(), Instant::now());
+        let (mut pending, mut ancestry, mut recorded) = (Pending::default(), Vec::new(), None::<Instant>);
         let mut stop = self.stop.clone();
         loop {
             let last = self.last.as_ref().map(|last| last.file).unwrap_or_default();
@@ -247,8 +261,10 @@ impl IncrementalWriter<'_> {
             }
             if pending.deltas.is_empty() {
                 self.cover(std::mem::take(&mut pending.covered_ms));
-                if recorded.elapsed() >= COVERAGE_INTERVAL {
-                    recorded = Instant::now();
+                // The first record replaces the last agent's, which says that the backups have ended.
+                let is_covered = || self.page.lock().expect("no holder panics").covered_ms > 0;
+                if recorded.map_or_else(is_covered, |recorded| recorded.elapsed() >= COVERAGE_INTERVAL) {
+                    let recorded = *recorded.insert(Instant::now());
                     self.record_coverage().await;
                     let has_jumped = witness.has_jumped(now_ms(), recorded);
                     self.confirm(member, &mut witness, has_jumped).await?;
@@ -345,8 +361,15 @@ impl IncrementalWriter<'_> {
     async fn open(&mut self, member: &Client, state: &MemberState) -> Result<(Streaming<bp::Delta>, ChainEnd), Error> {
         let (cluster, newest) = (state.cluster, state.revision);
         let found = self.find_end(state).await?;
-        if self.keeps_encryption && matches!(found, Found::Encrypted) {
-            return Err(Error::KeysMissing);
+        match &found {
+            Found::Encrypted(_) if self.keeps_encryption && self.store.key_id().is_none() => return Err(Error::KeysMissing),
+            Found::Encrypted(key) if self.keeps_encryption => {
+                return Err(Error::Refused(format!(
+                    "the stored backups are encrypted with key {key}, which --backup-keys lacks: give every member the same keys, \
+                     and keep a replaced key in the key directory. If the key is lost, set --backup-url to an unused prefix"
+                )));
+            }
+            _ => {}
         }
         if let Found::End(last) = &found {
             let after = last.file.revision;
@@ -362,7 +385,7 @@ impl IncrementalWriter<'_> {
             // A compaction has overtaken the question, which is then asked again by the caller; or too many others ask.
             return Err(Error::Refused(format!("the member does not hold back compaction from revision {newest} on")));
         }
-        let needs_mark = matches!(found, Found::Unusable | Found::Encrypted) && !state.position().is_known();
+        let needs_mark = matches!(found, Found::Unusable | Found::Encrypted(_)) && !state.position().is_known();
         let hash = if needs_mark { FOLLOWS_NONE.to_vec() } else { Vec::new() };
         let stream = self.stream(member, cluster, newest, Consistency::Linearizable).await?;
         let file = Segment { revision: newest, ..Segment::default() };
@@ -399,7 +422,10 @@ impl IncrementalWriter<'_> {
     }
 
     /// Reports a gap or a missing full backup, so that one is taken. Fails if the newest file is missing.
-    fn apply_inventory(&mut self, &Inventory { tip, since, started_ms, full_backup_ms }: &Inventory) -> Result<(), Error> {
+    fn apply_inventory(
+        &mut self,
+        &Inventory { tip, since, started_ms, full_backup_ms, has_outdated_key }: &Inventory,
+    ) -> Result<(), Error> {
         let Some(last) = self.last.as_mut().filter(|last| (last.cluster, last.since) == (tip.cluster, tip.since)) else {
             return Ok(());
         };
@@ -416,6 +442,7 @@ impl IncrementalWriter<'_> {
         self.tell(|report| {
             (report.since, report.full_backup_ms) = (since, full_backup_ms.unwrap_or(0));
             report.no_full_backup_ms = full_backup_ms.is_none().then_some(started_ms);
+            report.has_outdated_key = has_outdated_key;
         });
         Ok(())
     }
@@ -435,12 +462,16 @@ impl IncrementalWriter<'_> {
         let is_current = |tip: &Tip| self.last.as_ref().is_some_and(|last| last.file == tip.file);
         let Some(tip) = self.tips.borrow().filter(is_current) else { return };
         let covered_ms = self.page.lock().expect("no one panics in there").covered_ms;
-        let record = Some(Coverage { file: tip.file.to_string(), since: tip.since, covered_ms });
+        let record = Some(Coverage { file: tip.file.to_string(), since: tip.since, covered_ms, is_final: self.stopping() });
         if record == self.recorded {
             return;
         }
         let name = catalog::coverage_name(self.folder, &format!("{:016x}", tip.cluster));
-        match tokio::time::timeout(COVERAGE_TIMEOUT, self.store.put_json(&name, &record)).await {
+        let write = async {
+            self.check_location().await?;
+            self.store.put_json(&name, &record).await
+        };
+        match tokio::time::timeout(COVERAGE_TIMEOUT, write).await {
             Ok(Ok(())) => self.recorded = record,
             // A write-once bucket rejects every record after the first.
             Ok(Err(error)) if error.is_rejection() => tracing::debug!(object = name, %error, "cannot replace the coverage record"),
@@ -486,6 +517,7 @@ impl IncrementalWriter<'_> {
     }
 
     async fn upload(&mut self, place: &str, file: &Segment, content: &[u8]) -> Result<(), Error> {
+        self.check_location().await?;
         if let Some(record) = &self.new_epoch {
             let name = catalog::epoch_record_name(place, file.position);
             // An existing record has the earlier time. Without the permission to list, a missing one is forbidden.
@@ -537,6 +569,19 @@ async fn observe(member: &Client, consistency: Consistency) -> Result<(MemberSta
         Err(error) => return Err(error.into()),
     };
     Ok((MemberState { cluster, revision, ancestry }, witness))
+}
+
+/// Returns the identity of `member`'s cluster, after a linearizable read.
+pub(crate) async fn identify(member: &Client) -> Result<Identity, Error> {
+    let (cluster, _) = read(member, false, Consistency::Linearizable).await?;
+    let response = member.backup_ancestry(bp::AncestryRequest { local: false }).await?;
+    let states = response.predecessors.iter();
+    let predecessors = states.map(|state| (format!("{:016x}", state.cluster), Position::of(&state.position.unwrap_or_default())));
+    Ok(Identity {
+        cluster_id: format!("{cluster:016x}"),
+        ancestry: Position::list(&response.epochs),
+        predecessors: predecessors.collect(),
+    })
 }
 
 /// The member was found to hold other data than the majority, and serves nobody until it is rebuilt.

@@ -238,12 +238,13 @@ async fn carry_out(work: &AgentCommand) -> Result<String, Error> {
         } => {
             let store = store::Store::open(store)?;
             let endpoints = [std::slice::from_ref(endpoint), fallback_endpoints].concat();
-            let manifest = full_backup::backup(&store, object, &endpoints, tls.as_deref(), schedule.clone(), *safety).await?;
+            let labels = quorate_backup::Manifest { schedule: schedule.clone(), safety: *safety, ..Default::default() };
+            let manifest = full_backup::backup(&store, object, &endpoints, tls.as_deref(), labels).await?;
             // The earlier of the agent's and the cluster's clock counts, so that one wrong clock expires nothing.
             let now_ms = manifest.time_ms.min(quorate_backup::now_ms());
             let since_ms = keep_incremental_seconds.map(|seconds| now_ms - i64::from(seconds) * 1000);
             let delete = &delete[..delete.len().min(MAX_DELETED)];
-            let tidy = full_backup::tidy(&store, object, delete, schedule.as_deref(), *prune_deltas, since_ms);
+            let tidy = full_backup::tidy(&store, object, delete, schedule.as_deref(), *prune_deltas, since_ms, None);
             // The backup is safe; what is left is for the next one to delete.
             let Tidied { deleted, left, windows } =
                 tokio::select! { tidied = tidy => tidied, _ = told_to_stop() => Tidied::default() };

@@ -21,7 +21,7 @@ use super::{
     stream::GeneratorStream,
 };
 use crate::mvcc::{MetaChangeCursor, ReadError, Store};
-use crate::state::{Shared, backup_side, time_marks};
+use crate::state::{Shared, backup_side, predecessors, time_marks};
 use crate::types::Revision;
 
 /// How often a member looks for something new.
@@ -60,7 +60,8 @@ impl pb::backup_server::Backup for Backup {
                 |request, _| async move {
                     catch_up(&self.0, request.local).await?;
                     let revision = self.0.read(true, |store| Ok(store.revision())).await?;
-                    Ok(pb::AncestryResponse { epochs: epochs(&self.0.context.shared)?, revision })
+                    let predecessors = self.0.read(false, |store| Ok(predecessors::of(store)?)).await?;
+                    Ok(pb::AncestryResponse { epochs: epochs(&self.0.context.shared)?, revision, predecessors })
                 },
             )
             .await

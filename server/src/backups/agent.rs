@@ -2,16 +2,16 @@
 
 use std::ffi::OsStr;
 use std::io::{self, Write};
-use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use quorate_backup::{Report, continuous};
+use quorate_backup::continuous::{self, Binding, Status};
 use rustix::process::{self, Pid, Signal};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use super::BackupState;
 use crate::config::BackupSettings;
 use crate::env::scheduling;
 use crate::telemetry::log;
@@ -27,20 +27,22 @@ const MAX_ERROR_CHARS: usize = 2000;
 /// The agent's input. It goes through a pipe, because other users can read a command line.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Assignment {
-    url: String,
-    keys: Option<PathBuf>,
-    retention: Duration,
-    full_interval: Duration,
-    endpoint: String,
+    settings: continuous::Settings,
+    member: continuous::Member,
+    binding: Option<Binding>,
     member_pid: i32,
     logs_debug: bool,
 }
 
 impl Assignment {
-    pub(super) fn new(settings: &BackupSettings, endpoint: String) -> Self {
-        let continuous::Settings { url, keys, retention, full_interval } = super::agent_settings(settings);
-        let (member_pid, logs_debug) = (process::getpid().as_raw_pid(), tracing::enabled!(tracing::Level::DEBUG));
-        Self { url, keys, retention, full_interval, endpoint, member_pid, logs_debug }
+    pub(super) fn new(settings: &BackupSettings, state: &BackupState, endpoint: String) -> Self {
+        Self {
+            settings: super::agent_settings(settings),
+            member: continuous::Member { endpoint, url: state.url().into(), peer_urls: state.peer_urls() },
+            binding: state.bindings().borrow().clone(),
+            member_pid: process::getpid().as_raw_pid(),
+            logs_debug: tracing::enabled!(tracing::Level::DEBUG),
+        }
     }
 }
 
@@ -49,20 +51,21 @@ pub fn run_if_requested() -> Option<ExitCode> {
     if std::env::args_os().nth(1).as_deref() != Some(OsStr::new(ARGUMENT)) {
         return None;
     }
-    let report = Arc::new(Mutex::new(Report::default()));
-    let result = run(&report);
+    let status = Mutex::new(Status::default());
+    let result = run(&status);
     if let Err(error) = &result {
-        report.lock().unwrap_or_else(PoisonError::into_inner).error = Some(error.to_string());
+        status.lock().unwrap_or_else(PoisonError::into_inner).report.error = Some(error.to_string());
     }
-    let _ = print(&report);
+    let _ = print(&status);
     Some(if result.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn run(report: &Arc<Mutex<Report>>) -> Result<(), Box<dyn std::error::Error>> {
+fn run(status: &Mutex<Status>) -> Result<(), Box<dyn std::error::Error>> {
     process::set_parent_process_death_signal(Some(Signal::KILL))?;
     let mut line = String::new();
     io::stdin().read_line(&mut line)?;
-    let Assignment { url, keys, retention, full_interval, endpoint, member_pid, logs_debug } = serde_json::from_str(&line)?;
+    let Assignment { settings, member, binding, member_pid, logs_debug } = serde_json::from_str(&line)?;
+    status.lock().unwrap_or_else(PoisonError::into_inner).binding = binding;
     // The member may have died before the signal was set.
     if process::getppid().map(Pid::as_raw_pid) != Some(member_pid) {
         return Err("the member has exited".into());
@@ -74,13 +77,12 @@ fn run(report: &Arc<Mutex<Report>>) -> Result<(), Box<dyn std::error::Error>> {
     }
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 
-    let settings = continuous::Settings { url, keys, retention, full_interval };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
         let stop = stop_request()?;
         tokio::select! {
-            result = continuous::run(&settings, &endpoint, report, stop) => Ok(result?),
-            error = print_reports(report) => Err(error.into()),
+            result = continuous::run(&settings, &member, status, stop) => Ok(result?),
+            error = print_reports(status) => Err(error.into()),
         }
     });
     // A name lookup or a file operation may hang.
@@ -100,13 +102,13 @@ fn stop_request() -> Result<watch::Receiver<bool>, quorate_backup::Error> {
     Ok(stopped)
 }
 
-/// Gives up any priority that the member has, and makes this process the OOM killer's first choice.
-/// Threads that start later inherit the result.
+/// Gives up any CPU priority that the member has. Threads that start later inherit the result.
+///
+/// The OOM score stays the member's. With `memory.oom.group`, which the kubelet sets, a kill of this process kills both.
 fn lower_priority() -> io::Result<()> {
     leave_real_time_policy();
     scheduling::run_as_batch();
-    let nice = process::getpriority_process(None).and_then(|nice| process::setpriority_process(None, nice.max(0)));
-    std::fs::write("/proc/self/oom_score_adj", "1000").and(nice.map_err(io::Error::from))
+    Ok(process::setpriority_process(None, process::getpriority_process(None)?.max(0))?)
 }
 
 #[expect(unsafe_code, reason = "system calls that no library of ours wraps")]
@@ -120,19 +122,19 @@ fn leave_real_time_policy() {
 }
 
 /// Prints a report at every interval until the output fails.
-async fn print_reports(report: &Mutex<Report>) -> io::Error {
+async fn print_reports(status: &Mutex<Status>) -> io::Error {
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
-        if let Err(error) = print(report) {
+        if let Err(error) = print(status) {
             return error;
         }
     }
 }
 
-fn print(report: &Mutex<Report>) -> io::Result<()> {
-    let mut report = report.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    for text in [&mut report.error, &mut report.clock_error].into_iter().flatten() {
+fn print(status: &Mutex<Status>) -> io::Result<()> {
+    let mut status = status.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    for text in [&mut status.report.error, &mut status.report.clock_error].into_iter().flatten() {
         *text = text.chars().take(MAX_ERROR_CHARS).collect();
     }
-    writeln!(io::stdout(), "{}", serde_json::to_string(&report)?)
+    writeln!(io::stdout(), "{}", serde_json::to_string(&status)?)
 }

@@ -1,7 +1,7 @@
 //! Continuous backups for `--backup-url`.
 //!
-//! The leader runs the backup agent as a child process, so a failing store cannot block the member
-//! or fill its memory. [`Supervisor`] starts and stops that process, [`agent`] is its entry point,
+//! The backup agent is a child process, so a failing store cannot block the member. The leader runs
+//! it, and a follower does if the leader's uploads fail (`turns.rs`). [`Supervisor`] starts and stops that process, [`agent`] is its entry point,
 //! and [`BackupState`] holds its latest report for the metrics and the status page.
 //!
 //! ```text
@@ -13,13 +13,15 @@
 //! ```
 
 pub mod agent;
+mod gossip;
 mod output;
 mod state;
 mod supervisor;
+mod turns;
 
 pub use output::redact;
-pub use state::{BackupState, BackupStatus, LeaderBackups};
-pub use supervisor::Supervisor;
+pub use state::{ActiveBackups, BackupState, BackupStatus};
+pub use supervisor::{LastUpload, Supervisor};
 
 use quorate_backup::continuous::Settings;
 
@@ -33,4 +35,18 @@ fn agent_settings(settings: &BackupSettings) -> Settings {
 /// Checks the URL, the store's variables and the keys. Does not contact the store.
 pub fn check(settings: &BackupSettings) -> Result<(), String> {
     agent_settings(settings).check().map_err(|error| redact(&error.to_string()))
+}
+
+/// Returns why a new, empty cluster must not form, if the location holds backups. Fails if the store does.
+pub async fn objection_to_forming(settings: &BackupSettings) -> Result<Option<String>, String> {
+    let url = redact(&settings.url.0);
+    let has_backups = agent_settings(settings).has_backups().await;
+    let has_backups =
+        has_backups.map_err(|error| format!("cannot tell whether {url} holds backups: {}", redact(&error.to_string())))?;
+    Ok(has_backups.then(|| {
+        format!(
+            "this member has no data, but {url} holds backups, so no empty cluster is formed. Restore them with `quorate backups \
+             restore {url} --data-dir DIR`. To start empty instead, set --backup-url to an unused prefix"
+        )
+    }))
 }

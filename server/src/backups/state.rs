@@ -1,35 +1,67 @@
 //! What this member knows about the backups.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use quorate_backup::Report;
+use quorate_backup::continuous::{Binding, Status};
+use quorate_backup::now_ms;
 use serde_json::{Value, json};
+use tokio::sync::watch;
 
 use super::redact;
+use super::turns::{Announcement, Peer};
+use crate::config::BackupSettings;
 use crate::telemetry::Metrics;
+use crate::types::MemberId;
 
-/// The agent's latest report and the start of the leadership. Empty on a member that is not the leader.
+/// An agent uploads every 5 s. One that lags by more than this no longer counts as uploading.
+const MAX_UPLOAD_LAG_MS: i64 = 15_000;
+
+/// What this member's agent and the other members have reported.
+pub struct BackupState {
+    /// This member's `--backup-url`, without credentials.
+    url: String,
+    binding: watch::Sender<Option<Binding>>,
+    known: Mutex<Known>,
+}
+
 #[derive(Default)]
-pub struct BackupState(Mutex<Option<(Report, Instant)>>);
+struct Known {
+    /// The last status of this member's agent. `None` unless it is this member's turn.
+    agent: Option<Status>,
+    /// The newest coverage that any agent has reported, and the revision if that was this member's.
+    covered_ms: i64,
+    revision: i64,
+    /// The last `--backup-url` that each other voter has announced.
+    peer_urls: BTreeMap<MemberId, String>,
+}
+
+impl Known {
+    /// Keeps the later time. A time in the future comes from a wrong clock, and proves nothing.
+    fn cover(&mut self, covered_ms: i64) {
+        let now_ms = now_ms();
+        self.covered_ms = [self.covered_ms, covered_ms].into_iter().filter(|time_ms| *time_ms <= now_ms).max().unwrap_or(0);
+    }
+}
 
 /// The backups at one moment, on a member that has `--backup-url`.
 #[derive(Clone, Debug)]
 pub enum BackupStatus {
-    /// The leader takes the backups.
+    /// Another member takes the backups.
     Standby,
-    Leading(LeaderBackups),
+    Active(ActiveBackups),
 }
 
-/// The state of the backups that this member takes.
+/// The state of the backups, on a member that runs an agent.
 #[derive(Clone, Debug, Default)]
-pub struct LeaderBackups {
+pub struct ActiveBackups {
     /// Every write that was acknowledged before this time can be restored.
     pub covered: Option<Timestamp>,
-    /// The time since `covered`, or else since the leadership began.
-    pub age: Duration,
+    /// The time since `covered`.
+    pub age: Option<Duration>,
     pub revision: i64,
     pub full_backup: Option<Timestamp>,
     pub error: Option<String>,
@@ -37,38 +69,97 @@ pub struct LeaderBackups {
 }
 
 impl BackupState {
-    pub(super) fn begin_leadership(&self) {
-        *self.0.lock() = Some((Report::default(), Instant::now()));
+    pub fn new(settings: &BackupSettings) -> Self {
+        Self::at(redact(&settings.url.0))
     }
 
-    pub(super) fn end_leadership(&self) {
-        *self.0.lock() = None;
+    fn at(url: String) -> Self {
+        Self { url, binding: watch::Sender::default(), known: Mutex::default() }
     }
 
-    pub(super) fn record(&self, mut report: Report) {
-        let Some((known, _)) = &mut *self.0.lock() else { return };
+    pub(super) fn url(&self) -> &str {
+        &self.url
+    }
+
+    pub(super) fn peer_urls(&self) -> Vec<String> {
+        self.known.lock().peer_urls.values().cloned().collect()
+    }
+
+    /// Returns a receiver of the binding, which counts the present one as new.
+    pub(super) fn bindings(&self) -> watch::Receiver<Option<Binding>> {
+        let mut bindings = self.binding.subscribe();
+        bindings.mark_changed();
+        bindings
+    }
+
+    /// Takes `binding` if it is greater than the known one. The coverage of another location no longer counts.
+    pub(super) fn learn(&self, binding: Option<&Binding>) {
+        self.binding.send_if_modified(|known| {
+            let is_greater = binding > known.as_ref();
+            if is_greater && known.replace(binding.cloned().expect("it is greater")).is_some() {
+                self.known.lock().covered_ms = 0;
+            }
+            is_greater
+        });
+    }
+
+    pub(super) fn begin_turn(&self) {
+        self.known.lock().agent = Some(Status::default());
+    }
+
+    pub(super) fn end_turn(&self) {
+        self.known.lock().agent = None;
+    }
+
+    pub(super) fn record(&self, status: Status) {
+        self.learn(status.binding.as_ref());
+        let known = &mut *self.known.lock();
         // A restarted agent does not know yet what its predecessor stored.
-        if report.covered_ms == 0 {
-            (report.covered_ms, report.revision) = (known.covered_ms, known.revision);
+        if status.report.covered_ms > 0 {
+            known.cover(status.report.covered_ms);
+            known.revision = status.report.revision;
         }
-        *known = report;
+        if let Some(agent) = &mut known.agent {
+            *agent = status;
+        }
     }
 
     pub(super) fn record_error(&self, error: String) {
-        if let Some((known, _)) = &mut *self.0.lock() {
-            known.error = Some(error);
+        if let Some(agent) = &mut self.known.lock().agent {
+            agent.report.error = Some(error);
+        }
+    }
+
+    pub(super) fn announcement(&self) -> Announcement {
+        let (binding, known) = (self.binding.borrow().clone(), self.known.lock());
+        let is_uploading = known.agent.as_ref().is_some_and(|agent| now_ms() - agent.uploaded_ms <= MAX_UPLOAD_LAG_MS);
+        Announcement { url: self.url.clone(), binding, is_uploading, covered_ms: known.covered_ms }
+    }
+
+    /// Takes the responses of all other voters.
+    pub(super) fn hear(&self, peers: &BTreeMap<MemberId, Peer>) {
+        self.known.lock().peer_urls.retain(|id, _| peers.contains_key(id));
+        for (id, peer) in peers {
+            let Peer::Announces(Announcement { url, binding, covered_ms, .. }) = peer else { continue };
+            self.learn(binding.as_ref());
+            let is_same_location = *binding == *self.binding.borrow();
+            let mut known = self.known.lock();
+            known.peer_urls.insert(*id, url.clone());
+            if is_same_location {
+                known.cover(*covered_ms);
+            }
         }
     }
 
     pub fn status(&self) -> BackupStatus {
-        let Some((report, leading_since)) = self.0.lock().clone() else { return BackupStatus::Standby };
+        let known = self.known.lock();
+        let Some(Status { report, .. }) = &known.agent else { return BackupStatus::Standby };
         let time = |ms| Timestamp::from_millisecond(ms).ok().filter(|_| ms > 0);
-        let covered = time(report.covered_ms);
-        let since = |covered| Timestamp::now().duration_since(covered).try_into().unwrap_or_default();
-        BackupStatus::Leading(LeaderBackups {
+        let covered = time(known.covered_ms);
+        BackupStatus::Active(ActiveBackups {
             covered,
-            age: covered.map_or_else(|| leading_since.elapsed(), since),
-            revision: report.revision,
+            age: covered.and_then(|covered| Timestamp::now().duration_since(covered).try_into().ok()),
+            revision: known.revision,
             full_backup: time(report.full_backup_ms),
             error: report.error.as_deref().map(redact),
             clock_error: report.clock_error.as_deref().map(redact),
@@ -80,9 +171,9 @@ impl BackupState {
         metrics.sample_with(move |m| {
             m.backup_age.clear();
             let backups = match self.status() {
-                BackupStatus::Standby => LeaderBackups::default(),
-                BackupStatus::Leading(backups) => {
-                    m.backup_age.with(&[]).set(backups.age.as_secs_f64());
+                BackupStatus::Standby => ActiveBackups::default(),
+                BackupStatus::Active(backups) => {
+                    m.backup_age.with(&[]).set(backups.age.map_or(f64::INFINITY, |age| age.as_secs_f64()));
                     backups
                 }
             };
@@ -98,11 +189,11 @@ impl BackupState {
 impl BackupStatus {
     /// Returns the `backup` field of `/debug/quorate`.
     pub fn to_json(&self) -> Value {
-        let Self::Leading(backups) = self else { return json!({"active": false}) };
+        let Self::Active(backups) = self else { return json!({"active": false}) };
         json!({
             "active": true,
             "covered_until": backups.covered.map(|time| time.to_string()),
-            "age_seconds": backups.age.as_secs_f64(),
+            "age_seconds": backups.age.map(|age| age.as_secs_f64()),
             "revision": backups.revision,
             "last_full_backup": backups.full_backup.map(|time| time.to_string()),
             "error": backups.error,
@@ -113,21 +204,28 @@ impl BackupStatus {
 
 #[cfg(test)]
 mod tests {
+    use quorate_backup::Report;
+
     use super::*;
 
     #[test]
-    fn coverage_outlives_an_agent_but_not_the_leadership() {
-        let (state, metrics) = (Arc::new(BackupState::default()), Metrics::new(false));
+    fn age_is_infinite_until_an_agent_of_any_member_reports_coverage() {
+        let (state, metrics) = (Arc::new(BackupState::at(String::new())), Metrics::new(false));
         let has = |sample: &str| metrics.render().contains(&format!("\nquorate_backup_{sample}"));
+        let record = |report| state.record(Status { report, ..Status::default() });
+        let hear = |covered_ms| state.hear(&[(2, Peer::Announces(Announcement { covered_ms, ..Announcement::default() }))].into());
         assert!(!has(""));
         state.clone().export(&metrics);
-        state.begin_leadership();
-        assert!(has("covered_timestamp_seconds 0\n") && has("age_seconds "));
-        state.record(Report { covered_ms: 5500, ..Report::default() });
-        state.record(Report { error: Some("denied".into()), ..Report::default() });
+        state.begin_turn();
+        hear(now_ms() + 60_000);
+        assert!(has("covered_timestamp_seconds 0\n") && has("age_seconds +Inf\n"));
+        hear(2500);
+        assert!(has("covered_timestamp_seconds 2.5\n"));
+        record(Report { covered_ms: 5500, ..Report::default() });
+        record(Report { error: Some("denied".into()), ..Report::default() });
         assert!(has("covered_timestamp_seconds 5.5\n") && has("failing 1\n"));
         assert!(state.status().to_json()["age_seconds"].as_f64() > Some(1e9));
-        state.end_leadership();
+        state.end_turn();
         assert!(has("covered_timestamp_seconds 0\n") && has("failing 0\n") && !has("age_seconds "));
     }
 }

@@ -1,30 +1,33 @@
-//! Runs the backup agent while this member is the leader.
+//! Runs the backup agent during this member's turns: while it leads, or stands in for the leader.
 //!
-//! Every leadership ends with a last upload of all that the member has committed. That upload needs
+//! Every turn ends with a last upload of all that the member has committed. That upload needs
 //! no quorum and no running agent, because all members may stop together just after an election.
 //!
 //! The supervisor and the agent's connections have a thread of their own, so that neither a
 //! process start nor a full backup delays the member's other work.
 
 use std::io;
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_backup::Report;
+use quorate_backup::continuous::Status;
 use rustix::process::Pid;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
-use tokio::task::JoinHandle;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::agent::{self, Assignment};
 use super::output::{for_each_line, forward_log};
-use super::{BackupState, redact};
+use super::{BackupState, gossip, redact};
 use crate::config::{BackupSettings, ROOT_PASSWORD_VARIABLES};
 use crate::net::{ChildSocket, ListenerConfig, ListenerSet, NetThreads};
 use crate::node::NodeHandle;
+use crate::peer::Transport;
 
 /// A new leader's agent starts this late, so that it usually continues the former leader's last upload.
 const START_DELAY: Duration = Duration::from_secs(1);
@@ -34,11 +37,28 @@ const MAX_RESTART_DELAY: Duration = Duration::from_secs(30);
 
 /// The running supervisor. Dropping it kills the agent.
 pub struct Supervisor {
-    task: JoinHandle<()>,
-    stop: CancellationToken,
+    tasks: JoinSet<()>,
+    last_upload: LastUpload,
     is_leaving: CancellationToken,
-    last_upload_timeout: Duration,
     listeners: Arc<ListenerSet>,
+}
+
+/// Ends the backups.
+#[derive(Clone)]
+pub struct LastUpload {
+    stop: CancellationToken,
+    has_ended: CancellationToken,
+    timeout: Duration,
+}
+
+impl LastUpload {
+    /// Asks the agent for a last upload, and waits for at most the request timeout.
+    pub async fn run(&self) {
+        self.stop.cancel();
+        if timeout(self.timeout, self.has_ended.cancelled()).await.is_err() {
+            tracing::warn!("the backup agent did not finish in time; the newest writes may not be backed up until the next start");
+        }
+    }
 }
 
 struct Context {
@@ -50,31 +70,49 @@ struct Context {
     stop: CancellationToken,
     /// Cancelled if the member began to stop as the leader.
     is_leaving: CancellationToken,
+    /// True while this member is to run an agent as a follower.
+    stands_in: watch::Receiver<bool>,
 }
 
 impl Supervisor {
     /// Starts the supervisor's thread. The agent can call the gRPC services of `services`.
     pub fn start(
         settings: BackupSettings,
-        node: NodeHandle,
+        data_dir: &Path,
+        (node, peers): (NodeHandle, Transport),
         state: Arc<BackupState>,
         services: ListenerConfig,
     ) -> io::Result<Self> {
+        state.learn(gossip::read_binding(data_dir)?.as_ref());
         let thread = NetThreads::start("backups", 1)?;
-        let (runtime, stop, listeners) = (thread.last(), CancellationToken::new(), Arc::new(ListenerSet::new(Arc::new(thread))));
+        let (runtime, listeners) = (thread.last(), Arc::new(ListenerSet::new(Arc::new(thread))));
         let attached = node.clone();
         runtime.spawn(async move { attached.attach_thread().await });
-        let (is_leaving, last_upload_timeout) = (CancellationToken::new(), node.request_timeout());
+        let [stop, has_ended, is_leaving] = std::array::from_fn(|_| CancellationToken::new());
+        let last_upload = LastUpload { stop: stop.clone(), has_ended: has_ended.clone(), timeout: node.request_timeout() };
+        let (mut tasks, (sender, stands_in)) = (JoinSet::new(), watch::channel(false));
+        tasks.spawn_on(gossip::store_bindings(state.clone(), data_dir.into()), &runtime);
+        tasks.spawn_on(gossip::run(node.clone(), peers, state.clone(), sender), &runtime);
         let context = Context {
             settings,
             node,
             state,
             listeners: listeners.clone(),
             services,
-            stop: stop.clone(),
+            stop,
             is_leaving: is_leaving.clone(),
+            stands_in,
         };
-        Ok(Self { task: runtime.spawn(context.supervise()), stop, is_leaving, last_upload_timeout, listeners })
+        let supervise = async move {
+            context.supervise().await;
+            has_ended.cancel();
+        };
+        tasks.spawn_on(supervise, &runtime);
+        Ok(Self { tasks, last_upload, is_leaving, listeners })
+    }
+
+    pub fn last_upload(&self) -> LastUpload {
+        self.last_upload.clone()
     }
 
     /// Postpones the last upload until [`Self::stop`], even if the member transfers its leadership. A leader that
@@ -83,34 +121,40 @@ impl Supervisor {
         self.is_leaving.cancel();
     }
 
-    /// Asks the agent for a last upload, waits for at most the request timeout, and then kills it.
+    /// Waits for the last upload, and then kills the agent.
     pub async fn stop(&mut self) {
-        self.stop.cancel();
-        if timeout(self.last_upload_timeout, &mut self.task).await.is_err() {
-            tracing::warn!("the backup agent did not finish in time; the newest writes may not be backed up until the next start");
-            self.task.abort();
-        }
+        self.last_upload.run().await;
+        self.tasks.shutdown().await;
         self.listeners.close(Duration::ZERO).await;
     }
 }
 
-impl Drop for Supervisor {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
 impl Context {
+    fn has_turn(&self) -> bool {
+        *self.node.leader_changes().borrow() == self.node.status().member_id || *self.stands_in.borrow()
+    }
+
+    async fn wait_for_turn(&self, has_turn: bool) {
+        let (mut leader, mut stands_in) = (self.node.leader_changes(), self.stands_in.clone());
+        while self.has_turn() != has_turn {
+            tokio::select! {
+                Ok(()) = leader.changed() => {}
+                Ok(()) = stands_in.changed() => {}
+                else => std::future::pending().await,
+            }
+        }
+    }
+
     async fn supervise(self) {
-        let (own, mut leader, mut socket) = (self.node.status().member_id, self.node.leader_changes(), None);
+        let mut socket = None;
         loop {
             tokio::select! {
                 biased;
                 () = self.is_leaving.cancelled() => {}
-                true = async { leader.wait_for(|id| *id == own).await.is_ok() } => {}
+                () = self.wait_for_turn(true) => {}
                 () = self.stop.cancelled() => return,
             }
-            self.state.begin_leadership();
+            self.state.begin_turn();
             let (stop, mut is_deposed) = (self.stop.child_token(), false);
             let agent = async {
                 if self.node.shared().members().len() > 1 {
@@ -119,11 +163,11 @@ impl Context {
                 self.keep_agent_running(&mut socket, &stop).await;
             };
             let deposed = async {
-                drop(leader.wait_for(|id| *id != own).await);
+                self.wait_for_turn(false).await;
                 if self.is_leaving.is_cancelled() {
                     return std::future::pending().await;
                 }
-                tracing::info!("stopping the backup agent, because this member is no longer the leader");
+                tracing::info!("stopping the backup agent, because another member takes the backups");
                 is_deposed = true;
                 stop.cancel();
                 sleep(self.node.request_timeout()).await;
@@ -134,10 +178,10 @@ impl Context {
                 () = deposed => {}
             }
             socket.iter().for_each(|socket| socket.admit(None));
-            self.state.end_leadership();
-            // A member that was deposed may have led again during that upload.
-            let has_led_again = is_deposed && (self.is_leaving.is_cancelled() || *leader.borrow() == own);
-            if self.stop.is_cancelled() && !has_led_again {
+            self.state.end_turn();
+            // A member that was deposed may have had another turn during that upload.
+            let has_next_turn = is_deposed && (self.is_leaving.is_cancelled() || self.has_turn());
+            if self.stop.is_cancelled() && !has_next_turn {
                 return;
             }
         }
@@ -180,7 +224,7 @@ impl Context {
             Some(socket) => socket,
             None => socket.insert(self.listeners.open_for_child(self.services.clone())?),
         };
-        let assignment = serde_json::to_string(&Assignment::new(&self.settings, socket.endpoint()))? + "\n";
+        let assignment = serde_json::to_string(&Assignment::new(&self.settings, &self.state, socket.endpoint()))? + "\n";
         // This path still leads to the running program after an upgrade has replaced its file.
         let mut command = Command::new("/proc/self/exe");
         for name in ROOT_PASSWORD_VARIABLES {
@@ -211,10 +255,10 @@ impl Context {
             drop(stdin.write_all(assignment.as_bytes()).await);
             stop.cancelled().await;
         };
-        let reports = for_each_line(stdout, |line| match serde_json::from_str::<Report>(line) {
-            Ok(report) => {
-                reported.clone_from(&report.error);
-                self.state.record(report);
+        let reports = for_each_line(stdout, |line| match serde_json::from_str::<Status>(line) {
+            Ok(status) => {
+                reported.clone_from(&status.report.error);
+                self.state.record(status);
             }
             Err(error) => tracing::warn!(%error, "cannot read the backup agent's report"),
         });

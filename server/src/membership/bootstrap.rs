@@ -269,11 +269,13 @@ async fn ask(dial: &Arc<dyn Dial>, name: &str, urls: &[String], boot: u64) -> Pe
 }
 
 /// Asks the listed members until it is clear what this one becomes. `plan` is asked again each round; its error is a reason to wait.
+/// `objection` is asked before a cluster is formed that no member serves yet; its error is a reason to wait too.
 ///
 /// # Errors
 /// Why this member must not start.
 pub async fn pass(
     mut plan: impl FnMut() -> Result<BootstrapMembers, String>,
+    objection: impl AsyncFn() -> Result<Option<String>, String>,
     dial: Arc<dyn Dial>,
     boot: u64,
 ) -> Result<BootstrapPlan, String> {
@@ -295,7 +297,17 @@ pub async fn pass(
                 for answer in asking {
                     heard.push(answer.await.unwrap_or_else(|e| PeerProbe::Silent(e.to_string())));
                 }
-                decide(&plan, &heard)
+                match decide(&plan, &heard) {
+                    BootstrapDecision::Become(founding) if !heard.iter().any(|peer| matches!(peer, PeerProbe::Cluster { .. })) => {
+                        match objection().await {
+                            Ok(None) => BootstrapDecision::Become(founding),
+                            // The others may have formed the cluster meanwhile, which the next rounds show.
+                            Ok(Some(why)) => BootstrapDecision::Refuse(why),
+                            Err(why) => BootstrapDecision::Wait(why),
+                        }
+                    }
+                    decision => decision,
+                }
             }
             Err(why) => BootstrapDecision::Wait(why),
         };

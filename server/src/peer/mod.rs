@@ -15,6 +15,7 @@
 //! names what a refused member acts on; [`dial`] opens connections, encrypted or not; [`unjoined`] answers for a member that has no cluster
 //! yet; [`usage()`] tells how full this one is.
 
+mod backups;
 mod change;
 mod compression;
 mod counts;
@@ -124,6 +125,8 @@ pub(crate) struct Inner {
     pub stop: CancellationToken,
     /// Carries out changes of members when this member leads. It knows the transport as well, so it is let go when that stops.
     pub membership: Mutex<Option<Arc<dyn MemberChangeHandler>>>,
+    /// What this member tells the others about its backups.
+    pub backup_announcement: Mutex<String>,
     /// Cancelled when another member said that this one was removed.
     pub removed: CancellationToken,
     /// What it said.
@@ -188,6 +191,7 @@ impl Transport {
             bulk: settings.bulk,
             stop: CancellationToken::new(),
             membership: Mutex::new(None),
+            backup_announcement: Mutex::default(),
             removed: CancellationToken::new(),
             removal_notice: OnceLock::new(),
             strangers: Mutex::default(),

@@ -18,8 +18,9 @@ use parking_lot::Mutex;
 use quorate_http2::ConnectionAccount;
 use quorate_proto::peer::peer_server::Peer;
 use quorate_proto::peer::{
-    Ack, BatchId, ChangeRequest, ChangeResponse, Envelope, HashRequest, HashResponse, LeaseRenewRequest, LeaseRenewResponse,
-    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, MembersRequest, MembersResponse, SnapshotChunk, SnapshotReceipt,
+    Ack, BackupsResponse, BatchId, ChangeRequest, ChangeResponse, Envelope, HashRequest, HashResponse, LeaseRenewRequest,
+    LeaseRenewResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, MembersRequest, MembersResponse, SnapshotChunk,
+    SnapshotReceipt,
 };
 use raft::eraftpb::MessageType;
 use std::collections::HashMap;
@@ -330,6 +331,11 @@ impl Peer for Service {
             quorate_http2::admission::run_cancellable(move |is_cancelled| node.hash_history(request.revision, is_cancelled)).await;
         let hashed = hashed.map_err(|e| Status::internal(format!("the hash did not finish: {e}")))?;
         hashed.map(Response::new).map_err(Status::data_loss)
+    }
+
+    async fn backups(&self, request: Request<MembersRequest>) -> Result<Response<BackupsResponse>, Status> {
+        self.check_caller(request.get_ref().cluster, request.get_ref().from)?;
+        Ok(Response::new(BackupsResponse { announcement: self.inner.backup_announcement.lock().clone() }))
     }
 
     async fn members(&self, request: Request<MembersRequest>) -> Result<Response<MembersResponse>, Status> {

@@ -47,6 +47,10 @@ impl Peer for UnjoinedService {
         Err(later())
     }
 
+    async fn backups(&self, _: Request<MembersRequest>) -> Result<Response<quorate_proto::peer::BackupsResponse>, Status> {
+        Err(later())
+    }
+
     async fn members(&self, _: Request<MembersRequest>) -> Result<Response<MembersResponse>, Status> {
         Ok(Response::new(MembersResponse { empty: true, boot: self.boot, ..Default::default() }))
     }

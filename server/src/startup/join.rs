@@ -28,6 +28,9 @@ pub(super) struct ClientListeners<'a> {
     pub places: ConnectionLimits,
 }
 
+/// The pause between two listings of the backup store before a cluster forms.
+const STORE_RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// What became clear at the gate.
 pub(super) struct JoinResult {
     pub founding: BootstrapPlan,
@@ -94,7 +97,15 @@ pub(super) async fn founding(
             Ok(plan) => plan,
             Err(discovery) => discovered_plan(config, discovery).await?,
         };
-        bootstrap::pass(plan, dial, boot).await.map_err(|e| ExitError::new(WRONG_DATA, e))
+        let objection = async || {
+            let Some(settings) = &config.backup else { return Ok(None) };
+            let objection = crate::backups::objection_to_forming(settings).await;
+            if objection != Ok(None) {
+                tokio::time::sleep(STORE_RETRY_DELAY).await;
+            }
+            objection
+        };
+        bootstrap::pass(plan, objection, dial, boot).await.map_err(|e| ExitError::new(WRONG_DATA, e))
     };
     tokio::pin!(passed);
     let (clients, passed) = tokio::select! {

@@ -96,7 +96,7 @@ impl Services {
         status_pages::observe_certificates(metrics, certificates.clone());
         let space = super::public_space::PublicSpace::new(config, node, space);
         space.clone().export(metrics);
-        let backups = config.backup.as_ref().map(|_| Arc::new(BackupState::default()));
+        let backups = config.backup.as_ref().map(|settings| Arc::new(BackupState::new(settings)));
         if let Some(backups) = backups.clone() {
             backups.export(metrics);
         }

@@ -175,7 +175,9 @@ impl<'a> Supervisor<'a> {
             on_node: Some(on_node),
             // The members have just compared their data, and would wait for each other.
             skips_initial_check: has_stopped,
+            ..Extensions::default()
         };
+        let last_upload = extensions.last_upload.clone();
         let watch = async move {
             let Ok(node) = node.await else { return std::future::pending().await };
             let watcher = Watcher::new(&gossip, &config.data_dir, Program::Quorate, record, readiness::restart_problem(config));
@@ -185,6 +187,9 @@ impl<'a> Supervisor<'a> {
                 vote = watcher.watch_quorate(node) => serde_json::json!(vote).to_string(),
                 () = quit => etcd::exit_like(ExitStatusExt::from_raw(Signal::QUIT.as_raw())),
             };
+            if let Some(last_upload) = last_upload.get() {
+                last_upload.run().await;
+            }
             // A new image of the process keeps the PID and ends all threads at once. The WAL has every acknowledged write.
             let (mut args, mut command) = (std::env::args_os(), std::process::Command::new("/proc/self/exe"));
             let error = command.arg0(args.next().unwrap_or_default()).args(args).env(VOTE_VARIABLE, vote).exec();

@@ -121,11 +121,21 @@ impl Ancestries {
         self.abandoned.iter().any(|(file, epoch)| *file == position && self.contains(later, *epoch))
     }
 
-    /// Returns true if the log up to `later` is proved to contain `earlier`.
-    fn contains(&self, later: Position, earlier: Position) -> bool {
+    /// Returns `position` and the ends of the known epochs before it, newest first.
+    fn descent(&self, position: Position) -> impl Iterator<Item = Position> {
         // Terms must fall, so that damaged records cannot form a cycle.
         let parent = |child: &Position| self.parents.get(&child.epoch).copied().filter(|parent| parent.term < child.term);
-        std::iter::successors(Some(later), parent).find(|end| end.term <= earlier.term).is_some_and(|end| end.covers(earlier))
+        std::iter::successors(Some(position), parent)
+    }
+
+    /// Returns the oldest known epoch that leads to `position`. All branches of one cluster share it.
+    pub fn root(&self, position: Position) -> u64 {
+        self.descent(position).last().unwrap_or(position).epoch
+    }
+
+    /// Returns true if the log up to `later` is proved to contain `earlier`.
+    fn contains(&self, later: Position, earlier: Position) -> bool {
+        self.descent(later).find(|end| end.term <= earlier.term).is_some_and(|end| end.covers(earlier))
     }
 
     /// Returns true if one of the positions descends from the other.

@@ -7,12 +7,14 @@
 //! DIR/deltas/ID/AFTER-REVISION-TIME-PREVIOUS-OWN-POSITION.segment an incremental file
 //! DIR/deltas/ID/TERM-EPOCH.epoch                                  the ancestry of an epoch's files
 //! DIR/deltas/ID.json                                              the incremental agent's coverage record
+//! DIR/deltas/RANDOM.location                                      the marker of a cluster with `--backup-url`
 //! ```
 //! No object refers to `DIR`, so a directory can be copied anywhere. Other objects are neither read nor deleted.
 
 mod ancestry;
 mod clock;
 mod faults;
+mod kinship;
 mod line;
 mod lineage;
 mod listing;
@@ -31,6 +33,7 @@ use serde::{Deserialize, Serialize};
 
 pub use ancestry::{Ancestries, EpochRecord, Position};
 pub use faults::{Unexplained, abridge};
+pub use kinship::{Identity, Kin};
 pub use lineage::Lineage;
 pub use listing::Listing;
 pub use resolve::{Choice, RestoreTarget, Selection, not_covered};
@@ -85,6 +88,9 @@ pub struct Manifest {
     /// Exceeds that of every manifest that was in the directory before. 0 if unknown.
     #[serde(default)]
     pub sequence: u32,
+    /// The `--backup-retention` of the members that took it. A cluster that is restored from it keeps it that long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_ms: Option<i64>,
 }
 
 impl Manifest {
@@ -148,6 +154,9 @@ pub struct Coverage {
     pub since: i64,
     /// The chain holds every write acknowledged before this time, by the agent's clock.
     pub covered_ms: i64,
+    /// The agent wrote this record as it stopped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_final: bool,
 }
 
 /// The backups of one cluster ID in one directory. A disk rollback or a clone gives it several branches.

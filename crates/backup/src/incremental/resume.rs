@@ -3,6 +3,7 @@
 use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
 
 use crate::catalog::{self, Coverage, Position, Segment, SegmentGraph};
+use crate::encryption::Error::{NoKey, WrongKey};
 use crate::store::Store;
 use crate::{Error, now_ms};
 
@@ -60,8 +61,8 @@ pub(super) enum Found {
     Nothing,
     /// The store's files are of another branch, or the one to continue is damaged.
     Unusable,
-    /// The file to continue is encrypted, and the agent has no keys.
-    Encrypted,
+    /// The file to continue is encrypted with this key, which the agent lacks.
+    Encrypted(String),
 }
 
 /// Finds the file in `directory` after which `member` can continue. Sets `abandoned` to the ends of other branches.
@@ -112,7 +113,7 @@ pub(super) async fn find(
         Ok((_, hash)) => {
             Ok(Found::End(ChainEnd { cluster: member.cluster, since, file, hash: hash.to_vec(), inherited_coverage_ms }))
         }
-        Err(Error::Sealed { .. }) if store.key_id().is_none() => Ok(Found::Encrypted),
+        Err(Error::Sealed { error: NoKey(key) | WrongKey { wanted: key, .. }, .. }) => Ok(Found::Encrypted(key)),
         Err(error) if error.refutes() => {
             tracing::warn!(%error, "cannot read the newest incremental file: starting a new chain, which needs a full backup");
             Ok(Found::Unusable)

@@ -13,6 +13,7 @@ fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: wat
         last: None,
         distrusts: false,
         keeps_encryption: false,
+        guard: None,
         tips: watch::channel(None).0,
         inventories: mpsc::channel(1).1,
         recorded: None,
@@ -51,7 +52,7 @@ async fn add_full_backup(store: &Store, state: MemberState) {
 async fn resume(store: &Store, member: MemberState) -> Option<Segment> {
     match resume::find(store, "f/", &member, &mut Vec::new()).await.unwrap() {
         Found::End(end) => Some(end.file),
-        Found::Nothing | Found::Unusable | Found::Encrypted => None,
+        Found::Nothing | Found::Unusable | Found::Encrypted(_) => None,
     }
 }
 

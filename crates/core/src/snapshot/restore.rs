@@ -6,6 +6,7 @@ use super::replay::{self, ChangeFiles, ReplayResult};
 use super::{SnapshotError, etcd, rows};
 use crate::engine::schema::sys;
 use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
+use crate::state::predecessors;
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::entry::{AlarmKind, Proposal};
@@ -209,7 +210,7 @@ impl Restoring {
     /// As [`replay::replay`], or when the folder cannot be written.
     pub fn end(self, options: &RestoreOptions) -> Result<ReplayResult, SnapshotError> {
         let Self { base, mut applied, cluster, folder, .. } = self;
-        let saved_revision = applied.revision;
+        let (saved_revision, saved_position) = (applied.revision, applied.epochs.last().copied());
         let plan = options.plan_files.filter(|_| !options.deltas.files.is_empty());
         let planned = plan.map(|plan| plan(cluster, &applied, &options.deltas)).transpose()?;
         let reached = replay::replay(&base, cluster, &mut applied, planned.as_ref().unwrap_or(&options.deltas), folder.as_deref())?;
@@ -228,6 +229,11 @@ impl Restoring {
             batch.put(ColumnFamilyId::Sys, sys::single(sys::COMPACT), Bytes::copy_from_slice(&applied.revision.to_be_bytes()));
         }
         batch.put(ColumnFamilyId::Sys, sys::single(sys::APPLIED), applied.encode_to_vec());
+        if cluster != 0 {
+            let key = sys::single(sys::PREDECESSORS);
+            let row = predecessors::add(base.get(ColumnFamilyId::Sys, &key)?, cluster, saved_position)?;
+            batch.put(ColumnFamilyId::Sys, key, row);
+        }
         if applied.revision != saved_revision {
             // A standby's snapshot may be followed by its hand-over, and a raised revision is not its source's.
             batch.delete(ColumnFamilyId::Sys, sys::single(sys::LEASE_HOLD));

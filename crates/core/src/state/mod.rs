@@ -16,6 +16,7 @@ pub mod fences;
 mod host;
 mod members;
 mod outcome;
+pub mod predecessors;
 mod response_budget;
 mod shared;
 mod state_machine;

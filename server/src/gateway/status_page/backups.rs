@@ -7,21 +7,24 @@ use quorate_cli::scalar::show_duration;
 
 use super::ClusterView;
 use super::finding::{Finding, Severity, finding, format_time};
-use crate::backups::{BackupStatus, LeaderBackups};
+use crate::backups::BackupStatus;
 
 /// The page warns above this age, like the alert QuorateBackupStale.
 const MAX_AGE: Duration = Duration::from_secs(300);
 
-fn age(backups: &LeaderBackups) -> String {
-    show_duration(Duration::from_secs(backups.age.as_secs()))
+fn show(age: Duration) -> String {
+    show_duration(Duration::from_secs(age.as_secs()))
 }
 
 pub(super) fn findings(view: &ClusterView) -> Vec<Finding> {
-    let Some(BackupStatus::Leading(backups)) = &view.backups else { return Vec::new() };
+    let Some(BackupStatus::Active(backups)) = &view.backups else { return Vec::new() };
     let warning = |what: String, to_do| finding(Severity::Warning, what, to_do);
-    let stale = (backups.age > MAX_AGE).then(|| {
+    let stale = backups.age.is_none_or(|age| age > MAX_AGE).then(|| {
         warning(
-            format!("The writes of the last {} are not backed up.", age(backups)),
+            backups.age.map_or_else(
+                || "No backup has been confirmed yet.".into(),
+                |age| format!("The writes of the last {} are not backed up.", show(age)),
+            ),
             "Read the backup agent's lines in this member's log, and check that this member can reach the store.",
         )
     });
@@ -47,12 +50,12 @@ pub(super) fn section(view: &ClusterView) -> Markup {
             h2 id="backups" { "Backups" }
             @match status {
                 BackupStatus::Standby => { p { "The leader takes the backups. Its status page shows their state." } }
-                BackupStatus::Leading(backups) => {
+                BackupStatus::Active(backups) => {
                     p {
-                        @if let Some(covered) = backups.covered {
-                            "Writes are backed up until " (format_time(covered)) " (" (age(backups)) " ago), at revision " (backups.revision) "."
+                        @if let Some((covered, age)) = backups.covered.zip(backups.age) {
+                            "Writes are backed up until " (format_time(covered)) " (" (show(age)) " ago)."
                         } @else {
-                            "No backup has been confirmed since this member became the leader " (age(backups)) " ago."
+                            "No backup has been confirmed yet."
                         }
                         @if let Some(full) = backups.full_backup { " The newest full backup is from " (format_time(full)) "." }
                     }

@@ -2,7 +2,7 @@ use super::finding::{Finding, Severity};
 use super::findings::findings;
 use super::page::page;
 use super::*;
-use crate::backups::LeaderBackups;
+use crate::backups::ActiveBackups;
 use std::time::Duration;
 
 fn at(text: &str) -> Timestamp {
@@ -162,11 +162,13 @@ fn text_stays_text() {
 #[test]
 fn backups_show_their_age_and_their_errors_as_text() {
     let show = |backups| page(&ClusterView { backups, ..healthy() }, None);
-    let current = LeaderBackups { covered: Some(at("2026-12-21T11:59:57Z")), age: Duration::from_secs(3), ..Default::default() };
+    let current =
+        ActiveBackups { covered: Some(at("2026-12-21T11:59:57Z")), age: Some(Duration::from_secs(3)), ..Default::default() };
     assert!(!show(None).contains("Backups"));
-    let html = show(Some(BackupStatus::Leading(current.clone())));
+    let html = show(Some(BackupStatus::Active(current.clone())));
     assert!(html.contains("is healthy") && html.contains("until 2026-12-21T11:59:57Z (3s ago)"), "{html}");
     let (error, clock_error) = (Some("<b>denied".into()), Some("<b>ahead".into()));
-    let html = show(Some(BackupStatus::Leading(LeaderBackups { age: Duration::from_secs(301), error, clock_error, ..current })));
+    let html =
+        show(Some(BackupStatus::Active(ActiveBackups { age: Some(Duration::from_secs(301)), error, clock_error, ..current })));
     assert!(html.contains("with 3 warnings") && html.contains("&lt;b&gt;denied") && !html.contains("<b>"), "{html}");
 }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 const ALLOWED: &[(&str, &[&str])] = &[
     ("api", &["auth", "net", "lease", "mvcc", "node", "space", "state", "telemetry", "watch"]),
     ("auth", &["engine"]),
-    ("backups", &["config", "env", "net", "node", "telemetry"]),
+    ("backups", &["config", "env", "net", "node", "peer", "telemetry"]),
     ("engine", &["env"]),
     ("bolt", &[]),
     ("config", &["auth", "env"]),

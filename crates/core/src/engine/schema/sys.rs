@@ -15,6 +15,8 @@ pub const INTERVAL_COUNTS: u8 = 0x06;
 pub const TIME_MARK: u8 = 0x07;
 /// The origin of a restored store, eight bytes; see `state/ANCESTRY.md`.
 pub const ORIGIN: u8 = 0x08;
+/// The states that the store was restored from; see `state/ANCESTRY.md`.
+pub const PREDECESSORS: u8 = 0x09;
 pub const LEASE: u8 = 0x10;
 pub const LEASE_KEY: u8 = 0x11;
 /// Until when no lease ends by itself, by the entry clock. The cluster is a standby until then.

@@ -1,0 +1,232 @@
+//! Binds a cluster and a backup location to each other. `DESIGN.md` has the rules.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::catalog::{Catalog, Identity, Position, folder};
+use crate::incremental::Guard;
+use crate::store::Store;
+use crate::{Error, now_ms};
+
+/// A running agent renews its coverage record more often than this.
+const SILENCE: Duration = Duration::from_secs(40);
+/// A cluster whose original is active for this long beside it is a copy.
+const OVERLAP: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(4);
+const MARKER_SUFFIX: &str = ".location";
+const OTHER_PREFIX: &str = "set --backup-url to an unused prefix on every member";
+
+/// The cluster's record of its backup location. Every member stores the greatest one that it has seen.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Binding {
+    /// Exceeds that of the binding which this one replaces.
+    generation: u64,
+    /// The ID of the cluster's marker. `None` if the cluster is a copy of the one that uses the location.
+    marker: Option<u64>,
+    /// The cluster's log index when it was bound.
+    index: u64,
+    /// The location, without credentials.
+    pub url: String,
+}
+
+/// The content of a marker: the cluster that wrote it.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Marker {
+    #[serde(rename = "clusterID")]
+    cluster_id: String,
+    position: Position,
+}
+
+fn marker_name(directory: &str, id: u64) -> String {
+    format!("{directory}deltas/{id:016x}{MARKER_SUFFIX}")
+}
+
+impl Binding {
+    /// Returns the guard for writes to `directory`, or `None` for a copy.
+    pub(super) fn guard(&self, directory: &str) -> Option<Guard> {
+        self.marker.map(|id| Guard::new(marker_name(directory, id)))
+    }
+}
+
+/// What a location holds, as seen by one cluster.
+#[derive(Clone, Copy, Debug, Default)]
+struct Contents {
+    /// The marker that the cluster's binding names.
+    has_marker: bool,
+    /// An object that the cluster stored under its binding, so the marker was there.
+    has_bound_object: bool,
+    /// An object of the cluster or of a predecessor.
+    has_kin: bool,
+    has_others: bool,
+    /// See [`Catalog::original_active_ms`].
+    original_active_ms: Option<i64>,
+}
+
+#[derive(Debug, PartialEq)]
+enum Verdict {
+    Matches,
+    /// Something has deleted the marker, such as a lifecycle rule.
+    LacksMarker,
+    Free,
+    Adoptable,
+    Taken,
+    /// The cluster's backups are somewhere else.
+    Elsewhere,
+}
+
+/// `is_bound` means that the cluster's binding is for the location that this member is meant to use.
+fn judge(contents: Contents, is_bound: bool) -> Verdict {
+    match contents {
+        Contents { has_marker: true, .. } => Verdict::Matches,
+        Contents { has_bound_object: true, .. } => Verdict::LacksMarker,
+        Contents { has_kin: false, has_others: true, .. } => Verdict::Taken,
+        _ if is_bound => Verdict::Elsewhere,
+        Contents { has_kin: true, .. } => Verdict::Adoptable,
+        _ => Verdict::Free,
+    }
+}
+
+/// Returns true if `directory` has an object that may hold a cluster's data, but that no history accounts for.
+fn has_unexplained(catalog: &Catalog, directory: &str) -> bool {
+    let is_inside = |name: &str| folder(name) == directory || name.starts_with(&format!("{directory}deltas/"));
+    catalog.unexplained.iter().any(|object| object.may_hold_data && is_inside(&object.name))
+}
+
+/// Returns true if `directory` holds backups of any cluster.
+pub(super) async fn has_backups(store: &Store, directory: &str) -> Result<bool, Error> {
+    let catalog = store.catalog(directory).await?;
+    let mut histories = catalog.histories.iter().filter(|history| history.directory == directory);
+    Ok(histories.any(|history| history.positions().next().is_some()) || has_unexplained(&catalog, directory))
+}
+
+/// A cluster that asks to use a location.
+pub(super) struct Applicant<'a> {
+    pub store: &'a Store,
+    pub directory: &'a str,
+    /// The location, without credentials.
+    pub url: &'a str,
+    pub identity: &'a Identity,
+    /// The locations of the other voters. The cluster moves only once none of them uses the bound one.
+    pub peer_urls: &'a [String],
+}
+
+impl Applicant<'_> {
+    async fn survey(&self, binding: Option<&Binding>) -> Result<Contents, Error> {
+        let Self { store, directory, identity, .. } = *self;
+        let mut catalog = store.catalog(directory).await?;
+        let has_others = catalog.retain_kin(directory, identity) || has_unexplained(&catalog, directory);
+        let own = catalog.histories.iter().filter(|history| history.cluster_id == identity.cluster_id);
+        let newest = own.flat_map(|history| history.positions()).map(|position| position.index).max();
+        let bound = binding.filter(|binding| binding.marker.is_some());
+        let mut contents = Contents {
+            has_marker: false,
+            has_bound_object: bound.zip(newest).is_some_and(|(binding, newest)| newest >= binding.index),
+            has_kin: !catalog.histories.is_empty(),
+            has_others,
+            original_active_ms: catalog.original_active_ms(identity),
+        };
+        let (own_marker, mut markers) = (bound.and_then(|binding| binding.marker).map(|id| marker_name(directory, id)), Vec::new());
+        let add = |name: &str| markers.extend(name.ends_with(MARKER_SUFFIX).then(|| name.to_owned()));
+        store.list_directory(&format!("{directory}deltas/"), add).await?;
+        for name in markers {
+            if Some(&name) == own_marker.as_ref() {
+                contents.has_marker = true;
+            } else if let Some(json) = store.small(&name).await? {
+                let marker = serde_json::from_slice::<Marker>(&json);
+                let is_kin = marker.is_ok_and(|marker| catalog.kin(identity).includes(&marker.cluster_id, marker.position));
+                *(if is_kin { &mut contents.has_kin } else { &mut contents.has_others }) = true;
+            }
+        }
+        Ok(contents)
+    }
+
+    async fn write_marker(&self, id: u64) -> Result<(), Error> {
+        let marker = Marker { cluster_id: self.identity.cluster_id.clone(), position: self.identity.position() };
+        self.store.put_json(&marker_name(self.directory, id), &marker).await
+    }
+
+    fn successor(&self, binding: Option<&Binding>, marker: Option<u64>) -> Binding {
+        let generation = binding.map_or(0, |binding| binding.generation) + 1;
+        Binding { generation, marker, index: self.identity.position().index, url: self.url.into() }
+    }
+
+    fn taken(&self) -> Error {
+        Error::Refused(format!("{} holds the backups of another cluster, so nothing is written there: {OTHER_PREFIX}", self.url))
+    }
+
+    fn copy(&self) -> Error {
+        let url = self.url;
+        Error::Refused(format!(
+            "this cluster ran beside its original, which backs up to {url}, so nothing is written there: {OTHER_PREFIX}"
+        ))
+    }
+
+    /// Returns the guard for the cluster's writes, and updates `binding`, also if it fails. Calls `on_wait` with the
+    /// reason while it waits for the original of a restored cluster.
+    pub async fn admit(&self, binding: &mut Option<Binding>, on_wait: impl Fn(String)) -> Result<Guard, Error> {
+        let bound = binding.clone().filter(|binding| binding.url == self.url || self.peer_urls.contains(&binding.url));
+        if bound.as_ref().is_some_and(|binding| binding.marker.is_none()) {
+            return Err(self.copy());
+        }
+        let (began, mut last_change) = (Instant::now(), None);
+        loop {
+            let contents = self.survey(binding.as_ref()).await?;
+            let verdict = judge(contents, bound.is_some());
+            match verdict {
+                Verdict::Taken => return Err(self.taken()),
+                Verdict::Elsewhere => {
+                    return Err(Error::Refused(format!(
+                        "{} lacks this cluster's backups, which went to {}. Give every member the same --backup-url, and mount a \
+                         shared directory on all of them. If the backups were deleted, {OTHER_PREFIX}",
+                        self.url,
+                        bound.map(|binding| binding.url).unwrap_or_default()
+                    )));
+                }
+                _ => {}
+            }
+            let silence_ms = i64::try_from(SILENCE.as_millis()).unwrap_or(i64::MAX);
+            if let Some(active_ms) = contents.original_active_ms {
+                // The original's clock may be wrong, so an unchanged time counts as silence too.
+                let (_, since) = *last_change
+                    .insert(last_change.filter(|(seen_ms, _)| *seen_ms == active_ms).unwrap_or((active_ms, Instant::now())));
+                if since - began > OVERLAP {
+                    *binding = Some(self.successor(binding.as_ref(), None));
+                    return Err(self.copy());
+                }
+                if active_ms.saturating_add(silence_ms) > now_ms() && since.elapsed() < SILENCE {
+                    on_wait(format!(
+                        "waiting until the cluster that this one was restored from has stopped backing up to {}",
+                        self.url
+                    ));
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                    continue;
+                }
+            }
+            return self.bind(binding, &verdict).await;
+        }
+    }
+
+    async fn bind(&self, binding: &mut Option<Binding>, verdict: &Verdict) -> Result<Guard, Error> {
+        let known = binding.as_ref().and_then(|binding| binding.marker);
+        let id = known.filter(|_| matches!(verdict, Verdict::Matches | Verdict::LacksMarker)).unwrap_or_else(rand::random);
+        if *verdict != Verdict::Matches {
+            self.write_marker(id).await?;
+        }
+        // Two clusters may have found the location free at the same time.
+        if *verdict == Verdict::Free && self.survey(None).await?.has_others {
+            self.store.delete(&marker_name(self.directory, id)).await?;
+            return Err(self.taken());
+        }
+        if known != Some(id) || binding.as_ref().is_some_and(|binding| binding.url != self.url) {
+            *binding = Some(self.successor(binding.as_ref(), Some(id)));
+        }
+        Ok(Guard::new(marker_name(self.directory, id)))
+    }
+}
+
+#[cfg(test)]
+mod tests;
