@@ -120,13 +120,10 @@ impl Settings {
         (expired.into_iter().map(|full| full.name.clone()).collect(), regular.fold(start_ms, i64::min))
     }
 
-    /// Returns true if the chain has no full backup, or the newest one is too old or has a replaced key. A clock that went
-    /// back makes it too old.
+    /// Returns true if the chain has no full backup, or the newest one is too old. A clock that went back makes it so too.
     fn needs_full_backup(&self, chain: &Report) -> bool {
         let age_ms = now_ms().saturating_sub(chain.full_backup_ms).saturating_abs();
-        chain.no_full_backup_ms.is_some()
-            || chain.has_outdated_key
-            || (chain.full_backup_ms > 0 && age_ms >= millis(self.full_interval))
+        chain.no_full_backup_ms.is_some() || (chain.full_backup_ms > 0 && age_ms >= millis(self.full_interval))
     }
 }
 

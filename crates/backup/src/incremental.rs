@@ -422,10 +422,7 @@ impl IncrementalWriter<'_> {
     }
 
     /// Reports a gap or a missing full backup, so that one is taken. Fails if the newest file is missing.
-    fn apply_inventory(
-        &mut self,
-        &Inventory { tip, since, started_ms, full_backup_ms, has_outdated_key }: &Inventory,
-    ) -> Result<(), Error> {
+    fn apply_inventory(&mut self, &Inventory { tip, since, started_ms, full_backup_ms }: &Inventory) -> Result<(), Error> {
         let Some(last) = self.last.as_mut().filter(|last| (last.cluster, last.since) == (tip.cluster, tip.since)) else {
             return Ok(());
         };
@@ -442,7 +439,6 @@ impl IncrementalWriter<'_> {
         self.tell(|report| {
             (report.since, report.full_backup_ms) = (since, full_backup_ms.unwrap_or(0));
             report.no_full_backup_ms = full_backup_ms.is_none().then_some(started_ms);
-            report.has_outdated_key = has_outdated_key;
         });
         Ok(())
     }

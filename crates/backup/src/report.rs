@@ -21,9 +21,6 @@ pub struct Report {
     /// When the newest full backup that these files continue was taken; 0 if none is known.
     #[serde(default)]
     pub full_backup_ms: i64,
-    /// That backup has another key than new objects get.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_outdated_key: bool,
     /// How the leader's clock disagreed with the agent's at the last write. Such writes cannot be restored by time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error: Option<String>,

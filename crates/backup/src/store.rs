@@ -133,11 +133,6 @@ impl Store {
         self.keys.as_deref().map(Keys::current)
     }
 
-    /// Returns true if objects that are encrypted with the key `id` can be read.
-    pub fn holds_key(&self, id: &str) -> bool {
-        self.keys.as_deref().is_some_and(|keys| keys.holds(id))
-    }
-
     /// Begins an object of about this size, which is written piece by piece.
     pub fn create(&self, name: &str, about: u64) -> Result<Upload, Error> {
         let (name, keys) = (self.path_to_write(name)?, self.keys.clone());

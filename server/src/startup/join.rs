@@ -86,6 +86,7 @@ pub(super) async fn founding(
     if let Ok(Ok(plan)) = plan.as_mut().map(|plan| plan())
         && plan.others.is_empty()
         && plan.form.is_some()
+        && config.backup.is_none()
     {
         // Nobody to ask: the cluster of one is formed at once.
         return Ok(plan.form.map(|founding| JoinResult { founding, peers: None, clients: None }));

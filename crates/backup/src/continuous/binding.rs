@@ -1,9 +1,8 @@
 //! Binds a cluster and a backup location to each other. `DESIGN.md` has the rules.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
 use crate::catalog::{Catalog, Identity, Position, folder};
 use crate::incremental::Guard;
@@ -90,6 +89,37 @@ fn judge(contents: Contents, is_bound: bool) -> Verdict {
     }
 }
 
+#[derive(Debug, PartialEq)]
+enum Activity {
+    Ended,
+    Recent,
+    /// The original has run beside this cluster for longer than a hand-over takes.
+    Continues,
+}
+
+/// The observations of the cluster that this one was restored or cloned from.
+#[derive(Default)]
+struct Original {
+    active_ms: i64,
+    /// When `active_ms` last changed, since the first observation.
+    changed: Duration,
+}
+
+impl Original {
+    fn observe(&mut self, active_ms: i64, now_ms: i64, elapsed: Duration) -> Activity {
+        if active_ms != self.active_ms {
+            *self = Self { active_ms, changed: elapsed };
+        }
+        let age = Duration::from_millis(now_ms.saturating_sub(active_ms).try_into().unwrap_or(0));
+        // The original's clock may be ahead, so an unchanged time counts as silence too.
+        match age.max(elapsed - self.changed) {
+            _ if self.changed > OVERLAP => Activity::Continues,
+            silence if silence >= SILENCE => Activity::Ended,
+            _ => Activity::Recent,
+        }
+    }
+}
+
 /// Returns true if `directory` has an object that may hold a cluster's data, but that no history accounts for.
 fn has_unexplained(catalog: &Catalog, directory: &str) -> bool {
     let is_inside = |name: &str| folder(name) == directory || name.starts_with(&format!("{directory}deltas/"));
@@ -172,7 +202,7 @@ impl Applicant<'_> {
         if bound.as_ref().is_some_and(|binding| binding.marker.is_none()) {
             return Err(self.copy());
         }
-        let (began, mut last_change) = (Instant::now(), None);
+        let (began, mut original) = (Instant::now(), Original::default());
         loop {
             let contents = self.survey(binding.as_ref()).await?;
             let verdict = judge(contents, bound.is_some());
@@ -188,25 +218,17 @@ impl Applicant<'_> {
                 }
                 _ => {}
             }
-            let silence_ms = i64::try_from(SILENCE.as_millis()).unwrap_or(i64::MAX);
-            if let Some(active_ms) = contents.original_active_ms {
-                // The original's clock may be wrong, so an unchanged time counts as silence too.
-                let (_, since) = *last_change
-                    .insert(last_change.filter(|(seen_ms, _)| *seen_ms == active_ms).unwrap_or((active_ms, Instant::now())));
-                if since - began > OVERLAP {
+            match contents.original_active_ms.map(|active_ms| original.observe(active_ms, now_ms(), began.elapsed())) {
+                None | Some(Activity::Ended) => return self.bind(binding, &verdict).await,
+                Some(Activity::Continues) => {
                     *binding = Some(self.successor(binding.as_ref(), None));
                     return Err(self.copy());
                 }
-                if active_ms.saturating_add(silence_ms) > now_ms() && since.elapsed() < SILENCE {
-                    on_wait(format!(
-                        "waiting until the cluster that this one was restored from has stopped backing up to {}",
-                        self.url
-                    ));
+                Some(Activity::Recent) => {
+                    on_wait(format!("waiting until the original of this restored cluster has stopped backing up to {}", self.url));
                     tokio::time::sleep(POLL_INTERVAL).await;
-                    continue;
                 }
             }
-            return self.bind(binding, &verdict).await;
         }
     }
 

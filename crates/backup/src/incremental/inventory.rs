@@ -28,10 +28,9 @@ pub(super) struct Inventory {
     /// The revision at which the chain starts. `None` if its last file is missing.
     pub since: Option<i64>,
     pub started_ms: i64,
-    /// When the newest full backup that the chain continues was taken. It counts only if the agent holds its key.
+    /// When the newest full backup that the chain continues was taken. It counts only if it has the current key,
+    /// because no older key is then needed for the files after it.
     pub full_backup_ms: Option<i64>,
-    /// That backup has another key than new objects get.
-    pub has_outdated_key: bool,
 }
 
 pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inventory, Error> {
@@ -44,15 +43,9 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
     let is_base =
         |full: &&FullBackup| full.is_usable() && first.is_some_and(|first| catalog.will_continue(history, full, first, &tip.file));
     let bases = history.fulls.iter().filter(is_base).map(|full| &full.manifest);
-    let bases = bases.filter(|manifest| manifest.key.as_deref().is_none_or(|key| store.holds_key(key)));
     let newest = bases.max_by_key(|manifest| (manifest.revision, manifest.position(), manifest.sequence));
-    Ok(Inventory {
-        tip,
-        since: first.map(|first| first.after),
-        started_ms,
-        full_backup_ms: newest.map(|full| full.seen_ms()),
-        has_outdated_key: newest.is_some_and(|full| full.key != store.key_id()),
-    })
+    let newest = newest.filter(|manifest| manifest.key == store.key_id());
+    Ok(Inventory { tip, since: first.map(|first| first.after), started_ms, full_backup_ms: newest.map(|full| full.seen_ms()) })
 }
 
 /// Sends an inventory after the first upload of each chain and epoch, on `refresh`, and every hour. Runs until it is dropped.

@@ -139,3 +139,15 @@ async fn backup_of_another_branch_is_no_base_for_the_chain() {
         assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms.is_some(), is_base, "{epochs:?}");
     }
 }
+
+#[tokio::test]
+async fn backup_with_another_key_is_no_base() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    append(&mut keeper, 6).await;
+    add_full_backup(&store, member(5, &[(0xa, 5)])).await;
+    let manifest = store.manifest("f/full.snapshot").await.unwrap().unwrap();
+    store.put_manifest("f/full.snapshot", &catalog::Manifest { key: Some("lost".into()), ..manifest }).await.unwrap();
+    let tip = keeper.tips.borrow().unwrap();
+    assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms, None);
+}

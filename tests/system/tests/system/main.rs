@@ -2,6 +2,7 @@
 
 mod backup {
     mod continuous;
+    mod health_model;
     mod long_chain;
     mod model;
     mod point_in_time;

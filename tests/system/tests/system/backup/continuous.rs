@@ -12,7 +12,7 @@ use rustix::process::{Pid, kill_process};
 use serde_json::Value;
 use system_tests::text;
 
-async fn until<T>(members: &[Member], mut probe: impl AsyncFnMut() -> Option<T>) -> T {
+pub(super) async fn until<T>(members: &[Member], mut probe: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(found) = probe().await {
@@ -24,7 +24,7 @@ async fn until<T>(members: &[Member], mut probe: impl AsyncFnMut() -> Option<T>)
 }
 
 /// Returns the index of the first member whose backup status satisfies `condition`.
-async fn member_with(members: &[Member], condition: impl Fn(&Value) -> bool) -> usize {
+pub(super) async fn member_with(members: &[Member], condition: impl Fn(&Value) -> bool) -> usize {
     until(members, async || {
         for (index, member) in members.iter().enumerate() {
             let page = quorate_client::page(&Config::new([&member.client]), &member.client, "/debug/quorate").await;
@@ -38,20 +38,20 @@ async fn member_with(members: &[Member], condition: impl Fn(&Value) -> bool) -> 
 }
 
 /// Waits until all writes so far are backed up. Returns the leader's index.
-async fn backed_up(members: &[Member]) -> usize {
+pub(super) async fn backed_up(members: &[Member]) -> usize {
     let now = Timestamp::now();
     member_with(members, |backup| backup["covered_until"].as_str().is_some_and(|time| time.parse::<Timestamp>().unwrap() > now))
         .await
 }
 
 /// Returns a client that signs in as root if authentication is on.
-fn client(members: &[Member]) -> Client {
+pub(super) fn client(members: &[Member]) -> Client {
     let mut config = Config::new(members.iter().map(|member| member.client.clone()));
     config.credentials = Some(Credentials::Password { user: "root".into(), password: "secret".into() });
     Client::new(config).unwrap()
 }
 
-async fn put(members: &[Member], key: &'static str) {
+pub(super) async fn put(members: &[Member], key: &'static str) {
     let request = pb::PutRequest { key: key.into(), ..Default::default() };
     until(members, async || client(members).put(request.clone()).await.ok()).await;
 }
@@ -152,7 +152,8 @@ async fn short_leadership_keeps_the_coverage_of_an_idle_period() {
     let store = tempfile::tempdir().unwrap();
     let covered_ms = || {
         let mut entries = store.path().join("deltas").read_dir().unwrap().map(|entry| entry.unwrap().path());
-        let record = std::fs::read(entries.find(|path| path.is_file()).unwrap()).unwrap();
+        let record =
+            std::fs::read(entries.find(|path| path.extension().is_some_and(|extension| extension == "json")).unwrap()).unwrap();
         serde_json::from_slice::<Value>(&record).unwrap()["coveredMs"].as_i64().unwrap()
     };
     let mut members = Member::start_cluster(harness::quorate(), 1, &["--backup-url", text(store.path())]);
@@ -191,7 +192,8 @@ async fn single_member_restarts_its_agent_and_backs_up_its_last_write() {
 
     let first = agent(&members[0]).unwrap();
     let read = |name| std::fs::read_to_string(proc_file(first, name)).unwrap();
-    assert_eq!((read("oom_score_adj").as_str(), read("environ").as_str()), ("1000\n", ""));
+    let own_score = std::fs::read_to_string("/proc/self/oom_score_adj").unwrap();
+    assert_eq!((read("oom_score_adj"), read("environ").as_str()), (own_score, ""));
     let mut files = proc_file(first, "fd").read_dir().unwrap().filter_map(|entry| entry.ok()?.path().read_link().ok());
     assert_eq!(files.find(|file| file.starts_with(&members[0].dir)), None);
 
@@ -208,6 +210,9 @@ async fn single_member_restarts_its_agent_and_backs_up_its_last_write() {
 async fn member_serves_and_stops_while_its_store_hangs() {
     let store = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut members = [Member::new(harness::quorate(), "single")];
+    // Only the first formation waits for the store.
+    members[0].start().assert_ready();
+    members[0].stop();
     members[0]
         .env("AWS_ENDPOINT_URL", format!("http://{}", store.local_addr().unwrap()))
         .env("AWS_ACCESS_KEY_ID", "tester")
@@ -245,4 +250,46 @@ async fn unusable_keys_stop_the_start() {
     std::fs::write(keys.join("key"), "ab".repeat(32)).unwrap();
     members[0].start().assert_ready();
     backed_up(&members).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_forms_only_once_its_store_shows_no_backups() {
+    let mut members = [Member::new(harness::quorate(), "single")];
+    let store = members[0].scratch_dir().join("store");
+    // A link to itself cannot be listed.
+    std::os::unix::fs::symlink(&store, &store).unwrap();
+    members[0].args(["--backup-url", text(&store)]).start();
+    until(&members, async || members[0].log().contains("cannot tell whether").then_some(())).await;
+    assert!(!members[0].dir.join("member").exists());
+    std::fs::remove_file(&store).unwrap();
+    backed_up(&members).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_stands_in_until_a_leader_can_back_up() {
+    let store = tempfile::tempdir().unwrap();
+    let mut members: Vec<_> = (0..2).map(|index| Member::new(harness::quorate(), &format!("m{index}"))).collect();
+    let list = harness::initial_cluster(&members);
+    members[0].args(["--leader-priority=1"]);
+    members[1].args(["--backup-url", text(store.path())]);
+    for member in &mut members {
+        member.initial_cluster = Some(list.clone());
+        member.start();
+    }
+    let leads = async |index: usize| {
+        let status = client(&members[index..=index]).status(pb::StatusRequest {}).await.ok()?;
+        (status.leader == status.header?.member_id).then_some(())
+    };
+    until(&members, async || leads(0).await).await;
+    put(&members, "as-follower").await;
+    assert_eq!(backed_up(&members).await, 1);
+    assert!(leads(0).await.is_some());
+
+    members[0].stop();
+    members[0].args(["--backup-url", text(store.path())]).start().assert_ready();
+    until(&members, async || (member_with(&members, |backup| backup["active"] == false).await == 1).then_some(())).await;
+    put(&members, "as-leader").await;
+    assert_eq!(backed_up(&members).await, 0);
+    drop(members);
+    assert_eq!(restored_keys(store.path()).await, 2);
 }
