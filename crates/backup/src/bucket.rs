@@ -3,7 +3,14 @@
 //! [`resolve_location`] turns a URL into [`StoreFlags`]. [`open`] combines those with the
 //! environment, and sends no request.
 
+#[cfg(test)]
+mod access_tests;
+mod authorities;
+mod aws_identity;
+mod aws_profile;
 mod azure;
+pub mod check;
+mod connector;
 mod environment;
 mod files;
 mod gcs;
@@ -27,6 +34,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Error, io};
+pub(crate) use connector::proxy_for;
 pub(crate) use listing_guard::InvalidListing;
 pub use location::resolve_location;
 pub(crate) use resolved::Settings;

@@ -18,6 +18,8 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Salt};
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use sha2::{Digest, Sha256};
 
+use crate::error::term;
+
 const MAGIC: &[u8; 8] = b"QUORSEAL";
 const VERSION: u8 = 1;
 const ID: usize = 8;
@@ -33,10 +35,10 @@ pub const CURRENT: &str = "key";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The object is sealed and there is no key.
-    #[error("the object is encrypted with key {0}, but the backup store has no key (spec.encryption, or --keys)")]
+    #[error("the object is encrypted with key {0}, but the backup store has no key; set {setting}", setting = key_setting())]
     NoKey(String),
     /// The object is sealed with another key.
-    #[error("the object is encrypted with key {wanted}; the backup store has only {known}")]
+    #[error("the object is encrypted with key {wanted}; the backup store has only {known}; add the key to {}", key_setting())]
     WrongKey {
         /// Its key's id.
         wanted: String,
@@ -52,6 +54,10 @@ pub enum Error {
     /// A key's file.
     #[error("encryption key {0}: {1}")]
     BadKey(String, String),
+}
+
+fn key_setting() -> &'static str {
+    term("--keys (on a member, --backup-keys)", "the Secret in spec.encryption")
 }
 
 struct Key {
@@ -71,7 +77,8 @@ fn parse(text: &[u8]) -> Option<[u8; 32]> {
     if let Ok(bytes) = text.try_into() {
         return Some(bytes);
     }
-    let text = std::str::from_utf8(text).ok()?.trim_start_matches('\u{feff}').trim();
+    let text = quorate_cli::text::unmarked(text.to_vec()).ok()?;
+    let text = std::str::from_utf8(&text).ok()?.trim();
     if text.len() != 64 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
     }
@@ -95,13 +102,14 @@ impl Keys {
     pub fn read(folder: &Path) -> Result<Self, Error> {
         let bad = |name: &str, why: &dyn std::fmt::Display| Error::BadKey(name.to_string(), why.to_string());
         let shown = folder.display().to_string();
-        let key = |path: &Path, name: &str| {
-            let text = std::fs::read(path).map_err(|e| bad(name, &e))?;
-            let bytes = parse(&text).ok_or_else(|| bad(name, &"use 32 bytes, or 64 hexadecimal digits"))?;
+        let key = |path: &Path| {
+            let name = path.display().to_string();
+            let text = std::fs::read(path).map_err(|e| bad(&name, &e))?;
+            let bytes = parse(&text).ok_or_else(|| bad(&name, &"use 32 bytes, or 64 hexadecimal digits"))?;
             Ok::<_, Error>(Self::key(bytes))
         };
         if !folder.is_dir() {
-            return Ok(Self(vec![key(folder, &shown)?]));
+            return Ok(Self(vec![key(folder)?]));
         }
         let mut names = Vec::new();
         for entry in std::fs::read_dir(folder).map_err(|e| bad(&shown, &e))? {
@@ -113,9 +121,13 @@ impl Keys {
         }
         names.sort_by_key(|name| (name != CURRENT, name.clone()));
         if names.first().map(String::as_str) != Some(CURRENT) {
-            return Err(bad(CURRENT, &"the Secret has no such entry"));
+            let reason = term(
+                "a key directory needs a file named key, which encrypts new backups",
+                "the Secret in spec.encryption needs an entry named key",
+            );
+            return Err(bad(&shown, &reason));
         }
-        Ok(Self(names.iter().map(|name| key(&folder.join(name), name)).collect::<Result<_, Error>>()?))
+        Ok(Self(names.iter().map(|name| key(&folder.join(name))).collect::<Result<_, Error>>()?))
     }
 
     fn key(bytes: [u8; 32]) -> Key {
@@ -389,11 +401,14 @@ mod tests {
     fn key_files() {
         let folder = std::env::temp_dir().join(format!("quorate-keys-{}", std::process::id()));
         std::fs::create_dir_all(folder.join("..data")).unwrap();
-        assert!(Keys::read(&folder).is_err_and(|e| e.to_string().contains("no such entry")));
+        assert!(Keys::read(&folder).is_err_and(|e| e.to_string().contains("needs a file named key")));
         std::fs::write(folder.join(CURRENT), format!("{}\n", "0a".repeat(32))).unwrap();
         std::fs::write(folder.join("before"), [7; 32]).unwrap();
         let found = Keys::read(&folder).unwrap();
         assert_eq!((found.0.len(), found.current()), (2, keys(&[10]).current()));
+        assert!(found.holds(&keys(&[7]).current()) && !found.holds(&keys(&[8]).current()));
+        let utf16: Vec<u8> = format!("\u{feff}{}\r\n", "0a".repeat(32)).encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(parse(&utf16), Some([10; 32]));
         std::fs::write(folder.join("before"), "short").unwrap();
         assert!(Keys::read(&folder).is_err_and(|e| e.to_string().contains("before")));
         std::fs::remove_dir_all(&folder).unwrap();

@@ -1,6 +1,18 @@
 //! The errors of backups and restores, and their texts.
 
+mod cause;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use crate::encryption;
+pub(crate) use cause::describe;
+
+static IS_OPERATOR: AtomicBool = AtomicBool::new(false);
+
+/// Returns the name of a setting as the user knows it: on a host, or in the operator's resources.
+pub(crate) fn term(on_host: &'static str, for_operator: &'static str) -> &'static str {
+    if IS_OPERATOR.load(Ordering::Relaxed) { for_operator } else { on_host }
+}
 
 /// Why the work failed.
 #[derive(Debug, thiserror::Error)]
@@ -11,12 +23,12 @@ pub enum Error {
     )]
     NoStore,
     /// The store refused.
-    #[error("store: {}", sentence(&.0.to_string()))]
+    #[error("store: {}", describe(.0))]
     Store(#[from] object_store::Error),
     /// An object is not there, nor is anything else beside it: this may not be the place.
     #[error(
         "the backup store has no object {object}, nor anything else in its directory: check that the store's location is right ({})",
-        sentence(&.error.to_string())
+        describe(.error)
     )]
     Elsewhere {
         /// Its name.
@@ -48,16 +60,21 @@ pub enum Error {
     #[error("the snapshot is damaged: {0}")]
     Damaged(String),
     /// A file or the program.
-    #[error("{what}: {}", sentence(&.error.to_string()))]
+    #[error("{what}: {}", describe(.error))]
     Io {
         /// Which.
         what: String,
         /// What the system said.
         error: std::io::Error,
     },
-    /// Authorities that are to vouch for the store.
-    #[error("cannot read the CA of the backup store (entry ca.crt of its Secret): {0}")]
-    Authorities(String),
+    /// The additional CAs of the store are unusable.
+    #[error("cannot read the CA of the backup store ({setting}): {reason}")]
+    Authorities {
+        /// Where the user set them.
+        setting: String,
+        /// Why they are unusable.
+        reason: String,
+    },
     /// The server's program refused, or what is wanted is not there.
     #[error("{0}")]
     Refused(String),
@@ -67,6 +84,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Makes the errors of this process name the fields of a QuorateBackupStore instead of flags and variables.
+    pub fn use_operator_terms() {
+        IS_OPERATOR.store(true, Ordering::Relaxed);
+    }
+
     /// True when it says something of the backup itself, and not of the way to it: trying again would find the same.
     pub fn refutes(&self) -> bool {
         matches!(self, Self::Sealed { .. } | Self::Damaged(_) | Self::Refuted(_))
@@ -75,22 +97,6 @@ impl Error {
 
 /// The exit code of a proof whose backup does not hold what it should. Every other failure says nothing of the backup.
 pub const REFUTED: u8 = 10;
-
-/// The longest that a store's own words may be, letters.
-const LONGEST: usize = 400;
-
-/// A store's words for people: of an answer in XML what it says is wrong, of everything else one line.
-fn sentence(words: &str) -> String {
-    let tag = |name: &str| {
-        let rest = words.split_once(&format!("<{name}>"))?.1;
-        Some(rest.split_once(&format!("</{name}>"))?.0.trim())
-    };
-    if let (Some(code), message) = (tag("Code"), tag("Message")) {
-        let rights = if code == "AccessDenied" { "; the permissions that backups need are in docs/backup.md" } else { "" };
-        return format!("request rejected with {code}: {}{rights}", message.unwrap_or("no reason given"));
-    }
-    words.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(LONGEST).collect()
-}
 
 /// Returns a function that adds the name `what` to an I/O error.
 pub fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
@@ -101,19 +107,6 @@ pub fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// What a store says is told in one line, without the rest of its answer.
-    #[test]
-    fn sentences() {
-        let answer = "Client error with status 403 Forbidden: <?xml version=\"1.0\"?>\n<Error><Code>SignatureDoesNotMatch</Code><Message>The \
-            signature does not match.</Message><StringToSign>41 57</StringToSign></Error>";
-        assert_eq!(sentence(answer), "request rejected with SignatureDoesNotMatch: The signature does not match.");
-        assert_eq!(sentence("error sending\n  request"), "error sending request");
-        // What is uploaded piece by piece fails as a file does.
-        let upload = io("store")(std::io::Error::other(answer)).to_string();
-        assert_eq!(upload, "store: request rejected with SignatureDoesNotMatch: The signature does not match.");
-        assert_eq!(sentence(&"x".repeat(1000)).len(), LONGEST);
-    }
 
     /// What is wrong with a backup is told from what is wrong with the way to it.
     #[test]

@@ -9,6 +9,8 @@ use std::time::Duration;
 use object_store::{Error, Result};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::error::describe;
+
 /// Below this a line counts as dead, bytes a second.
 const SLOWEST: usize = 32 << 10;
 /// The longest that any answer may take besides its data.
@@ -62,7 +64,7 @@ impl Patience {
             if !is_transient(&error) || began.elapsed() + pause >= self.gives_up {
                 return Err(error);
             }
-            tracing::warn!(%error, "retrying the request to the backup store");
+            tracing::warn!(error = describe(&error), "retrying the request to the backup store");
             sleep(pause).await;
             pause = (pause * 2).min(self.longest);
         }

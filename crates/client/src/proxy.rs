@@ -1,4 +1,6 @@
 //! Connects through the proxy that `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` select, by Go's rules.
+//!
+//! Every client that uses a proxy selects it with [`from_env`].
 
 use std::collections::BTreeMap;
 use std::io;
@@ -43,12 +45,17 @@ pub enum Route {
     },
 }
 
+/// Returns the name of the variable that holds the proxy for a scheme.
+pub fn variable_name(is_tls: bool) -> &'static str {
+    if is_tls { "HTTPS_PROXY" } else { "HTTP_PROXY" }
+}
+
 /// Returns the URL of the proxy for a destination, with its scheme and credentials.
 pub fn from_env(is_tls: bool, host: &str, port: u16) -> Option<String> {
     let variable = |name: &str| {
         [name, &name.to_lowercase()].iter().find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
     };
-    let url = variable(if is_tls { "HTTPS_PROXY" } else { "HTTP_PROXY" })?;
+    let url = variable(variable_name(is_tls))?;
     let url = if url.contains("://") { url } else { format!("http://{url}") };
     (!is_exempt(&variable("NO_PROXY").unwrap_or_default(), host, port)).then_some(url)
 }

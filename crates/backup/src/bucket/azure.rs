@@ -12,9 +12,9 @@ const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
 pub(super) fn resolve(container: &Setting, flags: &StoreFlags, environment: &Environment) -> Result<Settings, Error> {
     let mut builder = MicrosoftAzureBuilder::new().with_container_name(container.check_name("._-$")?);
     let names = ["AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT"];
-    let account = environment.resolve("the account (--azure-account)", flags.azure_account.as_deref(), &names)?;
+    let account = environment.resolve("the account (?account= or --azure-account)", flags.azure_account.as_deref(), &names)?;
     let names = ["AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"];
-    let endpoint = environment.resolve("the endpoint (--azure-endpoint)", flags.azure_endpoint.as_deref(), &names)?;
+    let endpoint = environment.resolve("the endpoint (?endpoint= or --azure-endpoint)", flags.azure_endpoint.as_deref(), &names)?;
     let mut variables = environment.keys("AZURE_", |key| match key {
         Key::ContainerName | Key::AccountName | Key::Endpoint | Key::Client(_) => false,
         // The emulator's address would override the flag.
@@ -49,7 +49,7 @@ pub(super) fn resolve(container: &Setting, flags: &StoreFlags, environment: &Env
     if let Some(endpoint) = &endpoint {
         builder = builder.with_endpoint(endpoint.clone());
     }
-    Ok(Settings { builder: Builder::Azure(builder.into()), endpoint, variables: variables.into_iter().map(|(_, v)| v).collect() })
+    Ok(Settings::new(Builder::Azure(builder.into()), endpoint, variables))
 }
 
 /// The settings in a connection string.

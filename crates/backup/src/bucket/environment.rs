@@ -46,11 +46,16 @@ impl Environment {
         Ok(Some(Setting { source: name.into(), value: value.into() }))
     }
 
+    /// Returns the first of `variables` that is set.
+    pub(super) fn first(&self, variables: &[&str]) -> Result<Option<Setting>, Error> {
+        variables.iter().find_map(|name| self.get(name).transpose()).transpose()
+    }
+
     /// Returns the flag's `value`, or else the first of `variables` that is set.
     pub(super) fn resolve(&self, flag: &str, value: Option<&str>, variables: &[&str]) -> Result<Option<Setting>, Error> {
         match value {
             Some(value) => Setting::new(flag, value).map(Some),
-            None => variables.iter().find_map(|name| self.get(name).transpose()).transpose(),
+            None => self.first(variables),
         }
     }
 
@@ -91,6 +96,14 @@ impl Setting {
     /// Returns the value if it fits into a header.
     pub(super) fn check_header(&self) -> Result<&str, Error> {
         self.require(!self.value.contains(char::is_control), "contains a line break or another control character")
+    }
+
+    /// Returns the value as a boolean.
+    pub(super) fn check_bool(&self) -> Result<bool, Error> {
+        let is_any = |words: [&str; 5]| words.iter().any(|word| self.value.eq_ignore_ascii_case(word));
+        let is_true = is_any(["true", "1", "yes", "y", "on"]);
+        self.require(is_true || is_any(["false", "0", "no", "n", "off"]), "must be true or false")?;
+        Ok(is_true)
     }
 
     /// Returns the value if it is a name of ASCII letters, digits and `punctuation`.

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use object_store::gcp::GoogleConfigKey;
 
-use super::StoreFlags;
 use super::environment::Environment;
+use super::{StoreFlags, authorities, aws_profile};
 
 impl StoreFlags {
     /// Returns the files and directories that hold the store's keys, credentials and CAs. A change
@@ -23,6 +23,10 @@ impl StoreFlags {
         }
         files.extend(environment.path("SSL_CERT_FILE"));
         files.extend(environment.path("SSL_CERT_DIR").iter().flat_map(std::env::split_paths));
+        files.extend(authorities::files(self, environment).into_iter().map(|(_, file)| file));
+        if self.bucket.is_some() {
+            files.extend(aws_profile::files(environment).into_iter().map(|(_, file)| file));
+        }
         if self.gcs_bucket.is_some() {
             let is_file = |key: &_| matches!(key, GoogleConfigKey::ServiceAccount | GoogleConfigKey::ApplicationCredentials);
             files.extend(environment.keys("GOOGLE_", is_file).into_iter().flatten().map(|(_, file)| file.value.into()));

@@ -23,7 +23,7 @@ pub(super) fn resolve(bucket: &Setting, flags: &StoreFlags, environment: &Enviro
     }
 
     let names = ["GOOGLE_BASE_URL", EMULATOR_VARIABLE];
-    let mut endpoint = environment.resolve("the endpoint (--gcs-endpoint)", flags.gcs_endpoint.as_deref(), &names)?;
+    let mut endpoint = environment.resolve("the endpoint (?endpoint= or --gcs-endpoint)", flags.gcs_endpoint.as_deref(), &names)?;
     if let Some(emulator) = endpoint.as_mut().filter(|endpoint| endpoint.source == EMULATOR_VARIABLE) {
         // As in Google's libraries, an emulator defaults to HTTP and needs no credentials.
         if !emulator.value.contains("://") {
@@ -43,7 +43,7 @@ pub(super) fn resolve(bucket: &Setting, flags: &StoreFlags, environment: &Enviro
     if let Some(endpoint) = &endpoint {
         builder = builder.with_base_url(endpoint);
     }
-    Ok(Settings { builder: Builder::Gcs(builder.into()), endpoint, variables: variables.into_iter().map(|(_, v)| v).collect() })
+    Ok(Settings::new(Builder::Gcs(builder.into()), endpoint, variables))
 }
 
 /// Fails if `variable` gives a service account whose `gcs_base_url` is invalid.

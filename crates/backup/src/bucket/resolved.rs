@@ -13,6 +13,14 @@ pub(crate) struct Settings {
     pub(super) endpoint: Option<String>,
     /// The credentials and options that `object_store` validates further.
     pub(super) variables: Vec<Setting>,
+    /// `None` trusts only the system's certificates.
+    pub(super) tls: Option<rustls::ClientConfig>,
+}
+
+impl Settings {
+    pub(super) fn new<K>(builder: Builder, endpoint: Option<String>, variables: Vec<(K, Setting)>) -> Self {
+        Self { builder, endpoint, variables: variables.into_iter().map(|(_, variable)| variable).collect(), tls: None }
+    }
 }
 
 pub(super) enum Builder {

@@ -5,17 +5,25 @@ use reqwest::Url;
 
 use super::environment::{Environment, Setting, is_url};
 use super::resolved::{Builder, Settings};
-use super::{Addressing, Checksum, StoreFlags};
+use super::{Addressing, Checksum, StoreFlags, aws_identity};
 use crate::Error;
 
 const DEFAULT_REGION: &str = "us-east-1";
 
 pub(super) fn resolve(bucket: &Setting, flags: &StoreFlags, environment: &Environment) -> Result<Settings, Error> {
-    let region = region(flags, environment)?;
+    let mut variables = environment.keys("AWS_", |key| match key {
+        Key::Bucket | Key::Region | Key::DefaultRegion | Key::Endpoint | Key::S3Endpoint => false,
+        Key::VirtualHostedStyleRequest | Key::Client(_) => false,
+        Key::Checksum => flags.s3_checksum.is_none(),
+        _ => true,
+    })?;
+    aws_identity::select(&mut variables, environment)?;
+    let mut take_from_profile = |wanted| variables.extract_if(.., |(key, _)| *key == wanted).next().map(|(_, setting)| setting);
+    let region = region(flags, environment, take_from_profile(Key::Region))?;
     let china = region.starts_with("cn-").then(|| format!("{region}.amazonaws.com.cn"));
-    let variables = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
-    let endpoint = environment.resolve("the endpoint (--s3-endpoint)", flags.s3_endpoint.as_deref(), &variables)?;
-    let endpoint = endpoint.as_ref().map(Setting::check_endpoint).transpose()?;
+    let names = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+    let endpoint = environment.resolve("the endpoint (?endpoint= or --s3-endpoint)", flags.s3_endpoint.as_deref(), &names)?;
+    let endpoint = endpoint.or(take_from_profile(Key::Endpoint)).as_ref().map(Setting::check_endpoint).transpose()?;
     let is_amazon = endpoint.as_deref().is_none_or(is_amazon);
     // Ceph names a bucket TENANT:BUCKET.
     let name = bucket.check_name(if is_amazon { "._-" } else { "._-:" })?;
@@ -29,15 +37,13 @@ pub(super) fn resolve(bucket: &Setting, flags: &StoreFlags, environment: &Enviro
     if flags.s3_checksum.map_or(is_amazon, |checksum| checksum == Checksum::SHA256) {
         builder = builder.with_checksum_algorithm(object_store::aws::Checksum::SHA256);
     }
-    let variables = environment.keys("AWS_", |key| match key {
-        Key::Bucket | Key::Region | Key::DefaultRegion | Key::Endpoint | Key::S3Endpoint => false,
-        Key::VirtualHostedStyleRequest | Key::Client(_) => false,
-        Key::Checksum => flags.s3_checksum.is_none(),
-        _ => true,
-    })?;
-    for (key, variable) in &variables {
+    for (key, variable) in &mut variables {
         match key {
-            Key::StsEndpoint | Key::MetadataEndpoint | Key::ContainerCredentialsFullUri => variable.check_url()?,
+            Key::MetadataEndpoint => {
+                variable.value = variable.check_endpoint()?;
+                ""
+            }
+            Key::StsEndpoint | Key::ContainerCredentialsFullUri => variable.check_url()?,
             Key::ContainerCredentialsRelativeUri => {
                 variable.require(variable.value.starts_with('/'), "must start with a slash")?;
                 variable.check_part_of(&format!("http://host{}", variable.value))?
@@ -55,20 +61,19 @@ pub(super) fn resolve(bucket: &Setting, flags: &StoreFlags, environment: &Enviro
     if addressing(flags, environment)? == Addressing::VirtualHost {
         endpoint = endpoint.map(|endpoint| bucket_url(&endpoint, name));
         let is_valid = is_url(&endpoint.clone().unwrap_or_else(|| format!("https://{name}.s3.{region}.amazonaws.com")));
-        bucket.require(is_valid, "and the endpoint do not form a host name; use --s3-addressing=path")?;
+        bucket.require(is_valid, "and the endpoint do not form a host name; use ?addressing=path or --s3-addressing=path")?;
         builder = builder.with_virtual_hosted_style_request(true);
     }
     if let Some(endpoint) = &endpoint {
         builder = builder.with_endpoint(endpoint);
     }
-    Ok(Settings { builder: Builder::S3(builder.into()), endpoint, variables: variables.into_iter().map(|(_, v)| v).collect() })
+    Ok(Settings::new(Builder::S3(builder.into()), endpoint, variables))
 }
 
-fn region(flags: &StoreFlags, environment: &Environment) -> Result<String, Error> {
+fn region(flags: &StoreFlags, environment: &Environment, of_profile: Option<Setting>) -> Result<String, Error> {
     let flag = flags.region.as_deref().filter(|region| !region.is_empty());
-    let Some(region) = environment.resolve("the region (--region)", flag, &["AWS_REGION", "AWS_DEFAULT_REGION"])? else {
-        return Ok(DEFAULT_REGION.into());
-    };
+    let region = environment.resolve("the region (?region= or --region)", flag, &["AWS_REGION", "AWS_DEFAULT_REGION"])?;
+    let Some(region) = region.or(of_profile) else { return Ok(DEFAULT_REGION.into()) };
     Ok(region.check_part_of(&format!("https://s3.{}.amazonaws.com", region.check_name("._-")?))?.into())
 }
 
@@ -77,10 +82,7 @@ fn addressing(flags: &StoreFlags, environment: &Environment) -> Result<Addressin
         return Ok(addressing);
     }
     let Some(variable) = environment.get("AWS_VIRTUAL_HOSTED_STYLE_REQUEST")? else { return Ok(Addressing::Path) };
-    let is_virtual = ["true", "1"].contains(&variable.value.to_ascii_lowercase().as_str());
-    variable
-        .require(is_virtual || ["false", "0"].contains(&variable.value.to_ascii_lowercase().as_str()), "must be true or false")?;
-    Ok(if is_virtual { Addressing::VirtualHost } else { Addressing::Path })
+    Ok(if variable.check_bool()? { Addressing::VirtualHost } else { Addressing::Path })
 }
 
 fn is_amazon(endpoint: &str) -> bool {

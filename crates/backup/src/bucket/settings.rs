@@ -6,25 +6,27 @@ use std::sync::Arc;
 
 use object_store::{ClientOptions, RetryConfig};
 
+use super::connector::StoreConnector;
 use super::environment::{Environment, Setting};
 use super::listing_guard::GuardedConnector;
 use super::resolved::{Builder, Settings};
-use super::{Service, StoreFlags, azure, gcs, s3};
+use super::{Service, StoreFlags, authorities, azure, gcs, s3};
 use crate::Error;
-use crate::store_tls::StoreConnector;
+use crate::error::describe;
 
 impl Settings {
-    /// Resolves the service that `flags` name. Reads nothing but its arguments.
+    /// Resolves the service that `flags` name. Reads the profile and the CA files that `environment` names.
     pub(crate) fn resolve(flags: &StoreFlags, environment: &Environment) -> Result<Self, Error> {
-        if let Some(bucket) = &flags.bucket {
-            s3::resolve(&Setting::new("the bucket (--bucket)", bucket)?, flags, environment)
+        let settings = if let Some(bucket) = &flags.bucket {
+            s3::resolve(&Setting::new("the bucket (in the URL or --bucket)", bucket)?, flags, environment)
         } else if let Some(bucket) = &flags.gcs_bucket {
-            gcs::resolve(&Setting::new("the bucket (--gcs-bucket)", bucket)?, flags, environment)
+            gcs::resolve(&Setting::new("the bucket (in the URL or --gcs-bucket)", bucket)?, flags, environment)
         } else if let Some(container) = &flags.azure_container {
-            azure::resolve(&Setting::new("the container (--azure-container)", container)?, flags, environment)
+            azure::resolve(&Setting::new("the container (in the URL or --azure-container)", container)?, flags, environment)
         } else {
             Err(Error::NoStore)
-        }
+        }?;
+        Ok(Self { tls: authorities::tls_config(flags, environment)?, ..settings })
     }
 
     /// Creates a client. Reads credential files, but sends no request.
@@ -34,7 +36,7 @@ impl Settings {
         }
         self.variables.iter().try_for_each(|variable| s3::check_token_file(variable).and(gcs::check_service_account(variable)))?;
         let options = options.with_allow_http(self.endpoint.as_ref().is_some_and(|url| url.starts_with("http://")));
-        let connector = GuardedConnector(StoreConnector::from_env()?);
+        let connector = GuardedConnector(StoreConnector(self.tls.clone()));
         let service = match &self.builder {
             Builder::S3(s3) => {
                 s3.clone().with_client_options(options).with_retry(retries).with_http_connector(connector).build().map(shared)
@@ -49,7 +51,7 @@ impl Settings {
         service.map_err(|error| {
             let names: Vec<_> = self.variables.iter().map(|variable| variable.source.as_str()).collect();
             let advice = if names.is_empty() { String::new() } else { format!("; check {}", names.join(", ")) };
-            Error::Refused(format!("cannot open the backup store: {error}{advice}"))
+            Error::Refused(format!("cannot open the backup store: {}{advice}", describe(&error)))
         })
     }
 }

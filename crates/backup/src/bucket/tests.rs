@@ -10,16 +10,16 @@ use object_store::gcp::GoogleConfigKey;
 use super::resolved::Builder;
 use super::*;
 
-fn locate(location: &str) -> (StoreFlags, String) {
+pub(super) fn locate(location: &str) -> (StoreFlags, String) {
     resolve_location(location, &StoreFlags::default()).unwrap()
 }
 
-fn settings(url: &str, variables: &[(&str, &str)]) -> Result<Settings, Error> {
+pub(super) fn settings(url: &str, variables: &[(&str, &str)]) -> Result<Settings, Error> {
     Settings::resolve(&locate(url).0, &variables.iter().copied().collect())
 }
 
 /// Returns the value that `object_store` gets for `key`, or an empty string.
-fn value(url: &str, variables: &[(&str, &str)], key: &str) -> String {
+pub(super) fn value(url: &str, variables: &[(&str, &str)], key: &str) -> String {
     let value = match settings(url, variables).unwrap().builder {
         Builder::S3(builder) => builder.get_config_value(&key.parse::<AmazonS3ConfigKey>().unwrap()),
         Builder::Gcs(builder) => builder.get_config_value(&key.parse::<GoogleConfigKey>().unwrap()),
@@ -138,7 +138,10 @@ fn azure_reads_the_variables_of_its_cli() {
 
 #[test]
 fn variables_are_trimmed() {
-    assert_eq!(value("s3://b", &[("AWS_ACCESS_KEY_ID", "\u{feff} key\r\n")], "access_key_id"), "key");
+    assert_eq!(
+        value("s3://b", &[("AWS_ACCESS_KEY_ID", "\u{feff} key\r\n"), ("AWS_SECRET_ACCESS_KEY", "s")], "access_key_id"),
+        "key"
+    );
     assert_eq!(value("gs://b", &[("GOOGLE_SERVICE_ACCOUNT_KEY", "{\n}\n")], "service_account_key"), "{\n}");
     assert_eq!(value("gs://b", &[("GOOGLE_APPLICATION_CREDENTIALS", "/key.json\n")], "application_credentials"), "/key.json");
     assert!(settings("s3://b", &[("AWS_SESSION_TOKEN", "\n")]).unwrap().variables.is_empty());
