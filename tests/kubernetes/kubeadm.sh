@@ -299,10 +299,12 @@ start_s3() {
   local i
   unset "${!AWS_@}"
   export backup_url=s3://backups/lab AWS_ENDPOINT_URL=http://127.0.0.1:7070 AWS_REGION=us-east-1 \
-    AWS_ACCESS_KEY_ID=tester AWS_SECRET_ACCESS_KEY=test-secret AWS_EC2_METADATA_DISABLED=true
+    AWS_EC2_METADATA_DISABLED=true access_key=tester secret_key=test-secret
+  AWS_SHARED_CREDENTIALS_FILE=$(grep -m 1 -oP 'export AWS_SHARED_CREDENTIALS_FILE=\K\S+' "$repo/docs/kubeadm.md")
+  export AWS_SHARED_CREDENTIALS_FILE
   mkdir -p s3/objects/backups s3/meta
   for i in 1 2 3; do
-    on "$i" env ROOT_ACCESS_KEY="$AWS_ACCESS_KEY_ID" ROOT_SECRET_KEY="$AWS_SECRET_ACCESS_KEY" "$S3_SERVER" --port 127.0.0.1:7070 \
+    on "$i" env ROOT_ACCESS_KEY="$access_key" ROOT_SECRET_KEY="$secret_key" "$S3_SERVER" --port 127.0.0.1:7070 \
       posix --sidecar "$LAB_RUN/s3/meta" "$LAB_RUN/s3/objects" >"log/s3-$i.log" 2>&1 &
   done
 }
@@ -314,7 +316,13 @@ covers() {
 }
 turn_on_backups() {
   local section='Turn on continuous backups'
-  manual 1 "$section" 2 && on_three "$section" 3 && within 120 covers "$(date +%s)" && manual 1 "$section" 4
+  # Keys that the administrator has exported must not reach the configuration.
+  on_three "$section" 2 && AWS_ACCESS_KEY_ID=$access_key AWS_SECRET_ACCESS_KEY=$secret_key manual 1 "$section" 3 &&
+    on_three "$section" 4 && within 120 covers "$(date +%s)" && manual 1 "$section" 5
+}
+api_hides_bucket_keys() {
+  on 1 kubectl -n kube-system get configmaps,pods -o yaml --request-timeout 5s >objects.yaml &&
+    grep -qF "$AWS_SHARED_CREDENTIALS_FILE" objects.yaml && ! grep -F "$secret_key" objects.yaml
 }
 create_namespace() {
   { on 1 kubectl create namespace precious || on 1 kubectl get namespace precious; } &&
@@ -341,6 +349,7 @@ backup() {
   check "kubeadm join" join 3
   [ "$failed" = 0 ] || return
   check "backups are turned on" turn_on_backups
+  check "no ConfigMap or pod shows the bucket's keys" within 60 api_hides_bucket_keys
   check "a namespace is created" within 60 create_namespace
   [ "$failed" = 0 ] || return
   sleep 2
