@@ -65,6 +65,7 @@ const LAST_WORDS: &str = "/dev/termination-log";
 
 fn agent(work: &quorate_operator::agent::AgentCommand) -> ExitCode {
     tracing_subscriber::fmt().json().with_env_filter("info").init();
+    quorate_backup::Error::use_operator_terms();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let (words, code) = match runtime.map(|runtime| runtime.block_on(quorate_operator::agent::work(work))) {
         Ok(Ok(words)) => (words, ExitCode::SUCCESS),

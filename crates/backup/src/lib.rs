@@ -29,7 +29,6 @@ mod segment_pipes;
 #[cfg(test)]
 mod standin;
 pub mod store;
-mod store_tls;
 mod temporary_server;
 pub mod upload;
 pub mod verify;

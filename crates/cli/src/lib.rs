@@ -17,4 +17,5 @@ pub mod progress;
 pub mod revision;
 pub mod scalar;
 pub mod switch;
+pub mod text;
 pub mod utl;

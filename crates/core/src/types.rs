@@ -1,7 +1,7 @@
 //! Types that every module shares: revisions, key intervals, ids; and how the files are read that people write.
 
 use bytes::Bytes;
-use std::io;
+pub use quorate_cli::text::unmarked;
 
 /// Identifies a lease; 0 means "no lease". Negative ids are legal, as in etcd.
 pub type LeaseId = i64;
@@ -110,48 +110,9 @@ impl KeyRange {
     }
 }
 
-/// What a file that a person saved holds: text that begins with a byte-order mark comes in UTF-8 and without it, all else as it is.
-///
-/// # Errors
-/// `InvalidData` when the mark says UTF-16 and the rest is none.
-pub fn unmarked(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes.as_slice() {
-        [0xef, 0xbb, 0xbf, rest @ ..] => return Ok(rest.to_vec()),
-        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
-        _ => return Ok(bytes),
-    };
-    let (pairs, odd) = rest.as_chunks::<2>();
-    let text = String::from_utf16(&pairs.iter().map(|pair| unit(*pair)).collect::<Vec<_>>());
-    match text {
-        Ok(text) if odd.is_empty() => Ok(text.into_bytes()),
-        _ => Err(io::Error::new(io::ErrorKind::InvalidData, "it starts as UTF-16 but is not valid UTF-16: save it as UTF-8")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Text comes the same out of every way to save it; bytes without a mark are not touched.
-    #[test]
-    fn files_as_people_save_them() {
-        let text = "name: m\u{fc}\u{1f5dd}\r\n";
-        let units = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-        for (mark, rest) in [
-            (&b""[..], text.as_bytes().to_vec()),
-            (&b"\xef\xbb\xbf"[..], text.as_bytes().to_vec()),
-            (&b"\xff\xfe"[..], units(u16::to_le_bytes)),
-            (&b"\xfe\xff"[..], units(u16::to_be_bytes)),
-        ] {
-            assert_eq!(unmarked([mark, &rest].concat()).expect("text"), text.as_bytes(), "{mark:x?}");
-        }
-        let der = vec![0x30, 0x82, 0xff, 0xfe, 0];
-        assert_eq!(unmarked(der.clone()).expect("bytes"), der);
-        for broken in [&b"\xff\xfea"[..], b"\xff\xfe\x00\xd8"] {
-            assert_eq!(unmarked(broken.to_vec()).expect_err("no text").kind(), io::ErrorKind::InvalidData);
-        }
-    }
 
     /// etcd's three spellings of a range, and the empty one that is not an error.
     #[test]
