@@ -99,7 +99,7 @@ async fn probe_is_deleted_or_stays_hidden() {
     }
     let (root, store) = folder_with(&[]);
     store.prove_writes_are_visible("a/b").await.unwrap();
-    assert!(files(&root.path().join("a/b")).is_empty());
+    assert!(files(root.path()).is_empty() && !root.path().join("a").exists());
 }
 
 #[tokio::test]

@@ -5,25 +5,30 @@ use super::names::{PROBE_PREFIX, name_prefix};
 use crate::Error;
 
 impl Store {
-    /// Writes a probe object into `directory`, finds it in a listing, reads it and deletes it.
+    /// Writes a probe object into `directory`, finds it in a listing, reads it and deletes it. The
+    /// probe is encrypted if the store has keys.
     ///
     /// # Errors
     /// If any step except the deletion fails.
     pub async fn prove_writes_are_visible(&self, directory: &str) -> Result<(), Error> {
         let name = format!("{}{PROBE_PREFIX}{:032x}", name_prefix(directory)?, rand::random::<u128>());
         let content = format!("{:032x}", rand::random::<u128>()).into_bytes();
-        self.put_bytes(&name, content.clone(), None, self.impatience()).await?;
+        let file = self.file(&super::path(&name)?).unwrap_or_default();
+        let new_directories: Vec<_> = file.ancestors().skip(1).take_while(|parent| !parent.exists()).collect();
+        self.put(&name, content.clone()).await?;
         let proof = self.find_probe(directory, &name, &content).await;
         if let Err(error) = self.delete(&name).await {
             tracing::warn!(object = name, %error, "cannot delete a probe object from the backup store");
         }
+        // The members may run as another user, who could not write into these.
+        let _ = new_directories.into_iter().try_for_each(std::fs::remove_dir);
         proof
     }
 
     async fn find_probe(&self, directory: &str, name: &str, content: &[u8]) -> Result<(), Error> {
         let failure = if !self.has_object(directory, |listed| listed == name).await? {
             "does not list it"
-        } else if self.small(name).await?.as_deref() != Some(content) {
+        } else if self.small(name).await?.is_none() || self.get(name).await? != content {
             "does not return its content"
         } else {
             return Ok(());
