@@ -94,6 +94,6 @@ done
 for name in by-pinned by-below-length-0; do
   serve $name
   check "the client rejects $name" fails read_key 2s
-  [ -z "$operator" ] || check "the agent rejects $name" fails_with 'error sending request' read_object
+  [ -z "$operator" ] || check "the agent rejects $name" fails_with 'invalid peer certificate' read_object
 done
 verdict

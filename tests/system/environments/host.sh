@@ -84,6 +84,30 @@ plugin_with_a_proxy() {
 }
 row "the plugin with proxy variables and proxy-url" plugin_with_a_proxy
 
+# store_request TEXT: one server is the store and its proxy. It logs a whole URL for a request to a proxy.
+store_request() { : >store.log; refused 404 quorate backups list s3://b/kv && grep -aF "\"GET $1" store.log; }
+store_with_a_proxy() {
+  python3 -m http.server --bind 127.0.0.1 9000 >>store.log 2>&1 &
+  within 30 curl -s 127.0.0.1:9000
+  unset "${!AWS_@}"
+  export AWS_EC2_METADATA_DISABLED=true AWS_ENDPOINT_URL=http://m1.etcd:9000 HTTP_PROXY=127.0.0.1:9000
+  printf dummy >token
+  export AWS_CONTAINER_CREDENTIALS_FULL_URI=http://m2.etcd:9000/role AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=token
+  store_request http://m2.etcd:9000/role
+  NO_PROXY='*.etcd' store_request /role
+  export AWS_ACCESS_KEY_ID=dummy AWS_SECRET_ACCESS_KEY=dummy
+  NO_PROXY=m1.etcd:1 store_request http://m1.etcd:9000/b
+  for list in '*.etcd' m1.etcd:9000; do NO_PROXY=$list store_request /b; done
+  refused '/b through the proxy in HTTP_PROXY' quorate backups list s3://b/kv
+  HTTP_PROXY=socks5://127.0.0.1:9 refused 'HTTP_PROXY is not an http://' quorate backups list s3://b/kv
+  start_proxy
+  serve 1 --listen-client-urls https://127.0.0.1:1379 --auto-tls
+  export HTTPS_PROXY=http://user:p%40ss@127.0.0.1:3128
+  refused 'invalid peer certificate' quorate backups list 's3://b/kv?endpoint=https://hidden.test:1379'
+  grep "Basic $(printf user:p@ss | base64)" requests
+}
+row "the backup store with proxy variables" store_with_a_proxy
+
 # rotation DIRECTIVE FLAG...
 rotation() {
   serve 1 --audit-log-path audit --log-outputs stderr,server "${@:2}"

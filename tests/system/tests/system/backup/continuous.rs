@@ -239,7 +239,7 @@ async fn unusable_keys_stop_the_start() {
     };
     assert_refused("No such file");
     std::fs::create_dir(&keys).unwrap();
-    assert_refused("no such entry");
+    assert_refused("needs a file named key");
     std::fs::write(keys.join("key"), "ab".repeat(31)).unwrap();
     assert_refused("64 hexadecimal digits");
     std::fs::write(keys.join("key"), "ab".repeat(32)).unwrap();
