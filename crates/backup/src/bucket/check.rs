@@ -50,6 +50,9 @@ async fn check_full_backup(store: &Store, catalog: &Catalog) -> Result<String, E
 }
 
 async fn check_incremental_file(store: &Store, catalog: &Catalog) -> Result<String, Error> {
+    if let Some(object) = catalog.unexplained.iter().find(|object| object.may_hold_data && object.name.ends_with(".segment")) {
+        return Err(Error::Refuted(format!("{} may hold the newest changes, but {}", object.name, object.why)));
+    }
     let newest = catalog.histories.iter().rev().find_map(|history| {
         let file = history.graph.chains().map(|chain| chain.last).max_by_key(|file| (file.time_ms, file.revision))?;
         Some((history, file))
@@ -126,6 +129,8 @@ mod tests {
         let text = run(&open(&endpoint, &[2, 1]), "kv/").await.unwrap();
         assert!(text.contains("kv/2.snapshot") && text.contains("up to revision 1"), "{text}");
 
+        open(&endpoint, &[1]).put("kv/deltas/a/unknown.segment", Vec::new()).await.unwrap();
+        assert!(run(&open(&endpoint, &[2, 1]), "kv/").await.unwrap_err().to_string().contains("unknown.segment"));
         open(&endpoint, &[3]).put("kv/3.snapshot", vec![0; 100]).await.unwrap();
         assert!(run(&open(&endpoint, &[2, 1]), "kv/").await.unwrap_err().to_string().contains("3.snapshot"));
     }
