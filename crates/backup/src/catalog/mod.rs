@@ -5,6 +5,7 @@
 //! DIR/TIME-NAME-UID.snapshot                                      a full backup
 //! DIR/TIME-NAME-UID.snapshot.json                                 its manifest, written last
 //! DIR/deltas/ID/AFTER-REVISION-TIME-PREVIOUS-OWN-POSITION.segment an incremental file
+//! DIR/deltas/ID/LAST-pack-FIRST-HEAD-HASH.segment                 a pack of older incremental files
 //! DIR/deltas/ID/TERM-EPOCH.epoch                                  the ancestry of an epoch's files
 //! DIR/deltas/ID.json                                              the incremental agent's coverage record
 //! ```
@@ -34,7 +35,7 @@ pub use faults::{Unexplained, abridge};
 pub use lineage::Lineage;
 pub use listing::Listing;
 pub use resolve::{Choice, RestoreTarget, Selection, not_covered};
-pub use segment::{Chain, RESTART, Segment, SegmentGraph};
+pub use segment::{Chain, PackName, RESTART, Segment, SegmentGraph};
 pub use summary::Summary;
 
 /// Limits the directories that an error message names.
