@@ -46,6 +46,20 @@ pub fn compress_file(content: Vec<u8>) -> io::Result<Vec<u8>> {
     Ok([compressor.push(&content)?, compressor.finish()?].concat())
 }
 
+/// Returns the content of an incremental file's unencrypted object, compressed or not.
+pub fn decompress_file(object: &[u8]) -> io::Result<Vec<u8>> {
+    let (mut decompressor, mut content) = (Decompressor::default(), Vec::new());
+    decompressor.push(object);
+    while let Some(piece) = decompressor.next()? {
+        content.extend_from_slice(&piece);
+        if decompressor.is_compressed() && content.len() > MAX_COMPRESSED_CONTENT_BYTES {
+            return Err(io::Error::other(format!("its content exceeds {MAX_COMPRESSED_CONTENT_BYTES} bytes")));
+        }
+    }
+    content.extend_from_slice(&decompressor.finish()?);
+    Ok(content)
+}
+
 /// Returns the content of one object, compressed or not, in bounded pieces.
 #[derive(Default)]
 pub struct Decompressor {

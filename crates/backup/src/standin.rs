@@ -20,6 +20,8 @@ pub(super) struct Habits {
     pub hides: bool,
     /// Overwrites and deletions are rejected, as under a retention policy.
     pub is_write_once: bool,
+    /// A request for a range gets the whole object.
+    pub ignores_ranges: bool,
     /// The response to every listing request, instead of the objects.
     pub page: Option<&'static str>,
     /// The number of further whole objects that are stored without a response.
@@ -247,7 +249,7 @@ impl Standin {
 
     /// An object or a range of it, cut short where that is its habit.
     fn give(&self, object: &Bytes, headers: &HeaderMap) -> Response {
-        let range = headers.get("range").and_then(|range| {
+        let range = headers.get("range").filter(|_| !self.habits.ignores_ranges).and_then(|range| {
             let (from, to) = range.to_str().ok()?.strip_prefix("bytes=")?.split_once('-')?;
             Some((from.parse::<usize>().ok()?, to.parse::<usize>().ok()? + 1))
         });

@@ -8,7 +8,13 @@
 mod fault_tests;
 mod folder;
 mod list;
+mod merge;
+#[cfg(test)]
+mod merge_tests;
 mod names;
+mod pack;
+mod pack_cache;
+mod packed;
 mod privacy;
 mod probe;
 mod put;
@@ -33,11 +39,13 @@ use super::upload::{PART, Parts, Upload};
 use super::{Error, io};
 use folder::remove_staging_files;
 pub use names::is_probe;
+pub use pack::{PackIndex, is_pack};
+use pack_cache::PackCache;
 use privacy::complete_write;
 pub(crate) use put::put_idempotent;
 pub(crate) use staged_file::StagedFile;
 
-/// Objects that are deleted at the same time.
+/// The number of small objects that are read or deleted concurrently.
 const AT_ONCE: usize = 16;
 /// When somebody who waits is told why, at the latest.
 const SOON: Duration = Duration::from_secs(30);
@@ -57,6 +65,7 @@ pub struct Store {
     restriction: Once,
     listed_objects: AtomicU64,
     read_bytes: AtomicU64,
+    packs: PackCache,
 }
 
 fn path(name: &str) -> Result<ObjectPath, Error> {
@@ -85,6 +94,7 @@ impl Store {
             restriction: Once::new(),
             listed_objects: 0.into(),
             read_bytes: 0.into(),
+            packs: PackCache::default(),
         }
     }
 
@@ -227,7 +237,7 @@ impl Store {
             let content = opener.take(piece).map_err(named)?;
             if content.is_empty() { Ok(()) } else { take(&content).await }
         };
-        let (size, tag, head) = match self.hear(self.patience().ask(time_for(PART), || self.head(&location)).await) {
+        let (size, tag, head) = match self.hear(self.patience().ask(time_for(PART), || self.head(&location, PART)).await) {
             Err(error @ object_store::Error::NotFound { .. }) => return Err(self.missing(name, error).await),
             answer => answer?,
         };
@@ -256,11 +266,11 @@ impl Store {
         take(&content).await
     }
 
-    /// An object's size and tag, and its beginning, which mostly is all there is.
-    async fn head(&self, location: &ObjectPath) -> object_store::Result<(u64, Option<String>, Vec<u8>)> {
+    /// Returns an object's size, its tag, and up to `max_bytes` from its start.
+    async fn head(&self, location: &ObjectPath, max_bytes: usize) -> object_store::Result<(u64, Option<String>, Vec<u8>)> {
         let found = self.data().get(location).await?;
         let (size, tag) = (found.meta.size, found.meta.e_tag.clone());
-        let wanted = usize::try_from(size).unwrap_or(usize::MAX).min(PART);
+        let wanted = usize::try_from(size).unwrap_or(usize::MAX).min(max_bytes);
         let (mut head, mut pieces) = (Vec::with_capacity(wanted), found.into_stream());
         while head.len() < wanted {
             let Some(piece) = pieces.try_next().await? else { break };
@@ -279,7 +289,14 @@ impl Store {
     }
 
     /// Returns the content of an incremental file or another small object.
+    ///
+    /// Consecutive files of a pack share one download, also in concurrent calls.
     pub async fn get(&self, name: &str) -> Result<Vec<u8>, Error> {
+        self.read_any_copy(name, Ok).await
+    }
+
+    /// Returns the content of the object `name`, without looking into packs.
+    async fn read_whole(&self, name: &str) -> Result<Vec<u8>, Error> {
         let mut out = Vec::new();
         self.read_limited(name, segment::MAX_COMPRESSED_CONTENT_BYTES, async |piece| {
             out.extend_from_slice(piece);
@@ -291,7 +308,8 @@ impl Store {
 
     /// Returns a decoded incremental file and its hash.
     pub async fn segment(&self, name: &str) -> Result<(backup::Segment, [u8; 32]), Error> {
-        segment::decode(&self.get(name).await?).map_err(|error| Error::Refuted(format!("{name} {error}")))
+        let decode = |content: Vec<u8>| segment::decode(&content).map_err(|error| Error::Refuted(format!("{name} {error}")));
+        self.read_any_copy(name, decode).await
     }
 
     /// Returns the number of objects listed and of uncompressed bytes read so far.
@@ -328,13 +346,6 @@ impl Store {
     /// Writes an unencrypted JSON object.
     pub async fn put_json(&self, name: &str, value: &impl serde::Serialize) -> Result<(), Error> {
         self.put_bytes(name, serde_json::to_vec_pretty(value).expect("plain data"), None, self.patience()).await
-    }
-
-    /// Deletes objects. Returns the first one that could not be deleted, with the error.
-    pub async fn delete_all(&self, names: impl Iterator<Item = String>) -> Option<(String, Error)> {
-        let failures =
-            futures::stream::iter(names).map(|name| async move { self.delete(&name).await.err().map(|error| (name, error)) });
-        failures.buffer_unordered(AT_ONCE).fold(None, async |first, failure| first.or(failure)).await
     }
 
     /// The manifest beside a full backup; none when there is none.

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Catalog, Coverage, EpochRecord, FullBackup, History, Manifest, Segment, SegmentGraph, Unexplained, folder, parent};
+use super::{
+    Catalog, Coverage, EpochRecord, FullBackup, History, Manifest, PackName, Segment, SegmentGraph, Unexplained, folder, parent,
+};
 
 /// Collects the contents of a store, without keeping the names of incremental files.
 #[derive(Default)]
@@ -13,15 +15,18 @@ pub struct Listing {
     undescribed: BTreeMap<String, String>,
     /// By directory and cluster ID.
     histories: BTreeMap<(String, String), (History, Vec<Segment>)>,
+    /// The object name, the history and the parsed name of each pack whose index is unreadable.
+    unreadable_packs: Vec<(String, (String, String), PackName)>,
 }
 
 impl Listing {
-    /// Adds an object's name.
+    /// Adds an object's name. A store lists a pack by its own name only if it cannot read the index.
     pub fn add_name(&mut self, name: &str) {
         let (parent, file) = name.rsplit_once('/').unwrap_or(("", name));
         let is_document = |stem: &str| stem.ends_with(".snapshot") || history_key(stem).is_some();
         match (history_key(parent), Segment::parse(file)) {
             (Some((directory, cluster_id)), Some(segment)) => self.add_file(&directory, &cluster_id, segment),
+            (Some(key), None) if let Some(pack) = PackName::parse(file) => self.unreadable_packs.push((name.into(), key, pack)),
             (Some(_), None) if file.ends_with(".segment") => {
                 self.add_unexplained(name, "has a name that this release cannot parse")
             }
@@ -99,6 +104,12 @@ impl Listing {
     /// Builds the catalog. It treats times after `now_ms` as wrong.
     pub fn finish(self, now_ms: i64) -> Catalog {
         let mut catalog = Catalog { now_ms, ..self.catalog };
+        for (name, key, pack) in self.unreadable_packs {
+            let why = "is a pack of incremental files whose index is unreadable".into();
+            // A later file shows the loss as a gap, which fails exactly the restores that need the pack.
+            let is_continued = self.histories.get(&key).is_some_and(|(_, files)| files.iter().any(|it| it.after > pack.last_after));
+            catalog.unexplained.push(Unexplained { name, why, may_hold_data: !is_continued });
+        }
         for ((directory, cluster_id), (mut history, files)) in self.histories {
             history.fulls.sort_by_key(|full| (full.manifest.seen_ms(), full.manifest.revision, full.name.clone()));
             let graph = SegmentGraph::new(files);

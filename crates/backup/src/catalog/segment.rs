@@ -1,4 +1,4 @@
-//! The names of incremental files, and the chains that they form.
+//! The names of incremental files and their packs, and the chains that the files form.
 
 use quorate_client::proto::backup;
 
@@ -61,6 +61,49 @@ impl std::fmt::Display for Segment {
         let Self { after, revision, time_ms, previous, own, position } = self;
         write!(out, "{after:019}-{revision:019}-{time_ms:015}-{previous:016x}-{own:016x}")?;
         if position.is_known() { write!(out, "-{position}.segment") } else { write!(out, ".segment") }
+    }
+}
+
+/// The name of a pack of incremental files.
+///
+/// It sorts after the names of its files, so a listing that misses a file during a merge finds the
+/// pack. It ends in `.segment`, so release 0.4.0 reports the pack as a fault instead of ignoring it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PackName {
+    /// The highest `after` of the files.
+    pub last_after: i64,
+    /// The lowest `after` of the files.
+    pub first_after: i64,
+    /// The length of the pack's head, which holds its index.
+    pub head_bytes: usize,
+    /// The first 8 bytes of the head's hash.
+    pub hash: u64,
+}
+
+impl PackName {
+    /// Parses a file name without its directory.
+    pub fn parse(name: &str) -> Option<Self> {
+        let (last_after, rest) = name.strip_suffix(".segment")?.split_once("-pack-")?;
+        let mut parts = rest.split('-');
+        let parsed = Self {
+            last_after: last_after.parse().ok()?,
+            first_after: parts.next()?.parse().ok()?,
+            head_bytes: parts.next()?.parse().ok().filter(|bytes| *bytes > 0)?,
+            hash: u64::from_str_radix(parts.next()?, 16).ok()?,
+        };
+        (parsed.to_string() == name).then_some(parsed)
+    }
+
+    /// Returns false if the name rules out that the pack holds `file`.
+    pub fn may_hold(&self, file: &Segment) -> bool {
+        (self.first_after..=self.last_after).contains(&file.after)
+    }
+}
+
+impl std::fmt::Display for PackName {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { last_after, first_after, head_bytes, hash } = self;
+        write!(out, "{last_after:019}-pack-{first_after:019}-{head_bytes}-{hash:016x}.segment")
     }
 }
 

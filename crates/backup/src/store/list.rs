@@ -17,23 +17,21 @@ use crate::{Error, io};
 const MAX_LISTING_TIME: Duration = Duration::from_secs(3600);
 
 impl Store {
-    /// Passes the name of each object below `prefix` that sorts after `offset` to `visit`.
-    ///
-    /// Returns the subdirectories that could not be read, each with a trailing slash. Fails if
-    /// `prefix` itself cannot be read. An absent `prefix` is empty.
-    pub async fn list(&self, prefix: &str, offset: Option<&str>, visit: impl FnMut(&str)) -> Result<Vec<String>, Error> {
-        self.scan(prefix, offset, Depth::Recursive, without_probes(visit)).await
-    }
-
     /// Passes the name of each object directly in `directory` to `visit`.
-    pub async fn list_directory(&self, directory: &str, visit: impl FnMut(&str)) -> Result<(), Error> {
-        self.scan(directory, None, Depth::Direct, without_probes(visit)).await.map(drop)
+    pub async fn list_directory(&self, directory: &str, mut visit: impl FnMut(&str)) -> Result<(), Error> {
+        let visit = |name: &str, _| {
+            if !is_probe(name) {
+                visit(name);
+            }
+            ControlFlow::Continue(())
+        };
+        self.scan(directory, None, Depth::Direct, visit).await.map(drop)
     }
 
     /// Returns whether an object below `directory` satisfies `is_wanted`, which also sees probes.
     pub(super) async fn has_object(&self, directory: &str, is_wanted: impl Fn(&str) -> bool) -> Result<bool, Error> {
         let mut is_found = false;
-        let visit = |name: &str| {
+        let visit = |name: &str, _| {
             is_found = is_wanted(name);
             if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
@@ -41,12 +39,13 @@ impl Store {
         Ok(is_found)
     }
 
-    async fn scan(
+    /// Passes the name of each object to `visit`, with its size unless the store is a folder.
+    pub(super) async fn scan(
         &self,
         directory: &str,
         offset: Option<&str>,
         depth: Depth,
-        mut visit: impl FnMut(&str) -> ControlFlow<()>,
+        mut visit: impl FnMut(&str, Option<u64>) -> ControlFlow<()>,
     ) -> Result<Vec<String>, Error> {
         let prefix = name_prefix(directory)?;
         // Some services ignore the offset or the delimiter.
@@ -54,15 +53,16 @@ impl Store {
             name.strip_prefix(&prefix).is_some_and(|rest| depth == Depth::Recursive || !rest.contains('/'))
                 && offset.is_none_or(|offset| name > offset)
         };
-        let mut visit = |name: &str| {
+        let mut visit = |name: &str, size| {
             if !is_in_scope(name) {
                 return ControlFlow::Continue(());
             }
             self.listed_objects.fetch_add(1, Ordering::Relaxed);
-            visit(name)
+            visit(name, size)
         };
         if let Place::Folder { root, .. } = &self.place {
-            let visit = |name: &str| if folder::staged_object(name).is_some() { ControlFlow::Continue(()) } else { visit(name) };
+            let visit =
+                |name: &str| if folder::staged_object(name).is_some() { ControlFlow::Continue(()) } else { visit(name, None) };
             return folder::walk(root, &prefix, depth, visit).await.map_err(io(root.join(&prefix).display().to_string()));
         }
         self.scan_service(&path(&prefix)?, offset.map(path).transpose()?, depth, visit).await?;
@@ -74,7 +74,7 @@ impl Store {
         prefix: &ObjectPath,
         offset: Option<ObjectPath>,
         depth: Depth,
-        visit: impl FnMut(&str) -> ControlFlow<()>,
+        visit: impl FnMut(&str, Option<u64>) -> ControlFlow<()>,
     ) -> object_store::Result<()> {
         let state = RefCell::new((offset, visit));
         let resume = || async {
@@ -88,7 +88,7 @@ impl Store {
             };
             while let Some(object) = self.hear(objects.try_next().await)? {
                 let (offset, visit) = &mut *state.borrow_mut();
-                if visit(object.location.as_ref()).is_break() {
+                if visit(object.location.as_ref(), Some(object.size)).is_break() {
                     break;
                 }
                 *offset = Some(object.location);
@@ -102,14 +102,5 @@ impl Store {
             }
             result => result,
         }
-    }
-}
-
-fn without_probes(mut visit: impl FnMut(&str)) -> impl FnMut(&str) -> ControlFlow<()> {
-    move |name| {
-        if !is_probe(name) {
-            visit(name);
-        }
-        ControlFlow::Continue(())
     }
 }
