@@ -1,16 +1,22 @@
-//! Checks that the running chain's files still exist and continue a full backup. Uploads go on meanwhile.
+//! Checks that the running chain's files still exist and continue a full backup, and merges the older ones.
+//! Uploads go on meanwhile.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
 
-use crate::catalog::{FullBackup, History, Segment};
+use crate::catalog::{FullBackup, History, Segment, segment_directory};
 use crate::store::Store;
 use crate::{Error, now_ms};
 
 const INTERVAL: Duration = Duration::from_secs(3600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// The files of the last ten minutes stay loose, so that a new agent resumes without reading a pack.
+const LOOSE_FILES: usize = 120;
+/// Each further this many objects add one [`INTERVAL`], up to a day. That limits the cost of files that cannot be merged.
+const OBJECTS_PER_INTERVAL: usize = 5000;
 
 /// The last file that the agent wrote.
 #[derive(Clone, Copy, Debug)]
@@ -46,17 +52,52 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
     Ok(Inventory { tip, since: first.map(|first| first.after), started_ms, full_backup_ms: newest.map(|full| full.seen_ms()) })
 }
 
-/// Sends an inventory after the first upload of each chain and epoch, on `refresh`, and every hour. Runs until it is dropped.
+/// Sends inventories and merges files until it is dropped.
 pub(super) async fn run(
+    store: &Store,
+    directory: &str,
+    tips: watch::Receiver<Option<Tip>>,
+    refresh: &Notify,
+    results: mpsc::Sender<Inventory>,
+) -> Infallible {
+    let interval = Cell::new(INTERVAL);
+    tokio::select! {
+        never = merge_files(store, directory, tips.clone(), &interval) => never,
+        never = send_inventories(store, directory, tips, refresh, results, &interval) => never,
+    }
+}
+
+/// Merges the running history's files after the first upload, and after each `interval`, which it adjusts.
+async fn merge_files(
+    store: &Store,
+    directory: &str,
+    mut tips: watch::Receiver<Option<Tip>>,
+    interval: &Cell<Duration>,
+) -> Infallible {
+    loop {
+        let tip = tips.wait_for(Option::is_some).await.ok().and_then(|tip| *tip);
+        if let Some(tip) = tip {
+            match store.merge(&segment_directory(directory, &format!("{:016x}", tip.cluster)), LOOSE_FILES).await {
+                Ok(objects) => interval.set(INTERVAL * objects.div_ceil(OBJECTS_PER_INTERVAL).clamp(1, 24) as u32),
+                Err(error) => tracing::warn!(%error, "cannot merge incremental files"),
+            }
+        }
+        tokio::time::sleep(interval.get()).await;
+    }
+}
+
+/// Sends an inventory after the first upload of each chain and epoch, on `refresh`, and after each `interval`.
+async fn send_inventories(
     store: &Store,
     directory: &str,
     mut tips: watch::Receiver<Option<Tip>>,
     refresh: &Notify,
     results: mpsc::Sender<Inventory>,
+    interval: &Cell<Duration>,
 ) -> Infallible {
     let chain = |tip: &Option<Tip>| tip.map(|tip| (tip.cluster, tip.since, tip.file.position.epoch));
     loop {
-        let (tip, mut pause) = (*tips.borrow(), INTERVAL);
+        let (tip, mut pause) = (*tips.borrow(), interval.get());
         if let Some(tip) = tip {
             match take(store, directory, tip).await {
                 Ok(inventory) => drop(results.send(inventory).await),
