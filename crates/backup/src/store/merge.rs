@@ -64,7 +64,7 @@ impl Store {
                 Ok(Deletion::Rejected) => return Ok(merge.objects),
                 // The files that a damaged pack lacks are merged again.
                 Err(error) if error.refutes() => tracing::warn!(%error, "keeping the loose copies of a damaged pack's files"),
-                result => drop(result?),
+                result => _ = result?,
             }
         }
         loose.retain(|file| merge.candidates.contains_key(&key(file)));
