@@ -8,6 +8,7 @@
 mod fault_tests;
 mod folder;
 mod list;
+mod local_file;
 mod merge;
 #[cfg(test)]
 mod merge_tests;
@@ -38,8 +39,8 @@ use super::patience::{Patience, time_for};
 use super::upload::{PART, Parts, Upload};
 use super::{Error, io};
 use folder::remove_staging_files;
+pub use local_file::LocalFile;
 pub use names::is_probe;
-pub use pack::{PackIndex, is_pack};
 use pack_cache::PackCache;
 use privacy::complete_write;
 pub(crate) use put::put_idempotent;

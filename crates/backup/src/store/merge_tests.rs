@@ -14,7 +14,7 @@ use rand::{Rng, RngExt, SeedableRng};
 use super::tests::{bucket, flags};
 use super::*;
 use crate::catalog::{Choice, PackName, Position, RestoreTarget, Segment};
-use crate::compression::compress_file;
+use crate::compression::{compress_file, decompress_file};
 use crate::standin::{Habits, Standin};
 
 const DIRECTORY: &str = "kv/deltas/0000000000000005/";
@@ -394,4 +394,19 @@ async fn pack_is_deleted_with_its_last_file_unless_another_pack_is_withheld() {
         assert_holds(&store, &files.clone().into_iter().skip(deleted).collect(), expired).await;
     }
     assert!(flaky.names().await.is_empty() && store.packs.objects().is_empty());
+}
+
+#[tokio::test]
+async fn downloaded_packs_give_their_files_under_any_name() {
+    let ((flaky, files), directory, mut found) = (three_packs().await, tempfile::tempdir().unwrap(), Files::new());
+    for (number, object) in flaky.packs().await.iter().enumerate() {
+        let (path, content) = (directory.path().join(number.to_string()), flaky.store().small(object).await.unwrap().unwrap());
+        std::fs::write(&path, &content).unwrap();
+        for file in LocalFile::all_in(&path).unwrap() {
+            found.insert(file.stored_name().unwrap(), decompress_file(&file.read().unwrap()).unwrap());
+        }
+        std::fs::write(&path, &content[..30]).unwrap();
+        assert!(LocalFile::all_in(&path).is_err());
+    }
+    assert!(found.iter().eq(files.iter().take(30)));
 }

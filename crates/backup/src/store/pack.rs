@@ -7,7 +7,7 @@
 //! sha256      of everything before it; this ends the head
 //! files       each as it was stored: compressed, and encrypted if the store has keys
 //! ```
-//! The head needs no key. Each file has its own checksum, so damage to one file spares the others.
+//! The head needs no key. Each file has its own checksum, so damage to one file affects no other.
 
 use std::ops::Range;
 
@@ -27,14 +27,14 @@ pub(super) const MAX_HEAD_BYTES: usize = 256 << 10;
 pub(super) const MAX_DATA_BYTES: usize = PART - MAX_HEAD_BYTES;
 
 /// Returns whether `content` starts like a pack.
-pub fn is_pack(content: &[u8]) -> bool {
+pub(super) fn is_pack(content: &[u8]) -> bool {
     content.starts_with(MAGIC)
 }
 
 /// The decoded head of a pack.
 #[derive(Debug)]
-pub struct PackIndex {
-    pub(super) name: PackName,
+pub(super) struct PackIndex {
+    pub name: PackName,
     /// The files and their bytes in the pack, sorted by file.
     files: Vec<(Segment, Range<usize>)>,
 }
