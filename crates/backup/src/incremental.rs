@@ -127,7 +127,7 @@ pub async fn keep(
     };
     tokio::select! {
         result = follow => result,
-        never = inventory::run(store, folder, tip_receiver, refresh, inventory_sender) => match never {},
+        never = inventory::run(store, folder, settings.guard.as_deref(), tip_receiver, refresh, inventory_sender) => match never {},
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
 
+use super::Guard;
 use crate::catalog::{FullBackup, History, Segment, segment_directory};
 use crate::store::Store;
 use crate::{Error, now_ms};
@@ -65,13 +66,14 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
 pub(super) async fn run(
     store: &Store,
     directory: &str,
+    guard: Option<&Guard>,
     tips: watch::Receiver<Option<Tip>>,
     refresh: &Notify,
     results: mpsc::Sender<Inventory>,
 ) -> Infallible {
     let interval = Cell::new(INTERVAL);
     tokio::select! {
-        never = merge_files(store, directory, tips.clone(), &interval) => never,
+        never = merge_files(store, directory, guard, tips.clone(), &interval) => never,
         never = send_inventories(store, directory, tips, refresh, results, &interval) => never,
     }
 }
@@ -80,13 +82,20 @@ pub(super) async fn run(
 async fn merge_files(
     store: &Store,
     directory: &str,
+    guard: Option<&Guard>,
     mut tips: watch::Receiver<Option<Tip>>,
     interval: &Cell<Duration>,
 ) -> Infallible {
     loop {
         let tip = tips.wait_for(Option::is_some).await.ok().and_then(|tip| *tip);
         if let Some(tip) = tip {
-            match store.merge(&segment_directory(directory, &format!("{:016x}", tip.cluster)), LOOSE_FILES).await {
+            let merge = async {
+                if let Some(guard) = guard {
+                    guard.check(store).await?;
+                }
+                store.merge(&segment_directory(directory, &format!("{:016x}", tip.cluster)), LOOSE_FILES).await
+            };
+            match merge.await {
                 Ok(objects) => interval.set(INTERVAL * objects.div_ceil(OBJECTS_PER_INTERVAL).clamp(1, 24) as u32),
                 Err(error) => tracing::warn!(%error, "cannot merge incremental files"),
             }
