@@ -139,11 +139,6 @@ impl Keys {
     pub fn current(&self) -> String {
         hex(&self.0[0].id)
     }
-
-    /// Returns whether one of the keys has `id`, which is hexadecimal as in a manifest.
-    pub fn holds(&self, id: &str) -> bool {
-        self.0.iter().any(|key| hex(&key.id) == id)
-    }
 }
 
 struct Length;
@@ -406,7 +401,6 @@ mod tests {
         std::fs::write(folder.join("before"), [7; 32]).unwrap();
         let found = Keys::read(&folder).unwrap();
         assert_eq!((found.0.len(), found.current()), (2, keys(&[10]).current()));
-        assert!(found.holds(&keys(&[7]).current()) && !found.holds(&keys(&[8]).current()));
         let utf16: Vec<u8> = format!("\u{feff}{}\r\n", "0a".repeat(32)).encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(parse(&utf16), Some([10; 32]));
         std::fs::write(folder.join("before"), "short").unwrap();

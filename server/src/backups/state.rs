@@ -111,7 +111,7 @@ impl BackupState {
         self.known.lock().agent = None;
     }
 
-    pub(super) fn record(&self, status: Status) {
+    pub(super) fn record(&self, mut status: Status) {
         self.learn(status.binding.as_ref());
         let known = &mut *self.known.lock();
         // A restarted agent does not know yet what its predecessor stored.
@@ -120,6 +120,10 @@ impl BackupState {
             known.revision = status.report.revision;
         }
         if let Some(agent) = &mut known.agent {
+            // An error outlasts its agent until the next one has uploaded something.
+            if status.uploaded_ms == 0 {
+                status.report.error = status.report.error.or(agent.report.error.take());
+            }
             *agent = status;
         }
     }
@@ -189,7 +193,7 @@ impl BackupState {
 impl BackupStatus {
     /// Returns the `backup` field of `/debug/quorate`.
     pub fn to_json(&self) -> Value {
-        let Self::Active(backups) = self else { return json!({"active": false}) };
+        let Self::Active(backups) = self else { return json!({"active": false, "error": null}) };
         json!({
             "active": true,
             "covered_until": backups.covered.map(|time| time.to_string()),
@@ -223,6 +227,7 @@ mod tests {
         assert!(has("covered_timestamp_seconds 2.5\n"));
         record(Report { covered_ms: 5500, ..Report::default() });
         record(Report { error: Some("denied".into()), ..Report::default() });
+        record(Report::default());
         assert!(has("covered_timestamp_seconds 5.5\n") && has("failing 1\n"));
         assert!(state.status().to_json()["age_seconds"].as_f64() > Some(1e9));
         state.end_turn();

@@ -1,16 +1,20 @@
 //! Runs a member with `--backup-url` through random mistakes: other clusters at its location, a lost disk, a missing
-//! mount and replaced keys.
+//! mount, replaced keys, and merges that are killed.
 //!
 //! Whenever the status is healthy, a restore with the configured keys must give the member's state. Every time that was
 //! restorable must stay so. `MODEL_SEEDS=FIRST..END` runs other seeds.
 
 use std::path::PathBuf;
+use std::pin::pin;
 use std::process::Command;
 use std::slice::from_ref;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use harness::Member;
 use jiff::Timestamp;
+use quorate_backup::StoreFlags;
+use quorate_backup::store::Store;
 use quorate_client::proto::etcdserverpb as pb;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -19,6 +23,9 @@ use serde_json::Value;
 use system_tests::text;
 
 use super::continuous::{client, member_with};
+
+/// Enough files for a pack.
+const MERGED_FILES: usize = 4;
 
 type Keys = Vec<(Vec<u8>, Vec<u8>)>;
 
@@ -30,10 +37,18 @@ enum Event {
     MissingMount,
     RotatedKey,
     ReplacedKey,
+    KilledMerge,
 }
 
-const EVENTS: [Event; 6] =
-    [Event::SecondCluster, Event::Drill, Event::EmptiedMember, Event::MissingMount, Event::RotatedKey, Event::ReplacedKey];
+const EVENTS: [Event; 7] = [
+    Event::SecondCluster,
+    Event::Drill,
+    Event::EmptiedMember,
+    Event::MissingMount,
+    Event::RotatedKey,
+    Event::ReplacedKey,
+    Event::KilledMerge,
+];
 
 struct Model {
     scratch: tempfile::TempDir,
@@ -170,8 +185,34 @@ impl Model {
                 std::fs::rename(self.path("lost-key"), self.path(&format!("keys/old-{}", self.log.len()))).unwrap();
                 self.await_full_backup().await;
             }
+            Event::KilledMerge => self.kill_merges().await,
         }
         self.check().await;
+    }
+
+    /// Merges the running history's files. Drops the merge after more and more steps, until one completes.
+    async fn kill_merges(&mut self) {
+        for _ in 0..MERGED_FILES {
+            self.check().await;
+        }
+        let status = client(from_ref(&self.member)).status(pb::StatusRequest {}).await.unwrap();
+        let directory = format!("deltas/{:016x}/", status.header.unwrap().cluster_id);
+        let (time, state) = self.past[self.past.len() - MERGED_FILES].clone();
+        for steps in (1..).map(|attempt| attempt * attempt) {
+            let store = Store::open(&StoreFlags { folder: Some(self.path("store")), ..StoreFlags::default() }).unwrap();
+            let (mut merge, mut polls) = (pin!(store.merge(&directory, 1)), 0..steps);
+            let step = |context: &mut Context<'_>| match polls.next() {
+                Some(_) => merge.as_mut().poll(context).map(Some),
+                None => Poll::Ready(None),
+            };
+            let result = std::future::poll_fn(step).await;
+            self.assert_restores(Some(time), "keys", &state).await;
+            if result.transpose().unwrap().is_some() {
+                break;
+            }
+        }
+        let mut objects = self.path("store").join(&directory).read_dir().unwrap();
+        assert!(objects.any(|entry| entry.unwrap().file_name().to_string_lossy().contains("-pack-")));
     }
 }
 
@@ -197,5 +238,5 @@ async fn run(seed: u64) {
 
 #[test]
 fn healthy_status_means_that_the_configured_keys_restore_the_state() {
-    super::model::for_each_seed("0..6", run);
+    super::model::for_each_seed("0..7", run);
 }

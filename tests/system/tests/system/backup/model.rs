@@ -304,14 +304,14 @@ fn restore_equals_a_real_state_or_is_rejected_or_states_its_shortfall() {
     for_each_seed("0..4", run);
 }
 
-/// Runs the seeds of `MODEL_SEEDS`, or else those of `default`, on six threads.
+/// Runs the seeds of `MODEL_SEEDS`, or else those of `default`, on seven threads.
 pub(super) fn for_each_seed(default: &str, run: impl AsyncFn(u64) + Sync) {
     let range = std::env::var("MODEL_SEEDS").unwrap_or_else(|_| default.into());
     let (first, end) = range.split_once("..").expect("MODEL_SEEDS is FIRST..END");
     let seeds = std::sync::Mutex::new(first.parse::<u64>().unwrap()..end.parse().unwrap());
     let next = || seeds.lock().unwrap().next();
     std::thread::scope(|scope| {
-        for _ in 0..6 {
+        for _ in 0..7 {
             scope.spawn(|| {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
                 std::iter::from_fn(next).for_each(|seed| runtime.block_on(run(seed)));
