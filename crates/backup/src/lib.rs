@@ -29,7 +29,6 @@ pub mod retention;
 #[cfg(test)]
 mod standin;
 pub mod store;
-mod store_tls;
 pub mod upload;
 
 use std::path::Path;

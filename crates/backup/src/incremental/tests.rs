@@ -13,6 +13,7 @@ fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: wat
         last: None,
         distrusts: false,
         keeps_encryption: false,
+        guard: None,
         tips: watch::channel(None).0,
         inventories: mpsc::channel(1).1,
         recorded: None,
@@ -51,7 +52,7 @@ async fn add_full_backup(store: &Store, state: MemberState) {
 async fn resume(store: &Store, member: MemberState) -> Option<Segment> {
     match resume::find(store, "f/", &member, &mut Vec::new()).await.unwrap() {
         Found::End(end) => Some(end.file),
-        Found::Nothing | Found::Unusable | Found::Encrypted => None,
+        Found::Nothing | Found::Unusable | Found::Encrypted(_) => None,
     }
 }
 
@@ -137,4 +138,16 @@ async fn backup_of_another_branch_is_no_base_for_the_chain() {
         add_full_backup(&store, member(revision, epochs)).await;
         assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms.is_some(), is_base, "{epochs:?}");
     }
+}
+
+#[tokio::test]
+async fn backup_with_another_key_is_no_base() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    append(&mut keeper, 6).await;
+    add_full_backup(&store, member(5, &[(0xa, 5)])).await;
+    let manifest = store.manifest("f/full.snapshot").await.unwrap().unwrap();
+    store.put_manifest("f/full.snapshot", &catalog::Manifest { key: Some("lost".into()), ..manifest }).await.unwrap();
+    let tip = keeper.tips.borrow().unwrap();
+    assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms, None);
 }

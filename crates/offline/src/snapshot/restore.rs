@@ -6,6 +6,7 @@ use super::replay::{self, ChangeFiles, ReplayResult, ReplayTarget};
 use super::{SnapshotError, etcd, rows};
 use crate::engine::schema::sys;
 use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
+use crate::state::predecessors;
 use bytes::Bytes;
 use prost::Message;
 use quorate_backup::download::IncrementalFile;
@@ -228,7 +229,7 @@ impl Restoring {
         options: &RestoreOptions,
     ) -> Result<ReplayResult, SnapshotError> {
         let Self { base, mut applied, cluster, folder, .. } = self;
-        let saved_revision = applied.revision;
+        let (saved_revision, saved_position) = (applied.revision, applied.epochs.last().copied());
         let reached = replay::replay(&base, cluster, &mut applied, files, until, folder.as_deref())?;
         if !(0..=MAX_REVISION).contains(&applied.revision) {
             return Err(SnapshotError::Damaged(format!("its revision {} is out of range", applied.revision)));
@@ -245,6 +246,11 @@ impl Restoring {
             batch.put(ColumnFamilyId::Sys, sys::single(sys::COMPACT), Bytes::copy_from_slice(&applied.revision.to_be_bytes()));
         }
         batch.put(ColumnFamilyId::Sys, sys::single(sys::APPLIED), applied.encode_to_vec());
+        if cluster != 0 {
+            let key = sys::single(sys::PREDECESSORS);
+            let row = predecessors::add(base.get(ColumnFamilyId::Sys, &key)?, cluster, saved_position)?;
+            batch.put(ColumnFamilyId::Sys, key, row);
+        }
         if applied.revision != saved_revision {
             // A standby's snapshot may be followed by its hand-over, and a raised revision is not its source's.
             batch.delete(ColumnFamilyId::Sys, sys::single(sys::LEASE_HOLD));

@@ -20,7 +20,7 @@ use crate::startup::ExitError;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Lists, verifies and restores continuous backups
+/// Lists, checks, verifies and restores continuous backups
 #[derive(Debug, clap::Parser)]
 #[command(name = "quorate backups", bin_name = "quorate backups", no_binary_name = true)]
 struct Arguments {
@@ -35,6 +35,15 @@ enum BackupsCommand {
     List {
         /// s3://BUCKET/PREFIX, gs://…, az://… or a path; with a store flag, a directory in that store
         #[arg(default_value = "", hide_default_value = true, value_name = "URL")]
+        location: String,
+        /// The store
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Check that this host can write, list, read and decrypt backups
+    Check {
+        /// s3://BUCKET/PREFIX, gs://…, az://… or a path, as for --backup-url
+        #[arg(value_name = "URL")]
         location: String,
         /// The store
         #[command(flatten)]
@@ -147,6 +156,7 @@ pub fn run(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<St
     quorate_client::proxy::disable();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
     let (BackupsCommand::List { location, common }
+    | BackupsCommand::Check { location, common }
     | BackupsCommand::Verify { state: State { location, .. }, common, .. }
     | BackupsCommand::Restore { state: State { location, .. }, common, .. }) = command;
     let (flags, location) = bucket::resolve_location(location, &common.store).map_err(|error| failed(&error))?;
@@ -189,6 +199,10 @@ async fn execute(command: &BackupsCommand, store: &Store, location: &str) -> Res
             let directory = if location.ends_with(".snapshot") { folder(location).into() } else { directory(location) };
             let summary = Summary::from(store.catalog(&directory).await?);
             Ok((json!(summary), summary.to_string()))
+        }
+        BackupsCommand::Check { .. } => {
+            let result = bucket::check::run(store, &directory(location)).await?;
+            Ok((json!({"result": result}), result))
         }
         BackupsCommand::Verify { state, max_age, .. } => {
             let (source, server) = (state.source(location), state.server.clone().unwrap_or_else(own_program));
