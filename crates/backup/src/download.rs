@@ -19,7 +19,7 @@ use super::store::Store;
 use super::{DigestTrailer, Error};
 
 const MIN_PREFETCHED_FILES: usize = 2;
-const MAX_PREFETCHED_FILES: usize = 32;
+const MAX_PREFETCHED_FILES: usize = 40;
 /// While the files are large, fewer are prefetched, so that they fit in this size.
 const PREFETCHED_BYTES: usize = 64 << 20;
 /// A file's size is unknown until it arrives, and can be 8 MiB. Such files may take a quarter of the memory.
