@@ -1,20 +1,21 @@
 //! Plans `quorate snapshot restore --incremental`, whose files were downloaded from a store and may have any names.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use quorate_client::proto::backup;
 use quorate_client::proto::segment;
 use quorate_client::proto::state::SnapshotHeader;
 
 use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment, abridge};
-use crate::compression::Decompressor;
+use crate::compression::decompress_file;
 use crate::plan::{UNDATED_AUTH, ends_early, may_lack_auth_changes};
+use crate::store::LocalFile;
 use crate::{Error, full_backup, now_ms};
 
 /// The files to replay, in order, and what the user should know about them.
 pub struct LoosePlan {
-    pub files: Vec<PathBuf>,
+    pub files: Vec<LocalFile>,
     /// The reasons why the state may differ from the requested one.
     pub shortfalls: Vec<String>,
     pub warnings: Vec<String>,
@@ -26,13 +27,21 @@ pub struct LoosePlan {
 /// If the files do not hold that state, or hold two such states.
 pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -> Result<LoosePlan, Error> {
     let (mut listing, mut found, manifest) = (Listing::default(), BTreeMap::new(), full_backup::describe(header));
+    let mut given = Vec::new();
     for path in paths {
         let shown = path.display().to_string();
         if shown.ends_with(".epoch") {
             listing.add_document(&shown, std::fs::read(path).as_deref().map_err(ToString::to_string));
             continue;
         }
-        let file = match read(path) {
+        match LocalFile::all_in(path) {
+            Ok(files) => given.extend(files),
+            Err(why) => listing.add_unexplained(&shown, &why),
+        }
+    }
+    for local in &given {
+        let shown = local.to_string();
+        let file = match read(local) {
             Ok((body, _)) if body.cluster != header.cluster => {
                 let (theirs, ours) = (body.cluster, header.cluster);
                 return Err(Error::Refuted(format!(
@@ -43,10 +52,13 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
                 for delta in &body.deltas {
                     listing.add_epoch(&EpochRecord { ancestry: Position::list(&delta.ancestry), ..EpochRecord::default() });
                 }
-                Segment::describe(&body, &hash)
+                let file = Segment::describe(&body, &hash);
+                // An intact copy replaces a damaged one.
+                found.insert(file, local);
+                file
             }
             // The replay reports the damage if it needs the file.
-            Err(why) => match path.file_name().and_then(|name| Segment::parse(name.to_str()?)) {
+            Err(why) => match local.stored_name() {
                 Some(file) => file,
                 None => {
                     listing.add_unexplained(&shown, &why);
@@ -55,7 +67,7 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
             },
         };
         listing.add_file("", &manifest.cluster_id, file);
-        found.insert(file, path);
+        found.entry(file).or_insert(local);
     }
     listing.add_full(FullBackup { name: "the snapshot".into(), manifest, is_missing: false, defect: None });
     let catalog = listing.finish(now_ms());
@@ -63,8 +75,8 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
     let is_whole = || catalog.resolve(RestoreTarget::Newest, Choice::None).is_ok_and(|newest| newest.shortfalls.is_empty());
     let mut selection =
         catalog.resolve(target, Choice::None).map_err(|why| if is_whole() { Error::Refused(why) } else { Error::Refuted(why) })?;
-    let files: Vec<PathBuf> = selection.segments.iter().map(|file| found[file].clone()).collect();
-    let last = files.last().and_then(|path| read(path).ok());
+    let files: Vec<LocalFile> = selection.segments.iter().map(|file| found[file].clone()).collect();
+    let last = files.last().and_then(|file| read(file).ok());
     if let (RestoreTarget::Time(wanted_ms), Some(end_ms)) = (target, selection.ends_early_ms) {
         selection.shortfalls.insert(0, ends_early(end_ms, wanted_ms));
     } else if selection.may_lack_auth || last.is_some_and(|(file, _)| may_lack_auth_changes(&file.deltas, target)) {
@@ -73,19 +85,36 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
     Ok(LoosePlan { files, shortfalls: abridge(selection.shortfalls), warnings: abridge(selection.warnings) })
 }
 
-fn read(path: &Path) -> Result<(backup::Segment, [u8; 32]), String> {
-    let decompress = || {
-        let (mut decompressor, mut content) = (Decompressor::default(), Vec::new());
-        decompressor.push(&std::fs::read(path)?);
-        while let Some(piece) = decompressor.next()? {
-            content.extend_from_slice(&piece);
-            if decompressor.is_compressed() && content.len() > segment::MAX_COMPRESSED_CONTENT_BYTES {
-                return Err(std::io::Error::other("its content is too large"));
-            }
-        }
-        content.extend_from_slice(&decompressor.finish()?);
-        Ok(content)
-    };
-    let content = decompress().map_err(|error: std::io::Error| format!("cannot be read: {error}"))?;
+fn read(file: &LocalFile) -> Result<(backup::Segment, [u8; 32]), String> {
+    let content = file.read().and_then(|stored| decompress_file(&stored)).map_err(|error| format!("cannot be read: {error}"))?;
     segment::decode(&content).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_client::proto::state::Applied;
+
+    use super::*;
+    use crate::StoreFlags;
+    use crate::store::Store;
+
+    #[tokio::test]
+    async fn plan_selects_files_from_a_pack() {
+        let (root, directory, mut previous) = (tempfile::tempdir().unwrap(), "deltas/0000000000000005/", Vec::new());
+        let store = Store::open(&StoreFlags { folder: Some(root.path().into()), ..StoreFlags::default() }).unwrap();
+        for revision in 2..8 {
+            let deltas = vec![backup::Delta { cluster: 5, revision, time_ms: revision, ..backup::Delta::default() }];
+            let file =
+                backup::Segment { cluster: 5, after: revision - 1, revision, time_ms: revision, previous: previous.into(), deltas };
+            let (content, hash) = segment::encode(&file);
+            store.put(&format!("{directory}{}", Segment::describe(&file, &hash)), content).await.unwrap();
+            previous = hash.to_vec();
+        }
+        assert_eq!(store.merge(directory, 1).await.unwrap(), 2);
+        let paths: Vec<_> = root.path().join(directory).read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
+        let applied = Some(Applied { revision: 1, time_ms: 1, ..Applied::default() });
+        let header = SnapshotHeader { cluster: 5, applied, ..SnapshotHeader::default() };
+        let files = plan(&header, &paths, RestoreTarget::Newest).unwrap().files;
+        assert!(files.iter().map(|file| read(file).unwrap().0.revision).eq(2..8));
+    }
 }

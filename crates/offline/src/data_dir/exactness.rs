@@ -5,7 +5,7 @@ use quorate_backup::plan::ends_early;
 use quorate_proto::state::SnapshotHeader;
 
 use super::start_error::StartError;
-use crate::snapshot::{ChangeFiles, ReplayResult, ReplayTarget, RestoreOptions, Restoring, SnapshotError};
+use crate::snapshot::{ChangeFiles, ReplayResult, ReplayTarget, RestoreOptions, Restoring, SnapshotError, read_file};
 
 /// Fails if there are `shortfalls`, unless `options` accept them.
 pub(super) fn reject_loss(shortfalls: &[String], options: &RestoreOptions) -> Result<(), StartError> {
@@ -16,8 +16,7 @@ pub(super) fn reject_loss(shortfalls: &[String], options: &RestoreOptions) -> Re
 pub(super) fn replay_loose_files(rows: Restoring, options: &RestoreOptions) -> Result<ReplayResult, StartError> {
     let LoosePlan { files, shortfalls, warnings } = plan(&rows, &options.deltas)?;
     reject_loss(&shortfalls, options)?;
-    let files = ChangeFiles { files, until: options.deltas.until };
-    let reached = rows.end_with(files.read(), files.until, options)?;
+    let reached = rows.end_with(files.iter().map(read_file), options.deltas.until, options)?;
     reject_loss(&reached.shortfalls, options)?;
     Ok(ReplayResult { shortfalls: [shortfalls, reached.shortfalls].concat(), warnings, ..reached })
 }

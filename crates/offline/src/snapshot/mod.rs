@@ -16,6 +16,7 @@ pub use etcd::{Founding, etcd_auth_rows, export_for_etcd, export_without_checkpo
 pub use export::{Export, export, export_with};
 pub use file::is_pipe;
 pub use quorate_core::snapshot::*;
+pub(crate) use replay::read_file;
 pub use replay::{ChangeFiles, ReplayResult, ReplayTarget, preflight};
 pub use restore::{FileStatus, RestoreOptions, Restoring, status, verify, verify_for_restore};
 pub use salvage::salvage;

@@ -25,11 +25,14 @@ use crate::mvcc::{FlushPolicy, HistoryRow, ReadError, Store};
 use crate::types::Revision;
 use prost::Message;
 use quorate_backup::download::IncrementalFile;
+use quorate_backup::store::LocalFile;
 use quorate_proto::backup::{Delta, Row};
 use quorate_proto::segment;
 use quorate_proto::state::Applied;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+pub(crate) use chain::read_file;
 
 /// Where to stop. A time applies only to the last file, because a wrong clock may have dated earlier ones in the future.
 pub use quorate_backup::catalog::RestoreTarget as ReplayTarget;
@@ -47,7 +50,7 @@ pub struct ChangeFiles {
 impl ChangeFiles {
     /// Reads the files one at a time.
     pub(crate) fn read(&self) -> impl ExactSizeIterator<Item = Result<IncrementalFile, SnapshotError>> {
-        self.files.iter().map(|path| chain::read_file(path))
+        self.files.iter().map(|path| read_file(&LocalFile::loose(path)))
     }
 }
 

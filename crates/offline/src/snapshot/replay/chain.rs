@@ -2,8 +2,8 @@
 
 use super::{SnapshotError, damaged};
 use quorate_backup::download::IncrementalFile;
+use quorate_backup::store::LocalFile;
 use quorate_proto::segment;
-use std::path::Path;
 
 pub(super) struct Chain {
     cluster: u64,
@@ -46,9 +46,9 @@ impl Chain {
 }
 
 /// Reads the incremental file at `path`.
-pub(super) fn read_file(path: &Path) -> Result<IncrementalFile, SnapshotError> {
-    let name = path.display().to_string();
-    let bytes = std::fs::read(path).map_err(|error| SnapshotError::Io { path: path.to_path_buf(), error })?;
+pub(crate) fn read_file(file: &LocalFile) -> Result<IncrementalFile, SnapshotError> {
+    let name = file.to_string();
+    let bytes = file.read().map_err(|error| SnapshotError::Io { path: file.path.clone(), error })?;
     let bytes = decompress(bytes).map_err(|e| damaged(format!("{name} cannot be decompressed: {e}")))?;
     let (content, hash) = segment::decode(&bytes).map_err(|e| damaged(format!("{name} {e}")))?;
     Ok(IncrementalFile { name, content, hash })
