@@ -36,7 +36,7 @@ use serde::{Deserialize, Serialize};
 use super::{Error, io};
 pub(crate) use connector::proxy_for;
 pub(crate) use listing_guard::InvalidListing;
-pub use location::resolve_location;
+pub use location::{canonical_url, resolve_location};
 pub(crate) use resolved::Settings;
 
 /// Where a bucket's name is in its URL.

@@ -3,10 +3,10 @@
 mod binding;
 mod reload;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use tokio::sync::{Notify, watch};
 
 use self::binding::Applicant;
 pub use self::binding::Binding;
-use crate::catalog::{self, Catalog, FullBackup, Manifest};
+use crate::catalog::{self, Catalog, FullBackup, Identity, Manifest};
 use crate::incremental::Guard;
 use crate::retention::{Candidate, Keep};
 use crate::store::Store;
@@ -30,6 +30,8 @@ const MIN_PAUSE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
 /// Limits the pause after a failure while nothing new can be restored.
 const MAX_URGENT_PAUSE: Duration = Duration::from_secs(60);
+/// A rejected agent waits this many times as long as its attempt took, up to [`MAX_PAUSE`], because it lists the store.
+const REJECTION_PAUSE_FACTOR: u32 = 50;
 
 /// The member's settings.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,6 +81,11 @@ impl Settings {
     pub async fn has_backups(&self) -> Result<bool, Error> {
         let (store, directory) = self.open()?;
         binding::has_backups(&store, &directory).await
+    }
+
+    /// Returns the location in one spelling, without credentials.
+    pub fn canonical_url(&self) -> Result<String, Error> {
+        self.resolve().map(|(flags, location)| bucket::canonical_url(&flags, &catalog::directory(&location)))
     }
 
     fn resolve(&self) -> Result<(StoreFlags, String), Error> {
@@ -140,16 +147,31 @@ async fn check_encryption(store: &Store, directory: &str) -> Result<(), Error> {
     }
 }
 
-/// Backs up `member` until `stop` is set, and then stores all that it has committed. Updates `status` meanwhile.
+/// The member's orders to its agent.
+#[derive(Clone)]
+pub struct Orders {
+    pub stop: watch::Receiver<bool>,
+    /// Every voter can read packs. The retention of 0.4.0 takes a pack for a gap, and deletes the files after it.
+    pub may_merge: watch::Receiver<bool>,
+}
+
+/// Backs up `member` until it orders a stop, and then stores all that it has committed. Updates `status` meanwhile.
 ///
 /// # Errors
 /// If the settings cannot be used, or the location is not the cluster's, or the last upload fails. Other failures are
 /// reported and retried.
-pub async fn run(settings: &Settings, member: &Member, status: &Mutex<Status>, stop: watch::Receiver<bool>) -> Result<(), Error> {
+pub async fn run(settings: &Settings, member: &Member, status: &Mutex<Status>, orders: Orders) -> Result<(), Error> {
     loop {
-        let changed = reload::changes(settings.resolve()?.0.files());
+        let (changes, is_taking_full) = (reload::changes(settings.resolve()?.0.files()), Cell::new(false));
+        // Credentials may rotate more often than a full backup takes.
+        let changed = async {
+            changes.await;
+            while is_taking_full.get() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
         tokio::select! {
-            result = admit_and_back_up(settings, member, status, stop.clone()) => match result? {
+            result = admit_and_back_up(settings, member, status, &orders, &is_taking_full) => match result? {
                 Ending::Stopped => return Ok(()),
                 Ending::LostMarker => tracing::warn!("the backup store has lost this cluster's marker"),
             },
@@ -163,6 +185,10 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().expect("no holder panics")
 }
 
+async fn identify(endpoint: &str) -> Result<Identity, Error> {
+    incremental::identify(&client(&[endpoint.into()], None)?).await
+}
+
 enum Ending {
     Stopped,
     LostMarker,
@@ -172,33 +198,40 @@ async fn admit_and_back_up(
     settings: &Settings,
     member: &Member,
     status: &Mutex<Status>,
-    stop: watch::Receiver<bool>,
+    orders: &Orders,
+    is_taking_full: &Cell<bool>,
 ) -> Result<Ending, Error> {
-    let (store, directory) = settings.open()?;
-    let (mut binding, mut stopping) = (lock(status).binding.clone(), stop.clone());
-    let admit = async {
-        let identity = &incremental::identify(&client(std::slice::from_ref(&member.endpoint), None)?).await?;
-        let applicant =
-            Applicant { store: &store, directory: &directory, url: &member.url, identity, peer_urls: &member.peer_urls };
-        applicant.admit(&mut binding, |why| lock(status).report.error = Some(why)).await
+    let ((store, directory), stop) = (settings.open()?, &orders.stop);
+    let (mut binding, mut stopping, may_be_copy) = (lock(status).binding.clone(), stop.clone(), Cell::new(false));
+    let (retention_ms, peer_urls) = (millis(settings.retention), &member.peer_urls);
+    let applicant = Applicant { store: &store, directory: &directory, url: &member.url, retention_ms, peer_urls };
+    let on_wait = |why| {
+        may_be_copy.set(true);
+        lock(status).report.error = Some(why);
     };
+    let began = Instant::now();
     // The last upload needs no admission, which needs a quorum: it only continues the member's own chain.
     let admitted = tokio::select! {
         biased;
         _ = stopping.wait_for(|stop| *stop) => None,
-        guard = admit => Some(guard),
+        guard = applicant.admit(&mut binding, async || identify(&member.endpoint).await, on_wait) => Some(guard),
     };
     lock(status).binding.clone_from(&binding);
-    let guard = match (admitted, binding) {
-        (Some(guard), _) => Some(guard?),
-        (None, Some(binding)) => match binding.guard(&directory) {
-            None => return Ok(Ending::Stopped),
-            guard => guard,
-        },
-        (None, None) => None,
+    let guard = match (admitted, binding.map(|binding| binding.guard(&directory))) {
+        (Some(Ok(guard)), _) => Some(guard),
+        (Some(Err(error @ Error::Refused(_))), _) if !may_be_copy.get() => {
+            lock(status).report.error = Some(error.to_string());
+            let pause = MAX_PAUSE.min(began.elapsed() * REJECTION_PAUSE_FACTOR);
+            drop(tokio::time::timeout(pause, stopping.wait_for(|stop| *stop)).await);
+            return Err(error);
+        }
+        (Some(Err(error)), _) => return Err(error),
+        (None, _) if may_be_copy.get() => return Ok(Ending::Stopped),
+        (None, Some(None)) => return Ok(Ending::Stopped),
+        (None, guard) => guard.flatten(),
     };
     check_encryption(&store, &directory).await?;
-    let location = Location { settings, store, directory, endpoint: &member.endpoint, guard: guard.map(Arc::new) };
+    let location = Location { settings, store, directory, endpoint: &member.endpoint, guard: guard.map(Arc::new), is_taking_full };
     let is_lost = async {
         match &location.guard {
             Some(guard) if !*stop.borrow() => guard.lost().await,
@@ -208,7 +241,7 @@ async fn admit_and_back_up(
     tokio::select! {
         biased;
         () = is_lost => Ok(Ending::LostMarker),
-        result = back_up(&location, status, stop.clone()) => result.map(|()| Ending::Stopped),
+        result = back_up(&location, status, orders.clone()) => result.map(|()| Ending::Stopped),
     }
 }
 
@@ -219,6 +252,7 @@ struct Location<'a> {
     directory: String,
     endpoint: &'a str,
     guard: Option<Arc<Guard>>,
+    is_taking_full: &'a Cell<bool>,
 }
 
 impl Location<'_> {
@@ -245,7 +279,7 @@ impl Location<'_> {
         let Self { store, directory, .. } = self;
         let survey = async {
             self.check().await?;
-            let identity = incremental::identify(&client(&[self.endpoint.into()], None)?).await?;
+            let identity = identify(self.endpoint).await?;
             Ok::<_, Error>((identity, store.catalog(directory).await?))
         };
         let (identity, mut catalog) = match survey.await {
@@ -259,8 +293,15 @@ impl Location<'_> {
     }
 }
 
-async fn back_up(location: &Location<'_>, status: &Mutex<Status>, stop: watch::Receiver<bool>) -> Result<(), Error> {
-    let Location { settings, store, directory, endpoint, guard } = location;
+fn describe_rivalry(why: &str) -> String {
+    format!(
+        "another cluster has written to this location, so a restore of the newest state needs --branch ({why}). The backups \
+         continue; set --backup-url to an unused prefix on every member"
+    )
+}
+
+async fn back_up(location: &Location<'_>, status: &Mutex<Status>, Orders { stop, may_merge }: Orders) -> Result<(), Error> {
+    let Location { settings, store, directory, endpoint, guard, is_taking_full } = location;
     let is_only_draining = *stop.borrow();
     let agent = incremental::Settings {
         store: StoreFlags::default(),
@@ -272,6 +313,7 @@ async fn back_up(location: &Location<'_>, status: &Mutex<Status>, stop: watch::R
         keeps_encryption: true,
         drains: true,
         guard: guard.clone(),
+        may_merge: Some(may_merge),
     };
     let (chain, refresh, failure) = (Arc::<Mutex<Report>>::default(), Notify::new(), RefCell::new(None));
     let read_chain = || lock(&chain).clone();
@@ -279,7 +321,8 @@ async fn back_up(location: &Location<'_>, status: &Mutex<Status>, stop: watch::R
         loop {
             let chain = read_chain();
             let covered_ms = if chain.full_backup_ms > 0 { chain.covered_ms } else { 0 };
-            let error = chain.error.clone().or_else(|| failure.borrow().clone());
+            let error =
+                chain.error.clone().or_else(|| failure.borrow().clone()).or_else(|| chain.rivalry.as_deref().map(describe_rivalry));
             lock(status).uploaded_ms = chain.covered_ms;
             lock(status).report = Report { covered_ms, error, ..chain };
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -294,7 +337,9 @@ async fn back_up(location: &Location<'_>, status: &Mutex<Status>, stop: watch::R
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             let before = read_chain();
+            is_taking_full.set(true);
             let taken = location.take_full_backup().await;
+            is_taking_full.set(false);
             let error = taken.err().map(|error| format!("cannot take a full backup: {error}"));
             error.iter().for_each(|error| tracing::warn!("{error}"));
             let has_failed = error.is_some();

@@ -29,7 +29,7 @@ use self::inventory::{Inventory, Tip};
 use self::pending::{Pending, Witness, has_changes};
 use self::resume::{ChainEnd, Found, MemberState};
 use super::bucket::StoreFlags;
-use super::catalog::{Coverage, EpochRecord, Identity, Position, Segment};
+use super::catalog::{Coverage, EpochRecord, Identity, KeyPeriod, Position, Segment};
 use super::members::should_avoid;
 use super::store::Store;
 use super::{Error, Report, catalog, client, io, now_ms};
@@ -76,6 +76,9 @@ pub struct Settings {
     /// Checked before each write
     #[arg(skip)]
     pub guard: Option<Arc<Guard>>,
+    /// Files are merged only once this is true
+    #[arg(skip)]
+    pub may_merge: Option<watch::Receiver<bool>>,
 }
 
 type ChangePage = Arc<Mutex<Report>>;
@@ -113,6 +116,7 @@ pub async fn keep(
         tips,
         inventories,
         recorded: None,
+        epoch: 0,
         new_epoch: None,
         abandoned: Vec::new(),
     };
@@ -127,7 +131,7 @@ pub async fn keep(
     };
     tokio::select! {
         result = follow => result,
-        never = inventory::run(store, folder, settings.guard.as_deref(), tip_receiver, refresh, inventory_sender) => match never {},
+        never = inventory::run(store, folder, settings, tip_receiver, refresh, inventory_sender) => match never {},
     }
 }
 
@@ -183,6 +187,8 @@ struct IncrementalWriter<'a> {
     inventories: mpsc::Receiver<Inventory>,
     /// The last coverage record that was written.
     recorded: Option<Coverage>,
+    /// The ID of the stream's epoch.
+    epoch: u64,
     /// The stream's epoch, until its record is in the store.
     new_epoch: Option<EpochRecord>,
     /// The ends of the stored chains that the cluster does not continue.
@@ -282,7 +288,7 @@ impl IncrementalWriter<'_> {
     /// Stores everything that `member` has committed. The other members may have stopped, so this needs no quorum.
     ///
     /// Without a quorum, a member that is behind looks like one that was rolled back. The agent therefore only continues a
-    /// chain, and abandons none that may be ahead of the member.
+    /// chain, and abandons none that may be ahead of the member or of the file that it continues.
     async fn drain(&mut self, member: &Client) -> Result<(), Error> {
         let (state, witness) = observe(member, Consistency::Local).await?;
         let knows_end = self.known_end(&state).is_some();
@@ -291,7 +297,12 @@ impl IncrementalWriter<'_> {
             return Ok(());
         };
         let own = state.position();
-        if !knows_end && self.abandoned.iter().any(|end| (end.term, end.index) > (own.term, own.index)) {
+        if !knows_end
+            && self
+                .abandoned
+                .iter()
+                .any(|end| (end.term, end.index) > (own.term, own.index) || end.index > last.file.position.index)
+        {
             tracing::info!("not backing up the last writes: the store has a later state than this member");
             return Ok(());
         }
@@ -389,7 +400,7 @@ impl IncrementalWriter<'_> {
         let hash = if needs_mark { FOLLOWS_NONE.to_vec() } else { Vec::new() };
         let stream = self.stream(member, cluster, newest, Consistency::Linearizable).await?;
         let file = Segment { revision: newest, ..Segment::default() };
-        Ok((stream, ChainEnd { cluster, since: newest, file, hash, inherited_coverage_ms: 0 }))
+        Ok((stream, ChainEnd { cluster, since: newest, file, hash, ..ChainEnd::default() }))
     }
 
     /// Returns true if the member has all that follows `revision`, and keeps it for this agent.
@@ -416,13 +427,17 @@ impl IncrementalWriter<'_> {
         if self.last.as_ref().is_some_and(|last| !state.continues(&last.file)) {
             return Err(Error::Refused("the member's history does not continue the last incremental file".into()));
         }
+        self.epoch = state.position().epoch;
         let abandons = self.abandoned.clone();
         self.new_epoch = state.position().is_known().then(|| EpochRecord { ancestry: state.ancestry, seen_ms: now_ms(), abandons });
         Ok(())
     }
 
     /// Reports a gap or a missing full backup, so that one is taken. Fails if the newest file is missing.
-    fn apply_inventory(&mut self, &Inventory { tip, since, started_ms, full_backup_ms }: &Inventory) -> Result<(), Error> {
+    fn apply_inventory(
+        &mut self,
+        &Inventory { tip, since, started_ms, full_backup_ms, ref rivalry }: &Inventory,
+    ) -> Result<(), Error> {
         let Some(last) = self.last.as_mut().filter(|last| (last.cluster, last.since) == (tip.cluster, tip.since)) else {
             return Ok(());
         };
@@ -439,6 +454,7 @@ impl IncrementalWriter<'_> {
         self.tell(|report| {
             (report.since, report.full_backup_ms) = (since, full_backup_ms.unwrap_or(0));
             report.no_full_backup_ms = full_backup_ms.is_none().then_some(started_ms);
+            report.rivalry.clone_from(rivalry);
         });
         Ok(())
     }
@@ -458,7 +474,15 @@ impl IncrementalWriter<'_> {
         let is_current = |tip: &Tip| self.last.as_ref().is_some_and(|last| last.file == tip.file);
         let Some(tip) = self.tips.borrow().filter(is_current) else { return };
         let covered_ms = self.page.lock().expect("no one panics in there").covered_ms;
-        let record = Some(Coverage { file: tip.file.to_string(), since: tip.since, covered_ms, is_final: self.stopping() });
+        let key = KeyPeriod { id: self.store.key_id(), since_ms: tip.key_since_ms };
+        let record = Some(Coverage {
+            file: tip.file.to_string(),
+            since: tip.since,
+            covered_ms,
+            is_final: self.stopping(),
+            epoch: self.epoch,
+            key,
+        });
         if record == self.recorded {
             return;
         }
@@ -498,7 +522,7 @@ impl IncrementalWriter<'_> {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(BACKOFF.1);
         }
-        self.tips.send_replace(Some(Tip { cluster, since: last.since, file }));
+        self.tips.send_replace(Some(Tip { cluster, since: last.since, file, key_since_ms: last.key_since_ms }));
         (self.last, self.distrusts) = (Some(ChainEnd { file, hash: hash.to_vec(), ..last }), false);
         self.cover(covered_ms);
         self.tell(|report| {
@@ -572,7 +596,7 @@ pub(crate) async fn identify(member: &Client) -> Result<Identity, Error> {
     let (cluster, _) = read(member, false, Consistency::Linearizable).await?;
     let response = member.backup_ancestry(bp::AncestryRequest { local: false }).await?;
     let states = response.predecessors.iter();
-    let predecessors = states.map(|state| (format!("{:016x}", state.cluster), Position::of(&state.position.unwrap_or_default())));
+    let predecessors = states.map(|state| (format!("{:016x}", state.cluster), Position::list(&state.epochs)));
     Ok(Identity {
         cluster_id: format!("{cluster:016x}"),
         ancestry: Position::list(&response.epochs),

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use quorate_backup::continuous::{self, Binding, Status};
+use quorate_backup::continuous::{self, Binding, Orders, Status};
 use rustix::process::{self, Pid, Signal};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -79,9 +79,9 @@ fn run(status: &Mutex<Status>) -> Result<(), Box<dyn std::error::Error>> {
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
-        let stop = stop_request()?;
+        let orders = orders()?;
         tokio::select! {
-            result = continuous::run(&settings, &member, status, stop) => Ok(result?),
+            result = continuous::run(&settings, &member, status, orders) => Ok(result?),
             error = print_reports(status) => Err(error.into()),
         }
     });
@@ -90,16 +90,18 @@ fn run(status: &Mutex<Status>) -> Result<(), Box<dyn std::error::Error>> {
     result
 }
 
-/// Returns a flag that is set by SIGTERM, SIGINT or the end of stdin. The member closes stdin,
-/// because a signal would kill an agent that has not installed its handlers yet.
-fn stop_request() -> Result<watch::Receiver<bool>, quorate_backup::Error> {
-    let (mut signal, (stop, stopped)) = (quorate_backup::stop_signal()?, watch::channel(false));
-    let closed = tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink()));
+/// Reads the member's orders. Any further line on stdin permits merging. SIGTERM, SIGINT or the end of stdin stop the
+/// agent. The member closes stdin, because a signal would kill an agent that has not installed its handlers yet.
+fn orders() -> Result<Orders, quorate_backup::Error> {
+    let (mut signal, (stop, stopped), (permit, may_merge)) =
+        (quorate_backup::stop_signal()?, watch::channel(false), watch::channel(false));
+    let closed =
+        tokio::task::spawn_blocking(move || io::stdin().lines().map_while(Result::ok).for_each(|_| _ = permit.send_replace(true)));
     tokio::spawn(async move {
         tokio::select! { _ = closed => {}, _ = signal.changed() => {} }
         stop.send_replace(true);
     });
-    Ok(stopped)
+    Ok(Orders { stop: stopped, may_merge })
 }
 
 /// Gives up any CPU priority that the member has. Threads that start later inherit the result.

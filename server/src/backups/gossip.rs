@@ -24,15 +24,19 @@ fn binding_file(data_dir: &Path) -> PathBuf {
 }
 
 /// Returns the binding that the member in `data_dir` has stored.
-pub(super) fn read_binding(data_dir: &Path) -> io::Result<Option<Binding>> {
+pub(super) fn read_binding(data_dir: &Path) -> Option<Binding> {
     let path = binding_file(data_dir);
     match std::fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        result => result.map_err(|error| io::Error::other(format!("{}: {error}; delete it to learn it again", path.display()))),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::warn!(path = %path.display(), %error, "cannot read the backup location; the other members or the store will supply it");
+            None
+        }
+        result => result.ok(),
     }
 }
 
-fn write_binding(data_dir: &Path, binding: &Binding) -> io::Result<()> {
+/// Stores `binding` for the member in `data_dir`.
+pub fn write_binding(data_dir: &Path, binding: &Binding) -> io::Result<()> {
     let path = binding_file(data_dir);
     let mut file = private::replace_file(&path.with_extension("new"))?;
     file.write_all(&serde_json::to_vec(binding)?)?;
@@ -63,7 +67,8 @@ pub(super) async fn run(node: NodeHandle, transport: Transport, state: Arc<Backu
         let voters = node.shared().voters();
         let ask = async |id: &u64| match transport.ask_backups(*id, INTERVAL).await {
             Err(status) if status.code() == Code::Unimplemented => (*id, Peer::Older),
-            response => (*id, serde_json::from_str(&response.unwrap_or_default()).map_or(Peer::Absent, Peer::Announces)),
+            Err(_) => (*id, Peer::Unreachable),
+            Ok(response) => (*id, serde_json::from_str(&response).map_or(Peer::WithoutBackups, Peer::Announces)),
         };
         let peers: BTreeMap<_, _> = join_all(voters.iter().filter(|id| **id != own).map(ask)).await.into_iter().collect();
         state.hear(&peers);

@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! member -- stdin: one line with the settings --> agent
+//!        -- a further line: merge files ------>
 //!        -- the end of stdin: finish and exit -->
 //!        <- stdout: a report every second -------
 //!        <- stderr: log lines -------------------
@@ -19,6 +20,7 @@ mod state;
 mod supervisor;
 mod turns;
 
+pub use gossip::write_binding;
 pub use output::redact;
 pub use state::{ActiveBackups, BackupState, BackupStatus};
 pub use supervisor::{LastUpload, Supervisor};
@@ -32,6 +34,11 @@ fn agent_settings(settings: &BackupSettings) -> Settings {
     Settings { url: url.0, keys, retention, full_interval }
 }
 
+/// Returns the location in one spelling, without credentials.
+fn url(settings: &BackupSettings) -> String {
+    agent_settings(settings).canonical_url().unwrap_or_else(|_| redact(&settings.url.0))
+}
+
 /// Checks the URL, the store's variables and the keys. Does not contact the store.
 pub fn check(settings: &BackupSettings) -> Result<(), String> {
     agent_settings(settings).check().map_err(|error| redact(&error.to_string()))
@@ -39,14 +46,14 @@ pub fn check(settings: &BackupSettings) -> Result<(), String> {
 
 /// Returns why a new, empty cluster must not form, if the location holds backups. Fails if the store does.
 pub async fn objection_to_forming(settings: &BackupSettings) -> Result<Option<String>, String> {
-    let url = redact(&settings.url.0);
+    let (url, keys) = (url(settings), settings.keys.as_ref().map(|keys| format!(" --keys {}", keys.display())).unwrap_or_default());
     let has_backups = agent_settings(settings).has_backups().await;
     let has_backups =
         has_backups.map_err(|error| format!("cannot tell whether {url} holds backups: {}", redact(&error.to_string())))?;
     Ok(has_backups.then(|| {
         format!(
             "this member has no data, but {url} holds backups, so no empty cluster is formed. Restore them with `quorate backups \
-             restore {url} --data-dir DIR`. To start empty instead, set --backup-url to an unused prefix"
+             restore '{url}'{keys} --data-dir DIR`. To start empty instead, set --backup-url to an unused prefix"
         )
     }))
 }

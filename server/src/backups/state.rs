@@ -25,6 +25,8 @@ pub struct BackupState {
     /// This member's `--backup-url`, without credentials.
     url: String,
     binding: watch::Sender<Option<Binding>>,
+    /// Every other voter is known to run a release after 0.4.0.
+    are_peers_current: watch::Sender<bool>,
     known: Mutex<Known>,
 }
 
@@ -35,8 +37,8 @@ struct Known {
     /// The newest coverage that any agent has reported, and the revision if that was this member's.
     covered_ms: i64,
     revision: i64,
-    /// The last `--backup-url` that each other voter has announced.
-    peer_urls: BTreeMap<MemberId, String>,
+    /// The last response of each other voter that has responded.
+    peers: BTreeMap<MemberId, Peer>,
 }
 
 impl Known {
@@ -70,11 +72,11 @@ pub struct ActiveBackups {
 
 impl BackupState {
     pub fn new(settings: &BackupSettings) -> Self {
-        Self::at(redact(&settings.url.0))
+        Self::at(super::url(settings))
     }
 
     fn at(url: String) -> Self {
-        Self { url, binding: watch::Sender::default(), known: Mutex::default() }
+        Self { url, binding: watch::Sender::default(), are_peers_current: watch::Sender::default(), known: Mutex::default() }
     }
 
     pub(super) fn url(&self) -> &str {
@@ -82,7 +84,12 @@ impl BackupState {
     }
 
     pub(super) fn peer_urls(&self) -> Vec<String> {
-        self.known.lock().peer_urls.values().cloned().collect()
+        let url = |peer: &Peer| if let Peer::Announces(announcement) = peer { Some(announcement.url.clone()) } else { None };
+        self.known.lock().peers.values().filter_map(url).collect()
+    }
+
+    pub(super) fn are_peers_current(&self) -> watch::Receiver<bool> {
+        self.are_peers_current.subscribe()
     }
 
     /// Returns a receiver of the binding, which counts the present one as new.
@@ -142,17 +149,18 @@ impl BackupState {
 
     /// Takes the responses of all other voters.
     pub(super) fn hear(&self, peers: &BTreeMap<MemberId, Peer>) {
-        self.known.lock().peer_urls.retain(|id, _| peers.contains_key(id));
-        for (id, peer) in peers {
-            let Peer::Announces(Announcement { url, binding, covered_ms, .. }) = peer else { continue };
+        for peer in peers.values() {
+            let Peer::Announces(Announcement { binding, covered_ms, .. }) = peer else { continue };
             self.learn(binding.as_ref());
             let is_same_location = *binding == *self.binding.borrow();
-            let mut known = self.known.lock();
-            known.peer_urls.insert(*id, url.clone());
             if is_same_location {
-                known.cover(*covered_ms);
+                self.known.lock().cover(*covered_ms);
             }
         }
+        let known = &mut self.known.lock().peers;
+        known.retain(|id, _| peers.contains_key(id));
+        known.extend(peers.clone().into_iter().filter(|(_, peer)| !matches!(peer, Peer::Unreachable)));
+        self.are_peers_current.send_replace(known.len() == peers.len() && !known.values().any(|peer| matches!(peer, Peer::Older)));
     }
 
     pub fn status(&self) -> BackupStatus {
@@ -232,5 +240,20 @@ mod tests {
         assert!(state.status().to_json()["age_seconds"].as_f64() > Some(1e9));
         state.end_turn();
         assert!(has("covered_timestamp_seconds 0\n") && has("failing 0\n") && !has("age_seconds "));
+    }
+
+    #[test]
+    fn peers_are_current_once_each_has_last_responded_as_such() {
+        let state = BackupState::at(String::new());
+        for (second, expected) in [
+            (Peer::Unreachable, false),
+            (Peer::Older, false),
+            (Peer::Unreachable, false),
+            (Peer::WithoutBackups, true),
+            (Peer::Unreachable, true),
+        ] {
+            state.hear(&[(1, Peer::Announces(Announcement::default())), (2, second)].into());
+            assert_eq!(*state.are_peers_current().borrow(), expected);
+        }
     }
 }

@@ -83,7 +83,7 @@ impl Supervisor {
         state: Arc<BackupState>,
         services: ListenerConfig,
     ) -> io::Result<Self> {
-        state.learn(gossip::read_binding(data_dir)?.as_ref());
+        state.learn(gossip::read_binding(data_dir).as_ref());
         let thread = NetThreads::start("backups", 1)?;
         let (runtime, listeners) = (thread.last(), Arc::new(ListenerSet::new(Arc::new(thread))));
         let attached = node.clone();
@@ -253,6 +253,10 @@ impl Context {
         // Dropping `stdin` stops the agent. If the write fails, the agent's exit status says why.
         let assign = async move {
             drop(stdin.write_all(assignment.as_bytes()).await);
+            let mut are_current = self.state.are_peers_current();
+            if stop.run_until_cancelled(async { drop(are_current.wait_for(|are_current| *are_current).await) }).await.is_some() {
+                drop(stdin.write_all(b"merge\n").await);
+            }
             stop.cancelled().await;
         };
         let reports = for_each_line(stdout, |line| match serde_json::from_str::<Status>(line) {

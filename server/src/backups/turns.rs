@@ -33,8 +33,9 @@ pub(super) enum Peer {
     Announces(Announcement),
     /// A release up to 0.4.0, which backs up exactly while it leads.
     Older,
-    /// It is unreachable, or has no `--backup-url`.
-    Absent,
+    /// It has no `--backup-url`.
+    WithoutBackups,
+    Unreachable,
 }
 
 /// Returns how long the follower `own` waits before it starts an agent, or `None` if it must run none.
@@ -62,7 +63,7 @@ mod tests {
         assert_eq!(delay(peer(false), peer(true), peer(false)), None);
         assert_eq!(delay(peer(true), peer(false), peer(false)), None);
         assert_eq!(delay(peer(false), Peer::Older, peer(false)), None);
-        assert_eq!(delay(Peer::Older, Peer::Absent, peer(true)), Some(2 * TAKEOVER_DELAY));
+        assert_eq!(delay(Peer::Older, Peer::WithoutBackups, peer(true)), Some(2 * TAKEOVER_DELAY));
         assert_eq!(takeover_delay(1, 3, &[(2, peer(false)), (3, peer(false))].into()), Some(TAKEOVER_DELAY));
     }
 }

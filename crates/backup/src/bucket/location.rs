@@ -41,6 +41,30 @@ pub fn resolve_location(location: &str, flags: &StoreFlags) -> Result<(StoreFlag
     }
 }
 
+/// Returns one spelling of the location `directory` in the store of `flags`. It has no credentials.
+pub fn canonical_url(flags: &StoreFlags, directory: &str) -> String {
+    let services = [
+        ("s3", &flags.bucket, &flags.s3_endpoint),
+        ("gs", &flags.gcs_bucket, &flags.gcs_endpoint),
+        ("az", &flags.azure_container, &flags.azure_endpoint),
+    ];
+    let directory = directory.trim_end_matches('/');
+    let Some((scheme, Some(bucket), endpoint)) = services.into_iter().find(|(_, bucket, _)| bucket.is_some()) else {
+        return flags.folder.clone().unwrap_or_default().join(directory).display().to_string();
+    };
+    let endpoint = endpoint.as_deref().and_then(|endpoint| Url::parse(endpoint).ok());
+    let endpoint = endpoint.map(|url| url.origin().ascii_serialization() + url.path().trim_end_matches('/'));
+    let addressing = flags.s3_addressing.and_then(|style| style.to_possible_value()).map(|style| style.get_name().to_owned());
+    let parameters = [
+        ("endpoint", endpoint),
+        ("region", flags.region.clone()),
+        ("addressing", addressing),
+        ("account", flags.azure_account.clone()),
+    ];
+    let query: Vec<_> = parameters.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))).collect();
+    format!("{scheme}://{bucket}/{directory}{}{}", if query.is_empty() { "" } else { "?" }, query.join("&"))
+}
+
 fn invalid(reason: &str) -> Error {
     Error::Refused(format!("the backup URL {reason}"))
 }

@@ -138,12 +138,6 @@ impl Ancestries {
         self.descent(later).find(|end| end.term <= earlier.term).is_some_and(|end| end.covers(earlier))
     }
 
-    /// Returns true if the logs up to both positions are proved to begin alike.
-    pub fn have_common_epoch(&self, one: Position, other: Position) -> bool {
-        let parent = |child: &Position| self.parents.get(&child.epoch).copied().filter(|parent| parent.term < child.term);
-        std::iter::successors(Some(one), parent).any(|end| self.contains(other, Position { index: 0, ..end }))
-    }
-
     /// Returns true if one of the positions descends from the other.
     pub fn are_related(&self, one: Position, other: Position) -> bool {
         self.contains(one, other) || self.contains(other, one)

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 
-use super::{Ancestries, Catalog, History, Position, Segment, SegmentGraph};
+use super::{Ancestries, Catalog, Choice, History, Position, RestoreTarget, Segment, SegmentGraph, Selection};
 
 /// The retention of backups that record none: the default of `--backup-retention`.
 const UNRECORDED_RETENTION_MS: i64 = 168 * 3_600_000;
@@ -15,14 +15,20 @@ pub struct Identity {
     pub cluster_id: String,
     /// The ends of its epochs, oldest first.
     pub ancestry: Vec<Position>,
-    /// The cluster ID and the position of each state that it was restored from.
-    pub predecessors: Vec<(String, Position)>,
+    /// The cluster ID and the newest epochs of each state that it was restored from.
+    pub predecessors: Vec<(String, Vec<Position>)>,
 }
 
 impl Identity {
     /// Returns the cluster's current position.
     pub fn position(&self) -> Position {
         self.ancestry.last().copied().unwrap_or_default()
+    }
+
+    /// Returns the cluster ID and the ancestry of each predecessor, and of the cluster itself.
+    fn generations(&self) -> impl Iterator<Item = (&str, &[Position])> {
+        let predecessors = self.predecessors.iter().map(|(id, ancestry)| (id.as_str(), ancestry.as_slice()));
+        predecessors.chain([(self.cluster_id.as_str(), self.ancestry.as_slice())])
     }
 
     fn contains(&self, position: Position) -> bool {
@@ -41,11 +47,10 @@ pub struct Kin<'a> {
 
 impl<'a> Kin<'a> {
     fn new(ancestries: &'a Ancestries, identity: &'a Identity) -> Self {
-        let own = identity.ancestry.iter().rfind(|end| end.is_known()).copied().unwrap_or_default();
-        let states =
-            || identity.predecessors.iter().map(|(id, at)| (id.as_str(), *at)).chain([(identity.cluster_id.as_str(), own)]);
-        let roots = states().map(|(_, position)| ancestries.root(position)).collect();
-        Self { ancestries, roots, cluster_ids: states().map(|(id, _)| id).collect(), epochs: RefCell::default() }
+        let ends = identity.generations().filter_map(|(_, ancestry)| ancestry.iter().rfind(|end| end.is_known()));
+        let (roots, cluster_ids) =
+            (ends.map(|end| ancestries.root(*end)).collect(), identity.generations().map(|(id, _)| id).collect());
+        Self { ancestries, roots, cluster_ids, epochs: RefCell::default() }
     }
 
     /// Returns true for a state of the cluster or of a predecessor. Objects of 0.3.0 or earlier have only a cluster ID.
@@ -89,7 +94,7 @@ impl Catalog {
 
     /// Keeps only the objects in `directory` of the cluster and its predecessors. Returns true if it had others.
     pub fn retain_kin(&mut self, directory: &str, identity: &Identity) -> bool {
-        self.ancestries.add(&identity.ancestry, 0);
+        identity.generations().for_each(|(_, ancestry)| self.ancestries.add(ancestry, 0));
         self.histories.retain(|history| history.directory == directory);
         let (kin, mut has_others) = (Kin::new(&self.ancestries, identity), false);
         for History { cluster_id, fulls, graph, .. } in &mut self.histories {
@@ -116,13 +121,39 @@ impl Catalog {
         });
     }
 
-    /// Returns when the original was last active, if the cluster may be a copy of one that still runs. A cluster that
-    /// continues a chain of its own is no copy.
-    pub fn original_active_ms(&self, identity: &Identity) -> Option<i64> {
-        let mut own = self.histories.iter().filter(|history| history.cluster_id == identity.cluster_id);
-        if own.any(|history| history.graph.chains().any(|chain| identity.contains(chain.last.position))) {
+    /// Returns when another agent was last active in `directory`, if the cluster may be a copy of one that still runs.
+    ///
+    /// A cluster that continues a chain of its own is taken for the original. A clone of an idle cluster does so too, which
+    /// matters if it would delete more than the original does.
+    pub fn original_active_ms(&self, directory: &str, identity: &Identity, retention_ms: i64) -> Option<i64> {
+        let histories = || self.histories.iter().filter(|history| history.directory == directory);
+        let is_original = |history: &History| {
+            let is_writing =
+                history.coverage.as_ref().is_some_and(|record| record.epoch != 0 && record.epoch == identity.position().epoch);
+            let deletes_more = history.fulls.last().and_then(|full| full.manifest.retention_ms) > Some(retention_ms);
+            is_writing || (!deletes_more && history.graph.chains().any(|chain| identity.contains(chain.last.position)))
+        };
+        if histories().filter(|history| history.cluster_id == identity.cluster_id).any(is_original) {
             return None;
         }
-        self.histories.iter().filter(|history| !history.has_ended()).map(History::active_ms).max()
+        histories().filter(|history| !history.has_ended()).map(History::active_ms).max()
+    }
+
+    /// Returns why a restore of the newest state would not give the state of the chain that ends at `tip`, if another
+    /// cluster's backups are the cause.
+    pub fn rivalry(&self, tip: Position) -> Option<String> {
+        let positions = || self.histories.iter().flat_map(History::positions);
+        let is_own =
+            |position: Position| position.epoch == tip.epoch || (position < tip && self.ancestries.are_related(position, tip));
+        if !tip.is_known() || positions().filter(|position| position.is_known()).all(is_own) {
+            return None;
+        }
+        match self.resolve(RestoreTarget::Newest, Choice::None) {
+            Ok(Selection { full, segments, .. }) => {
+                let end = segments.last().map_or(full.manifest.position(), |file| file.position);
+                (!is_own(end)).then(|| "it gives another cluster's state".into())
+            }
+            Err(why) => Some(why),
+        }
     }
 }

@@ -146,7 +146,7 @@ impl FullBackup {
 }
 
 /// The incremental agent's record of its progress. It proves that a cluster was idle after its last file.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Coverage {
     /// The name of the last incremental file.
@@ -158,6 +158,21 @@ pub struct Coverage {
     /// The agent wrote this record as it stopped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_final: bool,
+    /// The ID of the epoch that the agent's member was in, or 0.
+    #[serde(default)]
+    pub epoch: u64,
+    /// The key of the agent's files.
+    #[serde(default)]
+    pub key: KeyPeriod,
+}
+
+/// The key with which a chain's newest files are encrypted.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeyPeriod {
+    pub id: Option<String>,
+    /// Earlier files may have another key. 0 if none is known to.
+    pub since_ms: i64,
 }
 
 /// The backups of one cluster ID in one directory. A disk rollback or a clone gives it several branches.

@@ -194,7 +194,7 @@ fn may_hide(timeline: &Timeline<'_>, own: &Line<'_>, other: &Line<'_>) -> bool {
     let first = first.min_by_key(|state| state.revision).unwrap_or(own.head);
     let have_positions = first.position.is_known() && other.head.position.is_known();
     let is_rollback = match have_positions {
-        true => timeline.ancestries.have_common_epoch(own.head.position, other.head.position),
+        true => timeline.ancestries.root(own.head.position) == timeline.ancestries.root(other.head.position),
         false => timeline.ancestries.precedes(first, other.head),
     };
     !is_rollback && first.revision < other.head.revision

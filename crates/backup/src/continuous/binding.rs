@@ -11,6 +11,8 @@ use crate::{Error, now_ms};
 
 /// A running agent renews its coverage record more often than this.
 const SILENCE: Duration = Duration::from_secs(40);
+/// An original's last activity that is this old needs no observation. No clock is expected to be that wrong.
+const ABANDONED: Duration = Duration::from_secs(600);
 /// A cluster whose original is active for this long beside it is a copy.
 const OVERLAP: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(4);
@@ -23,12 +25,22 @@ const OTHER_PREFIX: &str = "set --backup-url to an unused prefix on every member
 pub struct Binding {
     /// Exceeds that of the binding which this one replaces.
     generation: u64,
-    /// The ID of the cluster's marker. `None` if the cluster is a copy of the one that uses the location.
-    marker: Option<u64>,
+    claim: Claim,
     /// The cluster's log index when it was bound.
     index: u64,
     /// The location, without credentials.
     pub url: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Claim {
+    /// The cluster was restored from the location, and has not written there yet.
+    Inherited,
+    /// The cluster is a copy of the one that uses the location.
+    Copy,
+    /// The ID of the cluster's marker.
+    Marker(u64),
 }
 
 /// The content of a marker: the cluster that wrote it.
@@ -45,9 +57,18 @@ fn marker_name(directory: &str, id: u64) -> String {
 }
 
 impl Binding {
-    /// Returns the guard for writes to `directory`, or `None` for a copy.
+    /// Returns the binding of a cluster that was restored from `url`.
+    pub fn inherited(url: String) -> Self {
+        Self { generation: 0, claim: Claim::Inherited, index: 0, url }
+    }
+
+    fn marker(&self) -> Option<u64> {
+        if let Claim::Marker(id) = self.claim { Some(id) } else { None }
+    }
+
+    /// Returns the guard for writes to `directory`, or `None` if the cluster has no marker.
     pub(super) fn guard(&self, directory: &str) -> Option<Guard> {
-        self.marker.map(|id| Guard::new(marker_name(directory, id)))
+        self.marker().map(|id| Guard::new(marker_name(directory, id)))
     }
 }
 
@@ -77,15 +98,15 @@ enum Verdict {
     Elsewhere,
 }
 
-/// `is_bound` means that the cluster's binding is for the location that this member is meant to use.
-fn judge(contents: Contents, is_bound: bool) -> Verdict {
-    match contents {
-        Contents { has_marker: true, .. } => Verdict::Matches,
-        Contents { has_bound_object: true, .. } => Verdict::LacksMarker,
-        Contents { has_kin: false, has_others: true, .. } => Verdict::Taken,
-        _ if is_bound => Verdict::Elsewhere,
-        Contents { has_kin: true, .. } => Verdict::Adoptable,
-        _ => Verdict::Free,
+/// `claim` is that of the cluster's binding, if it is for the location that this member is meant to use.
+fn judge(contents: Contents, claim: Option<Claim>) -> Verdict {
+    match (contents, claim) {
+        (Contents { has_marker: true, .. }, _) => Verdict::Matches,
+        (Contents { has_bound_object: true, .. }, _) => Verdict::LacksMarker,
+        (Contents { has_kin: false, has_others: true, .. }, _) => Verdict::Taken,
+        (Contents { has_kin: true, .. }, None | Some(Claim::Inherited)) => Verdict::Adoptable,
+        (_, Some(_)) => Verdict::Elsewhere,
+        (_, None) => Verdict::Free,
     }
 }
 
@@ -111,11 +132,12 @@ impl Original {
             *self = Self { active_ms, changed: elapsed };
         }
         let age = Duration::from_millis(now_ms.saturating_sub(active_ms).try_into().unwrap_or(0));
-        // The original's clock may be ahead, so an unchanged time counts as silence too.
-        match age.max(elapsed - self.changed) {
-            _ if self.changed > OVERLAP => Activity::Continues,
-            silence if silence >= SILENCE => Activity::Ended,
-            _ => Activity::Recent,
+        if self.changed > OVERLAP {
+            Activity::Continues
+        } else if elapsed - self.changed >= SILENCE || age >= ABANDONED {
+            Activity::Ended
+        } else {
+            Activity::Recent
         }
     }
 }
@@ -133,33 +155,41 @@ pub(super) async fn has_backups(store: &Store, directory: &str) -> Result<bool, 
     Ok(histories.any(|history| history.positions().next().is_some()) || has_unexplained(&catalog, directory))
 }
 
+/// Returns the cluster's current identity.
+pub(super) trait Identify: AsyncFn() -> Result<Identity, Error> {}
+
+impl<T: AsyncFn() -> Result<Identity, Error>> Identify for T {}
+
 /// A cluster that asks to use a location.
 pub(super) struct Applicant<'a> {
     pub store: &'a Store,
     pub directory: &'a str,
     /// The location, without credentials.
     pub url: &'a str,
-    pub identity: &'a Identity,
+    pub retention_ms: i64,
     /// The locations of the other voters. The cluster moves only once none of them uses the bound one.
     pub peer_urls: &'a [String],
 }
 
 impl Applicant<'_> {
-    async fn survey(&self, binding: Option<&Binding>) -> Result<Contents, Error> {
-        let Self { store, directory, identity, .. } = *self;
+    /// Reads the location, and then the cluster's identity. Another member may be uploading meanwhile.
+    async fn survey(&self, binding: Option<&Binding>, identify: &impl Identify) -> Result<(Contents, Identity), Error> {
+        let Self { store, directory, .. } = *self;
         let mut catalog = store.catalog(directory).await?;
-        let has_others = catalog.retain_kin(directory, identity) || has_unexplained(&catalog, directory);
+        let identity = identify().await?;
+        let original_active_ms = catalog.original_active_ms(directory, &identity, self.retention_ms);
+        let has_others = catalog.retain_kin(directory, &identity) || has_unexplained(&catalog, directory);
         let own = catalog.histories.iter().filter(|history| history.cluster_id == identity.cluster_id);
         let newest = own.flat_map(|history| history.positions()).map(|position| position.index).max();
-        let bound = binding.filter(|binding| binding.marker.is_some());
+        let bound = binding.filter(|binding| binding.marker().is_some());
         let mut contents = Contents {
             has_marker: false,
             has_bound_object: bound.zip(newest).is_some_and(|(binding, newest)| newest >= binding.index),
             has_kin: !catalog.histories.is_empty(),
             has_others,
-            original_active_ms: catalog.original_active_ms(identity),
+            original_active_ms,
         };
-        let (own_marker, mut markers) = (bound.and_then(|binding| binding.marker).map(|id| marker_name(directory, id)), Vec::new());
+        let (own_marker, mut markers) = (bound.and_then(Binding::marker).map(|id| marker_name(directory, id)), Vec::new());
         let add = |name: &str| markers.extend(name.ends_with(MARKER_SUFFIX).then(|| name.to_owned()));
         store.list_directory(&format!("{directory}deltas/"), add).await?;
         for name in markers {
@@ -167,21 +197,16 @@ impl Applicant<'_> {
                 contents.has_marker = true;
             } else if let Some(json) = store.small(&name).await? {
                 let marker = serde_json::from_slice::<Marker>(&json);
-                let is_kin = marker.is_ok_and(|marker| catalog.kin(identity).includes(&marker.cluster_id, marker.position));
+                let is_kin = marker.is_ok_and(|marker| catalog.kin(&identity).includes(&marker.cluster_id, marker.position));
                 *(if is_kin { &mut contents.has_kin } else { &mut contents.has_others }) = true;
             }
         }
-        Ok(contents)
+        Ok((contents, identity))
     }
 
-    async fn write_marker(&self, id: u64) -> Result<(), Error> {
-        let marker = Marker { cluster_id: self.identity.cluster_id.clone(), position: self.identity.position() };
-        self.store.put_json(&marker_name(self.directory, id), &marker).await
-    }
-
-    fn successor(&self, binding: Option<&Binding>, marker: Option<u64>) -> Binding {
+    fn successor(&self, binding: Option<&Binding>, identity: &Identity, claim: Claim) -> Binding {
         let generation = binding.map_or(0, |binding| binding.generation) + 1;
-        Binding { generation, marker, index: self.identity.position().index, url: self.url.into() }
+        Binding { generation, claim, index: identity.position().index, url: self.url.into() }
     }
 
     fn taken(&self) -> Error {
@@ -197,15 +222,21 @@ impl Applicant<'_> {
 
     /// Returns the guard for the cluster's writes, and updates `binding`, also if it fails. Calls `on_wait` with the
     /// reason while it waits for the original of a restored cluster.
-    pub async fn admit(&self, binding: &mut Option<Binding>, on_wait: impl Fn(String)) -> Result<Guard, Error> {
+    pub async fn admit(
+        &self,
+        binding: &mut Option<Binding>,
+        identify: impl Identify,
+        on_wait: impl Fn(String),
+    ) -> Result<Guard, Error> {
         let bound = binding.clone().filter(|binding| binding.url == self.url || self.peer_urls.contains(&binding.url));
-        if bound.as_ref().is_some_and(|binding| binding.marker.is_none()) {
+        let claim = bound.as_ref().map(|binding| binding.claim);
+        if claim == Some(Claim::Copy) {
             return Err(self.copy());
         }
         let (began, mut original) = (Instant::now(), Original::default());
         loop {
-            let contents = self.survey(binding.as_ref()).await?;
-            let verdict = judge(contents, bound.is_some());
+            let (contents, identity) = self.survey(binding.as_ref(), &identify).await?;
+            let verdict = judge(contents, claim);
             match verdict {
                 Verdict::Taken => return Err(self.taken()),
                 Verdict::Elsewhere => {
@@ -219,32 +250,39 @@ impl Applicant<'_> {
                 _ => {}
             }
             match contents.original_active_ms.map(|active_ms| original.observe(active_ms, now_ms(), began.elapsed())) {
-                None | Some(Activity::Ended) => return self.bind(binding, &verdict).await,
+                None | Some(Activity::Ended) => return self.bind(binding, &verdict, &identity, &identify).await,
                 Some(Activity::Continues) => {
-                    *binding = Some(self.successor(binding.as_ref(), None));
+                    *binding = Some(self.successor(binding.as_ref(), &identity, Claim::Copy));
                     return Err(self.copy());
                 }
                 Some(Activity::Recent) => {
-                    on_wait(format!("waiting until the original of this restored cluster has stopped backing up to {}", self.url));
+                    on_wait(format!("this cluster may be a copy: waiting until no other one backs up to {}", self.url));
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
             }
         }
     }
 
-    async fn bind(&self, binding: &mut Option<Binding>, verdict: &Verdict) -> Result<Guard, Error> {
-        let known = binding.as_ref().and_then(|binding| binding.marker);
+    async fn bind(
+        &self,
+        binding: &mut Option<Binding>,
+        verdict: &Verdict,
+        identity: &Identity,
+        identify: &impl Identify,
+    ) -> Result<Guard, Error> {
+        let known = binding.as_ref().and_then(Binding::marker);
         let id = known.filter(|_| matches!(verdict, Verdict::Matches | Verdict::LacksMarker)).unwrap_or_else(rand::random);
         if *verdict != Verdict::Matches {
-            self.write_marker(id).await?;
+            let marker = Marker { cluster_id: identity.cluster_id.clone(), position: identity.position() };
+            self.store.put_json(&marker_name(self.directory, id), &marker).await?;
         }
         // Two clusters may have found the location free at the same time.
-        if *verdict == Verdict::Free && self.survey(None).await?.has_others {
+        if *verdict == Verdict::Free && self.survey(None, identify).await?.0.has_others {
             self.store.delete(&marker_name(self.directory, id)).await?;
             return Err(self.taken());
         }
         if known != Some(id) || binding.as_ref().is_some_and(|binding| binding.url != self.url) {
-            *binding = Some(self.successor(binding.as_ref(), Some(id)));
+            *binding = Some(self.successor(binding.as_ref(), identity, Claim::Marker(id)));
         }
         Ok(Guard::new(marker_name(self.directory, id)))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::Guard;
+use super::Settings;
 use crate::catalog::{FullBackup, History, Segment, segment_directory};
 use crate::store::Store;
 use crate::{Error, now_ms};
@@ -26,6 +26,8 @@ pub(super) struct Tip {
     /// The revision at which the agent expects the chain to start.
     pub since: i64,
     pub file: Segment,
+    /// When the chain got the agent's key, or 0.
+    pub key_since_ms: i64,
 }
 
 /// The state of the chain that ends at `tip`.
@@ -35,38 +37,47 @@ pub(super) struct Inventory {
     /// The revision at which the chain starts. `None` if its last file is missing.
     pub since: Option<i64>,
     pub started_ms: i64,
-    /// When the newest full backup that the chain continues was taken. It counts only if it has the current key,
-    /// because no older key is then needed for the files after it.
+    /// When the newest full backup that the chain continues was taken. It counts only if the current key
+    /// decrypts it and the files after it.
     pub full_backup_ms: Option<i64>,
+    /// See [`Catalog::rivalry`](crate::catalog::Catalog::rivalry).
+    pub rivalry: Option<String>,
 }
 
 pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inventory, Error> {
     let (started_ms, id) = (now_ms(), format!("{:016x}", tip.cluster));
-    let catalog = store.catalog(directory).await?;
+    let mut catalog = store.catalog(directory).await?;
+    catalog.histories.retain(|history| history.directory == directory);
     let none = History::default();
-    let history =
-        catalog.histories.iter().find(|history| history.directory == directory && history.cluster_id == id).unwrap_or(&none);
+    let history = catalog.histories.iter().find(|history| history.cluster_id == id).unwrap_or(&none);
     let first = history.graph.ancestors(tip.file).last();
     let is_base =
         |full: &&FullBackup| full.is_usable() && first.is_some_and(|first| catalog.will_continue(history, full, first, &tip.file));
     let bases = history.fulls.iter().filter(is_base).map(|full| &full.manifest);
     let newest = bases.max_by_key(|manifest| (manifest.revision, manifest.position(), manifest.sequence));
-    let newest = newest.filter(|manifest| manifest.key == store.key_id());
-    Ok(Inventory { tip, since: first.map(|first| first.after), started_ms, full_backup_ms: newest.map(|full| full.seen_ms()) })
+    let newest = newest.filter(|manifest| manifest.key == store.key_id() && manifest.seen_ms() >= tip.key_since_ms);
+    let rivalry = newest.and_then(|_| catalog.rivalry(tip.file.position));
+    Ok(Inventory {
+        tip,
+        since: first.map(|first| first.after),
+        started_ms,
+        full_backup_ms: newest.map(|full| full.seen_ms()),
+        rivalry,
+    })
 }
 
 /// Sends inventories and merges files until it is dropped.
 pub(super) async fn run(
     store: &Store,
     directory: &str,
-    guard: Option<&Guard>,
+    settings: &Settings,
     tips: watch::Receiver<Option<Tip>>,
     refresh: &Notify,
     results: mpsc::Sender<Inventory>,
 ) -> Infallible {
     let interval = Cell::new(INTERVAL);
     tokio::select! {
-        never = merge_files(store, directory, guard, tips.clone(), &interval) => never,
+        never = merge_files(store, directory, settings, tips.clone(), &interval) => never,
         never = send_inventories(store, directory, tips, refresh, results, &interval) => never,
     }
 }
@@ -75,15 +86,20 @@ pub(super) async fn run(
 async fn merge_files(
     store: &Store,
     directory: &str,
-    guard: Option<&Guard>,
+    settings: &Settings,
     mut tips: watch::Receiver<Option<Tip>>,
     interval: &Cell<Duration>,
 ) -> Infallible {
+    if let Some(mut may_merge) = settings.may_merge.clone()
+        && may_merge.wait_for(|may_merge| *may_merge).await.is_err()
+    {
+        std::future::pending::<()>().await;
+    }
     loop {
         let tip = tips.wait_for(Option::is_some).await.ok().and_then(|tip| *tip);
         if let Some(tip) = tip {
             let merge = async {
-                if let Some(guard) = guard {
+                if let Some(guard) = &settings.guard {
                     guard.check(store).await?;
                 }
                 store.merge(&segment_directory(directory, &format!("{:016x}", tip.cluster)), LOOSE_FILES).await

@@ -18,6 +18,8 @@ pub(super) struct ChainEnd {
     pub hash: Vec<u8>,
     /// The coverage that an earlier agent recorded for a file of this chain, or 0.
     pub inherited_coverage_ms: i64,
+    /// When the chain got the agent's key, or 0.
+    pub key_since_ms: i64,
 }
 
 /// A member's state after a read.
@@ -83,6 +85,8 @@ pub(super) async fn find(
     // The coverage record saves listing the files before it.
     let record = store.small(&catalog::coverage_name(directory, &id)).await.ok().flatten();
     let record = record.and_then(|json| serde_json::from_slice::<Coverage>(&json).ok());
+    let key = record.as_ref().map(|record| &record.key).filter(|key| key.id.is_some());
+    let key_since_ms = key.map_or(0, |key| if key.id == store.key_id() { key.since_ms.min(now_ms()) } else { now_ms() });
     let (mut found, mut inherited_coverage_ms) = (None, 0);
     if let Some((known, record)) = record.and_then(|record| Some((Segment::parse(&record.file)?, record))) {
         let graph = list(&place, known.after).await?;
@@ -110,9 +114,14 @@ pub(super) async fn find(
         },
     };
     match store.segment(&format!("{place}{file}")).await {
-        Ok((_, hash)) => {
-            Ok(Found::End(ChainEnd { cluster: member.cluster, since, file, hash: hash.to_vec(), inherited_coverage_ms }))
-        }
+        Ok((_, hash)) => Ok(Found::End(ChainEnd {
+            cluster: member.cluster,
+            since,
+            file,
+            hash: hash.to_vec(),
+            inherited_coverage_ms,
+            key_since_ms,
+        })),
         Err(Error::Sealed { error: NoKey(key) | WrongKey { wanted: key, .. }, .. }) => Ok(Found::Encrypted(key)),
         Err(error) if error.refutes() => {
             tracing::warn!(%error, "cannot read the newest incremental file: starting a new chain, which needs a full backup");

@@ -17,6 +17,7 @@ fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: wat
         tips: watch::channel(None).0,
         inventories: mpsc::channel(1).1,
         recorded: None,
+        epoch: 0,
         new_epoch: None,
         abandoned: Vec::new(),
     }
@@ -149,5 +150,19 @@ async fn backup_with_another_key_is_no_base() {
     let manifest = store.manifest("f/full.snapshot").await.unwrap().unwrap();
     store.put_manifest("f/full.snapshot", &catalog::Manifest { key: Some("lost".into()), ..manifest }).await.unwrap();
     let tip = keeper.tips.borrow().unwrap();
+    assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms, None);
+}
+
+#[tokio::test]
+async fn backup_from_before_another_keys_files_is_no_base() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    let file = append(&mut keeper, 6).await;
+    add_full_backup(&store, member(5, &[(0xa, 5)])).await;
+    let record =
+        Coverage { file: file.to_string(), key: KeyPeriod { id: Some("other".into()), since_ms: 0 }, ..Coverage::default() };
+    store.put_json(&catalog::coverage_name("f/", "0000000000000005"), &record).await.unwrap();
+    let Found::End(end) = resume::find(&store, "f/", &member(6, &[(0xa, 6)]), &mut Vec::new()).await.unwrap() else { panic!() };
+    let tip = Tip { key_since_ms: end.key_since_ms, ..keeper.tips.borrow().unwrap() };
     assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms, None);
 }

@@ -9,7 +9,13 @@ use crate::engine::schema::sys;
 use crate::mvcc::Store;
 
 /// Older predecessors are forgotten.
-const MAX_PREDECESSORS: usize = 64;
+const MAX_PREDECESSORS: usize = 32;
+const MAX_EPOCHS: usize = 32;
+
+/// Returns the part of `epochs` that identifies a predecessor.
+pub fn newest_epochs(epochs: &[Epoch]) -> Vec<Epoch> {
+    epochs[epochs.len().saturating_sub(MAX_EPOCHS)..].to_vec()
+}
 
 /// Returns the predecessors of `store`, oldest first.
 pub fn of(store: &Store) -> Result<Vec<Predecessor>, EngineError> {
@@ -21,10 +27,10 @@ fn decode(row: Option<Bytes>) -> Result<Vec<Predecessor>, EngineError> {
     Ok(row.map_err(|error| EngineError::Corrupt(format!("the row of predecessors: {error}")))?.states)
 }
 
-/// Returns `row` with the state of `cluster` at `position` added.
-pub fn add(row: Option<Bytes>, cluster: u64, position: Option<Epoch>) -> Result<Vec<u8>, EngineError> {
+/// Returns `row` with the state of `cluster` that has `epochs` added.
+pub fn add(row: Option<Bytes>, cluster: u64, epochs: &[Epoch]) -> Result<Vec<u8>, EngineError> {
     let mut states = decode(row)?;
-    states.push(Predecessor { cluster, position });
+    states.push(Predecessor { cluster, epochs: newest_epochs(epochs) });
     states.drain(..states.len().saturating_sub(MAX_PREDECESSORS));
     Ok(Predecessors { states }.encode_to_vec())
 }

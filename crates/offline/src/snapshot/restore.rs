@@ -229,7 +229,7 @@ impl Restoring {
         options: &RestoreOptions,
     ) -> Result<ReplayResult, SnapshotError> {
         let Self { base, mut applied, cluster, folder, .. } = self;
-        let (saved_revision, saved_position) = (applied.revision, applied.epochs.last().copied());
+        let (saved_revision, saved_epochs) = (applied.revision, applied.epochs.clone());
         let reached = replay::replay(&base, cluster, &mut applied, files, until, folder.as_deref())?;
         if !(0..=MAX_REVISION).contains(&applied.revision) {
             return Err(SnapshotError::Damaged(format!("its revision {} is out of range", applied.revision)));
@@ -248,7 +248,7 @@ impl Restoring {
         batch.put(ColumnFamilyId::Sys, sys::single(sys::APPLIED), applied.encode_to_vec());
         if cluster != 0 {
             let key = sys::single(sys::PREDECESSORS);
-            let row = predecessors::add(base.get(ColumnFamilyId::Sys, &key)?, cluster, saved_position)?;
+            let row = predecessors::add(base.get(ColumnFamilyId::Sys, &key)?, cluster, &saved_epochs)?;
             batch.put(ColumnFamilyId::Sys, key, row);
         }
         if applied.revision != saved_revision {

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate_backup::catalog::{Summary, directory, folder};
+use quorate_backup::continuous::Binding;
 use quorate_backup::download::DownloadError;
 use quorate_backup::plan::{Planned, Planner};
 use quorate_backup::restore::revision_bump;
@@ -174,7 +175,7 @@ pub fn run(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<St
 
 async fn with_progress(command: &BackupsCommand, flags: &StoreFlags, location: &str) -> Result<(Value, String), Error> {
     let store = Store::open(flags)?;
-    let mut work = Box::pin(unless_stopped(execute(command, &store, location), told_to_stop()));
+    let mut work = Box::pin(unless_stopped(execute(command, &store, (flags, location)), told_to_stop()));
     loop {
         if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
             return result;
@@ -185,7 +186,11 @@ async fn with_progress(command: &BackupsCommand, flags: &StoreFlags, location: &
 }
 
 /// Returns the result as JSON and as text.
-async fn execute(command: &BackupsCommand, store: &Store, location: &str) -> Result<(Value, String), Error> {
+async fn execute(
+    command: &BackupsCommand,
+    store: &Store,
+    (flags, location): (&StoreFlags, &str),
+) -> Result<(Value, String), Error> {
     let warnings = |plan: &RestorePlan| {
         let shortfall = plan.shortfall.as_ref().map(|_| "this is a shortfall: the state may differ from the requested one");
         shortfall
@@ -194,14 +199,14 @@ async fn execute(command: &BackupsCommand, store: &Store, location: &str) -> Res
             .map(|text| format!("\nwarning: {text}"))
             .collect::<String>()
     };
+    let directory = if location.ends_with(".snapshot") { directory(folder(location)) } else { directory(location) };
     match command {
         BackupsCommand::List { .. } => {
-            let directory = if location.ends_with(".snapshot") { folder(location).into() } else { directory(location) };
             let summary = Summary::from(store.catalog(&directory).await?);
             Ok((json!(summary), summary.to_string()))
         }
         BackupsCommand::Check { .. } => {
-            let result = bucket::check::run(store, &directory(location)).await?;
+            let result = bucket::check::run(store, &directory).await?;
             Ok((json!({"result": result}), result))
         }
         BackupsCommand::Verify { state, max_age, .. } => {
@@ -216,6 +221,8 @@ async fn execute(command: &BackupsCommand, store: &Store, location: &str) -> Res
         BackupsCommand::Restore { state, member, .. } => {
             let data_dir = member.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", member.name).into());
             let plan = member.restore(store, &state.source(location), &data_dir).await?;
+            let binding = Binding::inherited(bucket::canonical_url(flags, &directory));
+            crate::backups::write_binding(&data_dir, &binding).map_err(io(data_dir.display().to_string()))?;
             let bump = member.bump_revision.unwrap_or_else(|| revision_bump(&plan, 0));
             let (shown, warnings, next) = (data_dir.display(), warnings(&plan), member.next_step(&data_dir, bump));
             Ok((

@@ -59,7 +59,8 @@ impl Model {
             });
             self.bucket.0.insert(format!("{}{file}", segment_directory(&directory, &id)), Vec::new());
         }
-        let coverage = Coverage { file: self.last_file.unwrap().to_string(), since: 0, covered_ms: self.now_ms, is_final: false };
+        let coverage =
+            Coverage { file: self.last_file.unwrap().to_string(), since: 0, covered_ms: self.now_ms, ..Coverage::default() };
         self.bucket.0.insert(coverage_name(&directory, &id), serde_json::to_vec(&coverage).unwrap());
     }
 

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 
 use super::*;
-use crate::catalog::Manifest;
+use crate::catalog::{Coverage, Manifest, Segment};
 
 const URL: &str = "s3://bucket/kv";
 const HOUR_MS: i64 = 3_600_000;
@@ -19,7 +19,7 @@ fn cluster(epochs: &[u64], index: u64) -> Identity {
 }
 
 fn restored_from(original: &Identity, epoch: u64) -> Identity {
-    let predecessors = vec![(original.cluster_id.clone(), original.position())];
+    let predecessors = vec![(original.cluster_id.clone(), original.ancestry.clone())];
     Identity { cluster_id: format!("{epoch:x}"), predecessors, ..cluster(&[epoch], 5) }
 }
 
@@ -41,8 +41,8 @@ async fn admit_at(
     identity: &Identity,
     binding: &mut Option<Binding>,
 ) -> Result<Guard, String> {
-    let applicant = Applicant { store, directory: "", url, identity, peer_urls };
-    applicant.admit(binding, |why| panic!("{why}")).await.map_err(|error| error.to_string())
+    let applicant = Applicant { store, directory: "", url, retention_ms: 24 * HOUR_MS, peer_urls };
+    applicant.admit(binding, async || Ok(identity.clone()), |why| panic!("{why}")).await.map_err(|error| error.to_string())
 }
 
 #[tokio::test]
@@ -63,7 +63,12 @@ async fn ancestry_or_a_restore_proves_the_owner_of_an_existing_location() {
     let (store, original) = (memory(), cluster(&[0xa, 0xb], 5));
     back_up(&store, "a.snapshot", &original, HOUR_MS).await;
     back_up(&store, "other.snapshot", &cluster(&[0xf], 5), HOUR_MS).await;
-    for identity in [cluster(&[0xa, 0xb, 0xc], 9), cluster(&[0xa, 0xd], 3), restored_from(&original, 0xe)] {
+    for identity in [
+        cluster(&[0xa, 0xb, 0xc], 9),
+        cluster(&[0xa, 0xd], 3),
+        restored_from(&original, 0xe),
+        restored_from(&cluster(&[0xa, 0xb, 0x9], 9), 0x8),
+    ] {
         admit(&store, &identity, &mut None).await.unwrap().check(&store).await.unwrap();
     }
 }
@@ -97,7 +102,7 @@ async fn deleted_marker_is_written_again_beside_later_objects() {
     let (store, mut binding) = (memory(), None);
     let guard = admit(&store, &cluster(&[0xa], 5), &mut binding).await.unwrap();
     back_up(&store, "a.snapshot", &cluster(&[0xa], 6), HOUR_MS).await;
-    store.delete(&marker_name("", binding.as_ref().unwrap().marker.unwrap())).await.unwrap();
+    store.delete(&marker_name("", binding.as_ref().unwrap().marker().unwrap())).await.unwrap();
     admit(&store, &cluster(&[0xa], 7), &mut binding).await.unwrap();
     guard.check(&store).await.unwrap();
 }
@@ -106,7 +111,7 @@ async fn deleted_marker_is_written_again_beside_later_objects() {
 async fn copy_stays_out_after_its_original_has_stopped() {
     let (store, original) = (memory(), cluster(&[0xa], 5));
     back_up(&store, "a.snapshot", &original, HOUR_MS).await;
-    let mut binding = Some(Binding { generation: 1, marker: None, index: 5, url: URL.into() });
+    let mut binding = Some(Binding { generation: 1, claim: Claim::Copy, index: 5, url: URL.into() });
     assert!(admit(&store, &restored_from(&original, 0xb), &mut binding).await.unwrap_err().contains("beside its original"));
     admit_at(&memory(), ("s3://new", &[]), &restored_from(&original, 0xb), &mut binding).await.unwrap();
 }
@@ -120,9 +125,10 @@ fn original_has_ended_after_a_silence_and_continues_after_an_overlap() {
         };
         observations.iter().map(observe).last().unwrap()
     };
-    assert_eq!(run(&[(-40, 0)]), Activity::Ended);
+    assert_eq!(run(&[(-600, 0)]), Activity::Ended);
+    assert_eq!(run(&[(-90, 0)]), Activity::Recent, "this clock may be ahead");
     assert_eq!(run(&[(-10, 0), (-10, 29)]), Activity::Recent);
-    assert_eq!(run(&[(-10, 0), (20, 24), (20, 60)]), Activity::Ended);
+    assert_eq!(run(&[(-10, 0), (20, 24), (20, 64)]), Activity::Ended);
     assert_eq!(run(&[(-10, 0), (20, 24), (50, 52), (80, 84)]), Activity::Continues);
     assert_eq!(run(&[(900, 0), (900, 39)]), Activity::Recent);
     assert_eq!(run(&[(900, 0), (900, 40)]), Activity::Ended, "its clock was ahead");
@@ -144,4 +150,41 @@ async fn only_own_backups_and_those_of_a_long_ended_predecessor_can_expire() {
         catalog.retain_expirable("", identity);
         assert_eq!(catalog.fulls().map(|full| full.name.as_str()).collect::<Vec<_>>(), expected);
     }
+}
+
+#[tokio::test]
+async fn restored_cluster_rejects_an_empty_directory_in_place_of_its_source() {
+    let (source, original, mut binding) = (memory(), cluster(&[0xa], 5), Some(Binding::inherited(URL.into())));
+    back_up(&source, "a.snapshot", &original, HOUR_MS).await;
+    let restored = restored_from(&original, 0xb);
+    assert!(admit(&memory(), &restored, &mut binding).await.unwrap_err().contains("lacks this cluster's backups"));
+    admit(&source, &restored, &mut binding).await.unwrap();
+}
+
+#[tokio::test]
+async fn any_active_cluster_makes_a_possible_copy_wait() {
+    let (store, original) = (memory(), cluster(&[0xa], 5));
+    let (production, clone) = (restored_from(&original, 0xb), Identity { cluster_id: "b".into(), ..cluster(&[0xb, 0xd], 5) });
+    back_up(&store, "a.snapshot", &original, HOUR_MS).await;
+    back_up(&store, "b.snapshot", &production, 0).await;
+    let file = Segment { revision: 1, own: 1, position: production.position(), ..Segment::default() };
+    store.put(&format!("deltas/b/{file}"), Vec::new()).await.unwrap();
+    store.put_json("deltas/b.json", &Coverage { file: file.to_string(), epoch: 0xb, ..Coverage::default() }).await.unwrap();
+    let catalog = store.catalog("").await.unwrap();
+    let waits = |identity, hours: i64| catalog.original_active_ms("", identity, hours * HOUR_MS).is_some();
+    let sibling = restored_from(&original, 0xc);
+    assert!(waits(&sibling, 24), "a drill from before production's own restore");
+    assert!(waits(&clone, 1) && !waits(&clone, 24), "a clone, or production after a crash");
+    assert!(!waits(&production, 1), "another member of production is uploading");
+}
+
+#[tokio::test]
+async fn cluster_whose_backups_overlap_anothers_reports_that() {
+    let (store, own) = (memory(), cluster(&[0xa], 5));
+    back_up(&store, "a.snapshot", &own, 2 * HOUR_MS).await;
+    assert_eq!(store.catalog("").await.unwrap().rivalry(own.position()), None);
+    let other = restored_from(&own, 0xb);
+    back_up(&store, "b.snapshot", &other, HOUR_MS).await;
+    let catalog = store.catalog("").await.unwrap();
+    assert!(catalog.rivalry(own.position()).is_some() && catalog.rivalry(other.position()).is_none());
 }

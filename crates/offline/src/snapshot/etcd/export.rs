@@ -29,7 +29,7 @@ const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// When the rows cannot be read.
 pub async fn export_for_etcd(view: Arc<PinnedSnapshot>, cluster_id: u64, storage_version: String) -> Result<Export, SnapshotError> {
     let Applied { index, term, revision, time_ms, .. } = view.applied;
-    let epochs = view.applied.epochs.last().copied().into_iter().collect();
+    let epochs = quorate_core::state::predecessors::newest_epochs(&view.applied.epochs);
     let applied = Some(Applied { index, term, revision, time_ms, epochs, ..Applied::default() });
     let origin = Some(SnapshotHeader { cluster: cluster_id, applied, made_by: env!("CARGO_PKG_VERSION").into(), summary: None });
     let options = SaveOptions { storage_version, origin, ..SaveOptions::default() };

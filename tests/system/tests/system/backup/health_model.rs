@@ -149,7 +149,7 @@ impl Model {
                 let mut copy = self.restore(None, "keys");
                 self.add_flags(&mut copy, "5s");
                 copy.start().assert_ready();
-                fails_with(&copy, "the original of this restored cluster").await;
+                fails_with(&copy, "may be a copy").await;
                 copy.stop();
             }
             Event::EmptiedMember => {
