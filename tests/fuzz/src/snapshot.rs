@@ -126,6 +126,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 mod tests {
     use super::*;
     use quorate_core::engine::Engine;
+    use quorate_core::engine::schema::sys;
 
     fn restore(frames: &[Vec<u8>]) -> Result<Arc<dyn Engine>, SnapshotError> {
         let dir = temp_dir();
@@ -137,7 +138,13 @@ mod tests {
     #[test]
     fn seed_restores_the_rows_of_its_source() {
         let restored = restore(&sample_frames()).unwrap();
-        assert_eq!(store::rows(restored.as_ref()), store::rows(etcd_snapshot::sample_engine().as_ref()));
+        let [(rows, predecessors), (expected, earlier)] = [&restored, &etcd_snapshot::sample_engine()].map(|engine| {
+            let mut rows = store::rows(engine.as_ref());
+            let row = rows.extract_if(.., |(_, key, _)| *key == sys::single(sys::PREDECESSORS)).next().unwrap();
+            (rows, row.2)
+        });
+        assert_eq!(rows, expected);
+        assert!(predecessors.starts_with(&earlier) && predecessors.len() > earlier.len(), "the restore adds its source");
         store::read_and_write(&store::open(restored).unwrap()).unwrap();
     }
 

@@ -54,7 +54,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "watch",
         ],
     ),
-    ("snapshot", &["engine", "bolt", "env", "mvcc", "request"]),
+    ("snapshot", &["engine", "bolt", "env", "mvcc", "request", "state"]),
     ("space", &["auth", "config", "mvcc", "node", "state"]),
     ("state", &["auth", "engine", "env", "lease", "mvcc"]),
     ("switch", &["config", "data_dir", "env", "membership", "net", "node", "peer", "snapshot", "startup", "tools"]),
