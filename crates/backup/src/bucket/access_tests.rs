@@ -117,14 +117,13 @@ fn unusable_identity_is_rejected_instead_of_acting_as_the_instance() {
     let home = Home::new();
     let (path, broken) = (home.path(""), home.write("broken", "[default\naws_secret_access_key = SECRET"));
     for (name, value, reason) in [
-        ("AWS_PROFILE", "absent", "cannot find aws_access_key_id of the profile absent"),
+        ("AWS_PROFILE", "absent", "cannot find the profile absent"),
         ("AWS_PROFILE", "half", "cannot find aws_secret_access_key"),
         ("AWS_PROFILE", "role", "has role_arn"),
         ("AWS_PROFILE", "sso", "has sso_session"),
         ("AWS_PROFILE", "process", "has credential_process"),
         ("AWS_PROFILE", "a\nb", "line break"),
         ("AWS_SHARED_CREDENTIALS_FILE", "/absent", "No such file"),
-        ("AWS_SHARED_CREDENTIALS_FILE", "/dev/null", "cannot find"),
         ("AWS_SHARED_CREDENTIALS_FILE", &broken, "line"),
         ("AWS_CONFIG_FILE", "/absent", "No such file"),
         ("AWS_ACCESS_KEY_ID", "id", "without AWS_SECRET_ACCESS_KEY"),
@@ -144,6 +143,78 @@ fn unusable_identity_is_rejected_instead_of_acting_as_the_instance() {
     ] {
         assert_names(&settings("s3://b", &[("HOME", &path), (name, value)]).err().expect(name).to_string(), &[name, reason]);
     }
+}
+
+#[test]
+fn only_the_selected_identity_is_checked() {
+    let home = Home::new();
+    let (region, role) = (home.write("region", "[default]\nregion = north"), home.write("role", "[default]\nrole_arn = arn"));
+    let pod = [("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1:1"), ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "/token")];
+    let web = [("AWS_WEB_IDENTITY_TOKEN_FILE", "/token"), ("AWS_ROLE_ARN", "arn")];
+    let instance = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://127.0.0.1:1")];
+    let no_files = [("AWS_CONFIG_FILE", "/dev/null"), ("AWS_SHARED_CREDENTIALS_FILE", "/dev/null")];
+    let resolve = |identity: &[(&str, &str)], others: &[(&str, &str)]| {
+        let found =
+            settings("s3://b?endpoint=http://127.0.0.1:1", &[identity, others].concat()).map_err(|error| error.to_string())?;
+        Ok::<_, String>(found.variables.into_iter().map(|variable| variable.source).collect::<Vec<_>>())
+    };
+    for identity in [&KEYS[..], &web, &pod, &instance] {
+        for others in [&[("AWS_CONFIG_FILE", &*region)][..], &no_files, &[("AWS_CA_BUNDLE", "/absent")]] {
+            assert_eq!(resolve(identity, others), Ok(resolve(identity, &[]).unwrap()), "{others:?}");
+        }
+        assert_names(&resolve(identity, &[("AWS_PROFILE", "absent")]).unwrap_err(), &["cannot find the profile absent"]);
+    }
+    for (identity, other) in [
+        (&KEYS[..], web[0]),
+        (&KEYS, web[1]),
+        (&KEYS, ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "host")),
+        (&KEYS, ("AWS_CONFIG_FILE", &role)),
+        (&KEYS, ("AWS_SHARED_CREDENTIALS_FILE", "/absent")),
+        (&web, ("AWS_SESSION_TOKEN", "token")),
+        (&pod, web[1]),
+        (&pod, ("AWS_CONFIG_FILE", "/absent")),
+    ] {
+        assert_eq!(resolve(identity, &[other]), Ok(resolve(identity, &[]).unwrap()), "{other:?}");
+    }
+    assert_names(&resolve(&pod, &[("AWS_SHARED_CREDENTIALS_FILE", "/absent")]).unwrap_err(), &["No such file"]);
+    assert_names(&resolve(&pod, &[("AWS_CONFIG_FILE", &role)]).unwrap_err(), &["has role_arn"]);
+}
+
+#[test]
+fn profile_gives_the_region_and_the_s3_endpoint_to_keys_in_variables() {
+    let home = Home::new();
+    let services = "[services local]\ns3 =\n  endpoint_url = http://s3\nsqs =\n  endpoint_url = http://sqs\n[services none]";
+    let file = |entries: &str| home.write("config", &format!("[default]\nregion = north\n{entries}\n{services}"));
+    for (entries, expected) in [
+        ("dynamodb =\n  endpoint_url = http://dynamodb\n  region = south", ""),
+        ("endpoint_url = http://all\r\ndynamodb =\r\n\tendpoint_url = http://dynamodb", "http://all"),
+        ("endpoint_url = http://all\ns3 =\n  endpoint_url = http://nested", "http://nested"),
+        ("endpoint_url = http://all\nservices = local", "http://s3"),
+        ("endpoint_url = http://all\nservices = none", "http://all"),
+    ] {
+        let variables = [KEYS[0], KEYS[1], ("AWS_CONFIG_FILE", &file(entries))];
+        assert_eq!(["region", "endpoint"].map(|key| value("s3://b", &variables, key)), ["north", expected], "{entries}");
+    }
+    let variables = [KEYS[0], KEYS[1], ("AWS_CONFIG_FILE", &file("services = absent"))];
+    assert_names(&settings("s3://b", &variables).err().unwrap().to_string(), &["services of the profile default"]);
+}
+
+#[test]
+fn key_with_quotes_or_an_inline_comment_is_rejected_by_name() {
+    let home = Home::new();
+    for (id, secret, entry) in [
+        ("id # prod", "s", "aws_access_key_id"),
+        ("id;prod", "s", "aws_access_key_id"),
+        ("\"id\"", "s", "aws_access_key_id"),
+        ("id", "'SECRET#'", "aws_secret_access_key"),
+        ("id", "SECRET# ; prod", "aws_secret_access_key"),
+    ] {
+        let file = home.write("file", &format!("[default]\naws_access_key_id = {id}\naws_secret_access_key = {secret}"));
+        let error = settings("s3://b", &[("AWS_SHARED_CREDENTIALS_FILE", &file)]).err().expect(id).to_string();
+        assert_names(&error, &[entry, "quotes or an inline comment"]);
+    }
+    let error = settings("s3://b", &[("AWS_ACCESS_KEY_ID", "\"id\""), KEYS[1]]).err().unwrap().to_string();
+    assert_names(&error, &["AWS_ACCESS_KEY_ID has quotes"]);
 }
 
 #[tokio::test]

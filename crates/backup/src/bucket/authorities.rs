@@ -32,19 +32,24 @@ pub(super) fn files(flags: &StoreFlags, environment: &Environment) -> Vec<(&'sta
 }
 
 /// Returns the TLS settings, or `None` if only the system's certificates are trusted.
-pub(super) fn tls_config(flags: &StoreFlags, environment: &Environment) -> Result<Option<ClientConfig>, Error> {
+///
+/// Skips an unusable [`AWS_VARIABLE`] if the store `is_plaintext`, because it may be set for other programs.
+pub(super) fn tls_config(flags: &StoreFlags, environment: &Environment, is_plaintext: bool) -> Result<Option<ClientConfig>, Error> {
     let invalid = |setting: String| move |error: AnyError| Error::Authorities { setting, reason: error.to_string() };
     let shown = |variable| if variable == CA_VARIABLE { term(variable, "the entry ca.crt of its Secret") } else { variable };
     let mut certificates = Vec::new();
     if let Some(text) = pem_text(environment)? {
         certificates.extend(parse(text.into()).map_err(invalid(shown(CA_VARIABLE).into()))?);
     }
-    if flags.bucket.is_some() {
+    if flags.bucket.is_some() && !is_plaintext {
         // `files` omits a malformed value.
         environment.get(AWS_VARIABLE)?;
     }
     for (variable, path) in files(flags, environment) {
         let read = std::fs::read(&path).map_err(AnyError::from).and_then(parse);
+        if read.is_err() && is_plaintext && variable == AWS_VARIABLE {
+            continue;
+        }
         certificates.extend(read.map_err(invalid(format!("{}: {}", shown(variable), path.display())))?);
     }
     if certificates.is_empty() {

@@ -2,12 +2,12 @@
 //! profile, the container's role, and the instance's role.
 //!
 //! `object_store` skips a source that is incomplete or unknown to it, and would then act as the
-//! instance. This module rejects such a source instead.
+//! instance. This module rejects such a source instead. It drops the variables of the other sources.
 //! See <https://docs.aws.amazon.com/sdkref/latest/guide/standardized-credentials.html>.
 
 use object_store::aws::AmazonS3ConfigKey as Key;
 
-use super::aws_profile;
+use super::aws_profile::{CONFIG_VARIABLE, CREDENTIALS_VARIABLE, Profile};
 use super::environment::{Environment, Setting};
 use crate::Error;
 
@@ -19,14 +19,13 @@ const ALIASES: [(Key, &str); 4] = [
     (Key::MetadataEndpoint, "AWS_EC2_METADATA_SERVICE_ENDPOINT"),
 ];
 
-/// Each key is an error without the variable beside it.
-const COMPANIONS: [(Key, Key, &str); 5] = [
-    (Key::AccessKeyId, Key::SecretAccessKey, "AWS_SECRET_ACCESS_KEY"),
-    (Key::SecretAccessKey, Key::AccessKeyId, "AWS_ACCESS_KEY_ID"),
-    (Key::Token, Key::AccessKeyId, "AWS_ACCESS_KEY_ID"),
-    (Key::RoleArn, Key::WebIdentityTokenFile, "AWS_WEB_IDENTITY_TOKEN_FILE"),
-    (Key::WebIdentityTokenFile, Key::RoleArn, "AWS_ROLE_ARN"),
-];
+/// The variables of each source.
+const ACCESS_KEYS: &[Key] = &[Key::AccessKeyId, Key::SecretAccessKey, Key::Token];
+const WEB_IDENTITY: &[Key] = &[Key::WebIdentityTokenFile, Key::RoleArn, Key::RoleSessionName, Key::StsEndpoint];
+const TASK_ROLE: &[Key] = &[Key::ContainerCredentialsRelativeUri];
+const POD_IDENTITY: &[Key] = &[Key::ContainerCredentialsFullUri, Key::ContainerAuthorizationTokenFile];
+const INSTANCE_ROLE: &[Key] = &[Key::MetadataEndpoint, Key::ImdsV1Fallback];
+const SOURCES: [&[Key]; 5] = [ACCESS_KEYS, WEB_IDENTITY, TASK_ROLE, POD_IDENTITY, INSTANCE_ROLE];
 
 /// Credential files of single AWS tools.
 const OTHER_FILES: [&str; 3] = ["AWS_CREDENTIAL_FILE", "AWS_CREDENTIAL_PROFILES_FILE", "BOTO_CONFIG"];
@@ -38,31 +37,68 @@ fn find(variables: &Variables, wanted: Key) -> Option<&Setting> {
     variables.iter().find(|(key, _)| *key == wanted).map(|(_, setting)| setting)
 }
 
-/// Adds the selected identity to `variables`, which are those that `object_store` knows.
-pub(super) fn select(variables: &mut Variables, environment: &Environment) -> Result<(), Error> {
+/// Leaves only the selected identity in `variables`, which are those that `object_store` knows.
+/// Returns the profile, whose region and endpoint apply to every identity.
+pub(super) fn select(variables: &mut Variables, environment: &Environment) -> Result<Profile, Error> {
     for (key, name) in ALIASES {
         if find(variables, key).is_none() {
             variables.extend(environment.get(name)?.map(|setting| (key, setting)));
         }
     }
-    let has = |key| find(variables, key).is_some();
-    for (key, companion, name) in COMPANIONS {
-        find(variables, key).map(|setting| setting.require(has(companion), &format!("is set without {name}"))).transpose()?;
-    }
-    let is_anonymous = find(variables, Key::SkipSignature).map(Setting::check_bool).transpose()? == Some(true);
-    if is_anonymous || has(Key::AccessKeyId) || has(Key::RoleArn) {
-        return Ok(());
-    }
-    if let Some(keys) = aws_profile::read(environment)? {
+    let (explicit, container) = (explicit_source(variables)?, container_source(variables));
+    let optional: &[&str] = match (explicit, container) {
+        (Some(_), _) => &[CONFIG_VARIABLE, CREDENTIALS_VARIABLE],
+        (None, Some(_)) => &[CONFIG_VARIABLE],
+        (None, None) => &[],
+    };
+    let profile = Profile::read(environment, optional)?;
+    if let Some(source) = explicit {
+        retain_source(variables, source);
+    } else if let Some(keys) = profile.keys()? {
+        retain_source(variables, &[]);
         variables.extend(keys);
-        return Ok(());
+    } else {
+        reject(environment, &OTHER_FILES, "is not supported; set AWS_SHARED_CREDENTIALS_FILE")?;
+        if container.is_none() {
+            reject_incomplete_sources(variables, environment)?;
+            select_instance(variables, environment)?;
+        }
+        retain_source(variables, container.unwrap_or(INSTANCE_ROLE));
     }
-    reject(environment, &OTHER_FILES, "is not supported; set AWS_SHARED_CREDENTIALS_FILE")?;
-    if has(Key::ContainerCredentialsRelativeUri)
-        || (has(Key::ContainerCredentialsFullUri) && has(Key::ContainerAuthorizationTokenFile))
+    Ok(profile)
+}
+
+fn retain_source(variables: &mut Variables, source: &[Key]) {
+    variables.retain(|(key, _)| source.contains(key) || SOURCES.iter().all(|other| !other.contains(key)));
+}
+
+/// Fails if `key` is set without `companion`, whose variable is `name`. Returns true if both are set.
+fn has_pair(variables: &Variables, key: Key, companion: Key, name: &str) -> Result<bool, Error> {
+    let Some(setting) = find(variables, key) else { return Ok(false) };
+    setting.require(find(variables, companion).is_some(), &format!("is set without {name}")).map(|_| true)
+}
+
+/// Returns the source that precedes a profile, if one is selected. Anonymous access has no variables.
+fn explicit_source(variables: &Variables) -> Result<Option<&'static [Key]>, Error> {
+    Ok(if find(variables, Key::SkipSignature).map(Setting::check_bool).transpose()? == Some(true) {
+        Some(&[])
+    } else if has_pair(variables, Key::AccessKeyId, Key::SecretAccessKey, "AWS_SECRET_ACCESS_KEY")?
+        || has_pair(variables, Key::SecretAccessKey, Key::AccessKeyId, "AWS_ACCESS_KEY_ID")?
     {
-        return Ok(());
-    }
+        Some(ACCESS_KEYS)
+    } else {
+        has_pair(variables, Key::WebIdentityTokenFile, Key::RoleArn, "AWS_ROLE_ARN")?.then_some(WEB_IDENTITY)
+    })
+}
+
+fn container_source(variables: &Variables) -> Option<&'static [Key]> {
+    [TASK_ROLE, POD_IDENTITY].into_iter().find(|source| source.iter().all(|key| find(variables, *key).is_some()))
+}
+
+/// Fails if a variable shows that the user wants another identity than the instance's role.
+fn reject_incomplete_sources(variables: &Variables, environment: &Environment) -> Result<(), Error> {
+    has_pair(variables, Key::Token, Key::AccessKeyId, "AWS_ACCESS_KEY_ID")?;
+    has_pair(variables, Key::RoleArn, Key::WebIdentityTokenFile, "AWS_WEB_IDENTITY_TOKEN_FILE")?;
     for (name, problem) in [
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN", "is not supported; set AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
         ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "is set without AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
@@ -71,7 +107,7 @@ pub(super) fn select(variables: &mut Variables, environment: &Environment) -> Re
     ] {
         reject(environment, &[name], problem)?;
     }
-    select_instance(variables, environment)
+    Ok(())
 }
 
 /// Fails with `problem` if one of `names` is set.

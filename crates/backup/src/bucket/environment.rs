@@ -98,6 +98,13 @@ impl Setting {
         self.require(!self.value.contains(char::is_control), "contains a line break or another control character")
     }
 
+    /// Fails if the value is in quotes or has an inline comment. Neither is removed from it.
+    pub(super) fn check_bare(&self) -> Result<&str, Error> {
+        let is_quoted = ['"', '\''].iter().any(|quote| self.value.starts_with(*quote) && self.value.ends_with(*quote));
+        let has_comment = self.value.split_whitespace().skip(1).any(|word| word.starts_with(['#', ';']));
+        self.require(!is_quoted && !has_comment, "has quotes or an inline comment; remove them")
+    }
+
     /// Returns the value as a boolean.
     pub(super) fn check_bool(&self) -> Result<bool, Error> {
         let is_any = |words: [&str; 5]| words.iter().any(|word| self.value.eq_ignore_ascii_case(word));

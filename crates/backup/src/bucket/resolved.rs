@@ -21,6 +21,11 @@ impl Settings {
     pub(super) fn new<K>(builder: Builder, endpoint: Option<String>, variables: Vec<(K, Setting)>) -> Self {
         Self { builder, endpoint, variables: variables.into_iter().map(|(_, variable)| variable).collect(), tls: None }
     }
+
+    /// Returns true if the store's requests use no TLS.
+    pub(super) fn is_plaintext(&self) -> bool {
+        self.endpoint.as_ref().is_some_and(|url| url.starts_with("http://"))
+    }
 }
 
 pub(super) enum Builder {

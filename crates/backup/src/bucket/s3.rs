@@ -3,6 +3,7 @@
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use reqwest::Url;
 
+use super::aws_profile::Profile;
 use super::environment::{Environment, Setting, is_url};
 use super::resolved::{Builder, Settings};
 use super::{Addressing, Checksum, StoreFlags, aws_identity};
@@ -17,13 +18,13 @@ pub(super) fn resolve(bucket: &Setting, flags: &StoreFlags, environment: &Enviro
         Key::Checksum => flags.s3_checksum.is_none(),
         _ => true,
     })?;
-    aws_identity::select(&mut variables, environment)?;
-    let mut take_from_profile = |wanted| variables.extract_if(.., |(key, _)| *key == wanted).next().map(|(_, setting)| setting);
-    let region = region(flags, environment, take_from_profile(Key::Region))?;
+    let profile = aws_identity::select(&mut variables, environment)?;
+    let region = region(flags, environment, &profile)?;
     let china = region.starts_with("cn-").then(|| format!("{region}.amazonaws.com.cn"));
     let names = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
     let endpoint = environment.resolve("the endpoint (?endpoint= or --s3-endpoint)", flags.s3_endpoint.as_deref(), &names)?;
-    let endpoint = endpoint.or(take_from_profile(Key::Endpoint)).as_ref().map(Setting::check_endpoint).transpose()?;
+    let endpoint = if endpoint.is_some() { endpoint } else { profile.endpoint()? };
+    let endpoint = endpoint.as_ref().map(Setting::check_endpoint).transpose()?;
     let is_amazon = endpoint.as_deref().is_none_or(is_amazon);
     // Ceph names a bucket TENANT:BUCKET.
     let name = bucket.check_name(if is_amazon { "._-" } else { "._-:" })?;
@@ -43,6 +44,7 @@ pub(super) fn resolve(bucket: &Setting, flags: &StoreFlags, environment: &Enviro
                 variable.value = variable.check_endpoint()?;
                 ""
             }
+            Key::AccessKeyId => variable.check_bare()?,
             Key::StsEndpoint | Key::ContainerCredentialsFullUri => variable.check_url()?,
             Key::ContainerCredentialsRelativeUri => {
                 variable.require(variable.value.starts_with('/'), "must start with a slash")?;
@@ -70,10 +72,11 @@ pub(super) fn resolve(bucket: &Setting, flags: &StoreFlags, environment: &Enviro
     Ok(Settings::new(Builder::S3(builder.into()), endpoint, variables))
 }
 
-fn region(flags: &StoreFlags, environment: &Environment, of_profile: Option<Setting>) -> Result<String, Error> {
+fn region(flags: &StoreFlags, environment: &Environment, profile: &Profile) -> Result<String, Error> {
     let flag = flags.region.as_deref().filter(|region| !region.is_empty());
     let region = environment.resolve("the region (?region= or --region)", flag, &["AWS_REGION", "AWS_DEFAULT_REGION"])?;
-    let Some(region) = region.or(of_profile) else { return Ok(DEFAULT_REGION.into()) };
+    let region = if region.is_some() { region } else { profile.get("region")? };
+    let Some(region) = region else { return Ok(DEFAULT_REGION.into()) };
     Ok(region.check_part_of(&format!("https://s3.{}.amazonaws.com", region.check_name("._-")?))?.into())
 }
 

@@ -26,7 +26,7 @@ impl Settings {
         } else {
             Err(Error::NoStore)
         }?;
-        Ok(Self { tls: authorities::tls_config(flags, environment)?, ..settings })
+        Ok(Self { tls: authorities::tls_config(flags, environment, settings.is_plaintext())?, ..settings })
     }
 
     /// Creates a client. Reads credential files, but sends no request.
@@ -35,7 +35,7 @@ impl Settings {
             Arc::new(service)
         }
         self.variables.iter().try_for_each(|variable| s3::check_token_file(variable).and(gcs::check_service_account(variable)))?;
-        let options = options.with_allow_http(self.endpoint.as_ref().is_some_and(|url| url.starts_with("http://")));
+        let options = options.with_allow_http(self.is_plaintext());
         let connector = GuardedConnector(StoreConnector(self.tls.clone()));
         let service = match &self.builder {
             Builder::S3(s3) => {

@@ -177,7 +177,6 @@ fn invalid_variable_is_rejected_by_name() {
         ("s3://b", "AWS_SESSION_TOKEN", "SECRET\u{7f}"),
         ("s3://b", "AWS_DEFAULT_REGION", "\"eu-west-1\""),
         ("s3://b", "AWS_ENDPOINT_URL", "host"),
-        ("s3://b", "AWS_ENDPOINT_URL_STS", "host"),
         ("s3://b", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "/a b"),
         ("gs://b", "GOOGLE_BEARER_TOKEN", "SECRET\rSECRET"),
         ("gs://b", "GOOGLE_APPLICATION_CREDENTIALS", "{\"private_key\": \"SECRET\"}"),
@@ -190,6 +189,8 @@ fn invalid_variable_is_rejected_by_name() {
         let error = settings(url, &[(name, value)]).err().expect(name).to_string();
         assert!(error.contains(name) && !error.contains("SECRET"), "{name}: {error}");
     }
+    let web_identity = [("AWS_ENDPOINT_URL_STS", "host"), ("AWS_ROLE_ARN", "arn"), ("AWS_WEB_IDENTITY_TOKEN_FILE", "/token")];
+    assert!(settings("s3://b", &web_identity).err().unwrap().to_string().contains("AWS_ENDPOINT_URL_STS"));
     let environment = [("AWS_SESSION_TOKEN", OsString::from_vec(vec![0xff]))].into_iter().collect();
     let error = Settings::resolve(&locate("s3://b").0, &environment).err().unwrap();
     assert_eq!(error.to_string(), "AWS_SESSION_TOKEN is not valid UTF-8");
@@ -201,7 +202,7 @@ fn unusable_credential_is_rejected_by_name_when_the_store_opens() {
     std::fs::write(&token, "token\n").unwrap();
     let token_file = ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", token.path().to_str().unwrap());
     for (url, variables) in [
-        ("s3://b?", &[token_file, ("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")][..]),
+        ("s3://b?", &[token_file, ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1:1")][..]),
         ("gs://b?", &[("GOOGLE_SERVICE_ACCOUNT_KEY", "{\"gcs_base_url\": \"host\"}")]),
         ("az://c?account=a&", &[("AZURE_STORAGE_KEY", "not base64")]),
     ] {
