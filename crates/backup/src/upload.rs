@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 
 use super::bucket::Service;
 use super::encryption::{Encryptor, Keys};
+use super::error::describe;
 use super::patience::{Patience, is_transient, time_for};
 use super::store::{StagedFile, put_idempotent};
 use super::{Error, io};
@@ -149,7 +150,7 @@ impl Upload {
 /// Parts that could not be taken back are paid for.
 fn tell(aborted: object_store::Result<()>) {
     if let Err(error) = aborted {
-        tracing::warn!(%error, "parts of an abandoned upload may remain in the backup store");
+        tracing::warn!(error = describe(&error), "parts of an abandoned upload may remain in the backup store");
     }
 }
 

@@ -9,6 +9,8 @@ use crate::bucket::proxy_for;
 
 /// Limits each text that comes from a service or a library.
 const MAX_CHARS: usize = 400;
+/// The start of a query or of a SAS signature: plain, and escaped for URLs, HTML and JSON.
+const QUERY_MARKS: [&str; 9] = ["?", "%3f", "&#63;", "&#x3f;", "\\u003f", "sig=", "sig%", "sig&", "sig\\"];
 
 /// Returns the description of `error`. It never contains a URL's query, which may hold a signature.
 pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
@@ -32,8 +34,15 @@ pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
     }
 }
 
+/// Removes a URL's query from `word`. An error page may repeat the URL, escaped or only in part.
+fn without_query(word: &str) -> &str {
+    let lowercase = word.to_ascii_lowercase();
+    let starts = QUERY_MARKS.iter().filter_map(|mark| lowercase.find(mark).filter(|at| at + mark.len() < word.len()));
+    &word[..starts.min().unwrap_or(word.len())]
+}
+
 fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(MAX_CHARS).collect()
+    text.split_whitespace().map(without_query).collect::<Vec<_>>().join(" ").chars().take(MAX_CHARS).collect()
 }
 
 /// Returns the code and the message of an XML error response in `text`.
@@ -89,6 +98,23 @@ mod tests {
         assert_eq!(crate::io("store")(std::io::Error::other(response)).to_string(), format!("store: {expected}"));
         let request = format!("Error performing GET http://127.0.0.1:1/b/x?sig=SECRET in 1ms - {response}");
         assert_eq!(store_error(&request), format!("{expected} (GET http://127.0.0.1:1/b/x)"));
+    }
+
+    #[test]
+    fn query_that_a_response_repeats_is_removed() {
+        for url in [
+            "http://host/c?sv=1&amp;sig=SECRET",
+            "/c?WebIdentityToken=SECRET",
+            "%2Fc%3Fsv%3D1%26sig%3DSECRET",
+            "/c&#x3F;sv&#x3D;1&amp;sig&#x3D;SECRET",
+            "sv=1&sig=SECRET",
+            "sv\\u003d1\\u0026sig\\u003dSECRET",
+        ] {
+            for page in [format!("<p>{url} is blocked. Why?</p>"), format!("<Code>X</Code><Message>{url} is blocked</Message>")] {
+                let text = store_error(&page);
+                assert!(text.contains("is blocked") && !text.contains("SECRET"), "{text}");
+            }
+        }
     }
 
     #[test]
