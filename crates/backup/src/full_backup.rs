@@ -332,8 +332,8 @@ pub async fn tidy(
     if let Some(owner) = owner {
         catalog.retain_expirable(directory, owner);
     }
-    if let Some(name) = catalog.unreachable_manifests.iter().find(|name| prunes && catalog::folder(name) == directory) {
-        tidied.leave(name, &Error::Refused("cannot read this manifest, and its backup may need the expired files".into()));
+    if prunes && let Some(withheld) = catalog.withheld_in(directory) {
+        tidied.leave(&withheld.name, &Error::Refused(format!("no file expires while this is unreadable ({})", withheld.cause)));
     } else if prunes && let Some((name, error)) = store.delete_all(catalog.remove_expired(directory, schedule, since_ms)).await {
         tidied.leave(&name, &error);
     }

@@ -2,7 +2,7 @@
 
 use futures::StreamExt;
 
-use super::catalog::{Catalog, FullBackup, Listing, Manifest, Segment, SegmentGraph};
+use super::catalog::{Catalog, FullBackup, Listing, Manifest, Segment, SegmentGraph, Withheld};
 use super::store::Store;
 use super::{Error, full_backup, now_ms};
 
@@ -12,8 +12,8 @@ impl Store {
     /// Reads the catalog of `prefix` and all directories below it. An object that cannot be read becomes one of its faults.
     pub async fn catalog(&self, prefix: &str) -> Result<Catalog, Error> {
         let mut listing = Listing::default();
-        for directory in self.list(prefix, None, |name| listing.add_name(name)).await? {
-            listing.add_unexplained(&format!("{}/", directory.trim_end_matches('/')), "cannot be listed");
+        for object in self.list(prefix, None, |name| listing.add_name(name)).await? {
+            listing.add_withheld(object);
         }
         let read = |name: String| async move { (self.small(&name).await, name) };
         let mut documents = futures::stream::iter(listing.take_document_names()).map(read).buffered(CONCURRENT_READS);
@@ -66,8 +66,14 @@ impl Store {
 
     /// Lists the incremental files in `directory` that start after revision `after` or later.
     pub async fn segments(&self, directory: &str, after: i64) -> Result<SegmentGraph, Error> {
+        Ok(self.segments_and_withheld(directory, after).await?.0)
+    }
+
+    /// Lists like [`Self::segments`], and also returns the packs whose files are unknown.
+    pub(super) async fn segments_and_withheld(&self, directory: &str, after: i64) -> Result<(SegmentGraph, Vec<Withheld>), Error> {
         let (mut files, offset) = (Vec::new(), (after > 0).then(|| format!("{directory}{after:019}")));
-        self.list(directory, offset.as_deref(), |name| files.extend(name.strip_prefix(directory).and_then(Segment::parse))).await?;
-        Ok(SegmentGraph::new(files))
+        let add = |name: &str| files.extend(name.strip_prefix(directory).and_then(Segment::parse));
+        let withheld = self.list(directory, offset.as_deref(), add).await?;
+        Ok((SegmentGraph::new(files), withheld))
     }
 }

@@ -20,6 +20,8 @@ pub(super) struct Habits {
     pub hides: bool,
     /// Overwrites and deletions are rejected, as under a retention policy.
     pub is_write_once: bool,
+    /// Objects with this text in their names cannot be read, as in an archive storage class.
+    pub archived: Mutex<Option<&'static str>>,
     /// A request for a range gets the whole object.
     pub ignores_ranges: bool,
     /// The response to every listing request, instead of the objects.
@@ -155,6 +157,9 @@ impl Standin {
                 Some(page) => page.into_response(),
                 None => self.list(&place, &query),
             },
+            Method::GET if self.habits.archived.lock().unwrap().is_some_and(|text| place.contains(text)) => {
+                refuse(StatusCode::FORBIDDEN, "InvalidObjectState", "the object is archived")
+            }
             Method::GET | Method::HEAD => match self.objects().get(&place) {
                 Some(object) => self.give(object, &headers),
                 None if self.habits.hides => refuse(StatusCode::FORBIDDEN, "AccessDenied", "Access Denied"),

@@ -5,24 +5,26 @@ use crate::catalog::{self, Catalog};
 use crate::full_backup::read_header;
 use crate::store::Store;
 
-/// Writes, lists and reads a probe in `directory`, and reads the header of its newest full backup and
-/// its newest incremental file. Returns a line for each observation.
+/// Writes, lists and reads a probe in `directory`, and reads the header of its newest full backup, its
+/// newest incremental file and a file of its newest pack. Returns a line for each observation.
 ///
 /// # Errors
 /// If a step fails. A directory without backups and a probe that cannot be deleted are no errors.
 pub async fn run(store: &Store, directory: &str) -> Result<String, Error> {
     let directory = catalog::directory(directory);
-    store.prove_writes_are_visible(&directory).await?;
+    let leftover = store.prove_writes_are_visible(&directory).await?;
     let mut lines = vec![format!("Probe: written, listed and {}", how_read(store.key_id().as_deref()))];
+    lines.extend(
+        leftover.map(|(name, error)| format!("Warning: cannot delete the probe {name}, so retention may fail too: {error}")),
+    );
 
     let mut catalog = store.catalog(&directory).await?;
     if let Err(elsewhere) = catalog.retain_cluster(&directory) {
         lines.push(format!("Backups: {elsewhere}"));
         return Ok(lines.join("\n"));
     }
-    // Any of these may belong to the newest backup.
-    for manifest in &catalog.unreachable_manifests {
-        store.small(manifest).await?;
+    if let Some(object) = catalog.withheld.first() {
+        return Err(Error::Refused(object.to_string()));
     }
     lines.push(format!("Newest full backup: {}", check_full_backup(store, &catalog).await?));
     lines.push(format!("Newest incremental file: {}", check_incremental_file(store, &catalog).await?));
@@ -58,9 +60,10 @@ async fn check_incremental_file(store: &Store, catalog: &Catalog) -> Result<Stri
         Some((history, file))
     });
     let Some((history, file)) = newest else { return Ok("none".into()) };
-    let name = format!("{}{file}", catalog::segment_directory(&history.directory, &history.cluster_id));
-    store.segment(&name).await?;
-    Ok(format!("read up to revision {}", file.revision))
+    let directory = catalog::segment_directory(&history.directory, &history.cluster_id);
+    store.segment(&format!("{directory}{file}")).await?;
+    let pack = store.read_newest_pack(&directory).await?.map(|pack| format!("\nNewest pack: {pack} (last file read)"));
+    Ok(format!("read up to revision {}{}", file.revision, pack.unwrap_or_default()))
 }
 
 #[cfg(test)]
@@ -110,6 +113,7 @@ mod tests {
             for _ in 0..2 {
                 let text = run(&store, "kv").await.unwrap();
                 assert!(text.contains(&store.key_id().unwrap()) && text.matches(": none").count() == 2, "{text}");
+                assert_eq!(text.contains("cannot delete the probe"), is_write_once, "{text}");
             }
             assert_eq!(standin.objects().len(), if is_write_once { 2 } else { 0 });
             assert!(standin.objects().iter().all(|(name, content)| is_probe(name) && content.starts_with(b"QUORSEAL")));
@@ -133,6 +137,26 @@ mod tests {
         assert!(run(&open(&endpoint, &[2, 1]), "kv/").await.unwrap_err().to_string().contains("unknown.segment"));
         open(&endpoint, &[3]).put("kv/3.snapshot", vec![0; 100]).await.unwrap();
         assert!(run(&open(&endpoint, &[2, 1]), "kv/").await.unwrap_err().to_string().contains("3.snapshot"));
+    }
+
+    #[tokio::test]
+    async fn packs_must_be_readable() {
+        let standin = Standin::default();
+        let endpoint = standin.serve().await;
+        let mut previous = Vec::new();
+        for number in 1..=6 {
+            let file = backup::Segment { after: 1, revision: 1, time_ms: number, previous: previous.into(), ..Default::default() };
+            let (content, hash) = segment::encode(&file);
+            let store = open(&endpoint, &[if number < 6 { 1 } else { 2 }]);
+            store.put(&format!("kv/deltas/a/{}", Segment::describe(&file, &hash)), content).await.unwrap();
+            previous = hash.to_vec();
+        }
+        assert_eq!(open(&endpoint, &[]).merge("kv/deltas/a/", 1).await.unwrap(), 2);
+        assert!(run(&open(&endpoint, &[2, 1]), "kv/").await.unwrap().contains("Newest pack: kv/deltas/a/"));
+        assert!(matches!(run(&open(&endpoint, &[2]), "kv/").await, Err(Error::Sealed { object, .. }) if object.contains("-pack-")));
+        *standin.habits.archived.lock().unwrap() = Some("-pack-");
+        let error = run(&open(&endpoint, &[2, 1]), "kv/").await.unwrap_err();
+        assert!(!error.refutes() && error.to_string().contains("InvalidObjectState"), "{error}");
     }
 
     #[tokio::test]

@@ -1,7 +1,8 @@
 //! The objects that are unreadable, unexplained, or proved to be missing.
 
 use super::line::{Point, State};
-use super::{Catalog, Segment, segment_directory};
+use super::{Catalog, Segment, is_in_cluster_directory, segment_directory};
+use crate::Error;
 
 /// Limits the faults that one message names.
 const MAX_NAMED: usize = 3;
@@ -18,6 +19,34 @@ pub struct Unexplained {
     pub may_hold_data: bool,
 }
 
+/// An object or directory that may be intact, but that the store did not return or that has a newer format.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Withheld {
+    pub name: String,
+    pub cause: String,
+}
+
+impl Withheld {
+    /// Returns true if it belongs to the cluster in `directory`.
+    pub fn is_in(&self, directory: &str) -> bool {
+        self.name.strip_prefix(directory).is_some_and(is_in_cluster_directory)
+    }
+
+    /// Returns the error for backups that seem to be incomplete. It refutes them only if nothing is `withheld`.
+    pub fn blame(withheld: &[Self], why: String) -> Error {
+        match withheld.first() {
+            Some(object) => Error::Refused(format!("{object}; without it: {why}")),
+            None => Error::Refuted(why),
+        }
+    }
+}
+
+impl std::fmt::Display for Withheld {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(&format!("cannot read {} ({})", self.name, self.cause).replace(char::is_control, "?"))
+    }
+}
+
 pub(super) struct Fault<'a> {
     pub name: &'a str,
     pub text: String,
@@ -28,6 +57,12 @@ pub(super) struct Fault<'a> {
 }
 
 impl Catalog {
+    /// Returns a withheld object of the cluster in `directory`. Nothing there may then expire, because
+    /// the catalog can show a gap that does not exist.
+    pub fn withheld_in(&self, directory: &str) -> Option<&Withheld> {
+        self.withheld.iter().find(|object| object.is_in(directory))
+    }
+
     pub(super) fn faults(&self) -> Vec<Fault<'_>> {
         let mut faults = Vec::new();
         for history in &self.histories {

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Catalog, Coverage, EpochRecord, FullBackup, History, Manifest, PackName, Segment, SegmentGraph, Unexplained, folder, parent,
+    Catalog, Coverage, EpochRecord, FullBackup, History, Manifest, PackName, Segment, SegmentGraph, Unexplained, Withheld, folder,
+    parent,
 };
 
 /// Collects the contents of a store, without keeping the names of incremental files.
@@ -52,6 +53,17 @@ impl Listing {
         self.catalog.unexplained.push(Unexplained { name: name.into(), why: why.into(), may_hold_data: true });
     }
 
+    /// Adds a pack or a directory that a listing could not read.
+    pub fn add_withheld(&mut self, object: Withheld) {
+        if object.name.ends_with('/') {
+            self.add_unexplained(&object.name, "cannot be listed");
+        }
+        // Another directory, such as lost+found, hides no part of a known history.
+        if object.name.split('/').any(|part| part == "deltas") {
+            self.catalog.withheld.push(object);
+        }
+    }
+
     /// Returns the objects whose content [`Self::add_document`] needs, once all names are added.
     pub fn take_document_names(&mut self) -> Vec<String> {
         std::mem::take(&mut self.document_names)
@@ -59,12 +71,14 @@ impl Listing {
 
     /// Adds a manifest, a coverage record or an epoch record, or the reason why the store did not return it.
     pub fn add_document(&mut self, name: &str, content: Result<&[u8], String>) {
-        let (stem, is_unreachable) = (name.strip_suffix(".json").unwrap_or(name), content.is_err());
+        let stem = name.strip_suffix(".json").unwrap_or(name);
+        if let Err(cause) = &content {
+            self.catalog.withheld.push(Withheld { name: name.into(), cause: cause.clone() });
+        }
         let Err(why) = content.and_then(|json| self.parse(stem, json).map_err(|error| error.to_string())) else { return };
         let is_manifest = stem.ends_with(".snapshot");
         if is_manifest {
             self.catalog.unreadable_manifests.push(name.into());
-            self.catalog.unreachable_manifests.extend(is_unreachable.then(|| name.into()));
         }
         if let Some(defect) = self.undescribed.get_mut(stem) {
             *defect = format!("has an unreadable manifest ({why})");
@@ -105,7 +119,10 @@ impl Listing {
     pub fn finish(self, now_ms: i64) -> Catalog {
         let mut catalog = Catalog { now_ms, ..self.catalog };
         for (name, key, pack) in self.unreadable_packs {
-            let why = "is a pack of incremental files whose index is unreadable".into();
+            let why = match catalog.withheld.iter().find(|object| object.name == name) {
+                Some(object) => format!("is unreadable ({})", object.cause),
+                None => "is a pack of incremental files whose index is damaged".into(),
+            };
             // A later file shows the loss as a gap, which fails exactly the restores that need the pack.
             let is_continued = self.histories.get(&key).is_some_and(|(_, files)| files.iter().any(|it| it.after > pack.last_after));
             catalog.unexplained.push(Unexplained { name, why, may_hold_data: !is_continued });

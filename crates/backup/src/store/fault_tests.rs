@@ -13,7 +13,7 @@ use crate::standin::{Habits, Standin};
 
 async fn names(store: &Store, prefix: &str, offset: Option<&str>) -> Result<Vec<String>, Error> {
     let mut names = Vec::new();
-    assert_eq!(store.list(prefix, offset, |name| names.push(name.to_string())).await?, [""; 0]);
+    assert_eq!(store.list(prefix, offset, |name| names.push(name.to_string())).await?, []);
     names.sort();
     Ok(names)
 }
@@ -142,7 +142,7 @@ async fn unreadable_subdirectory_is_reported() {
     let expected = if fs::read_dir(&closed).is_ok() { &["a/long/"][..] } else { &["a/closed/", "a/long/"] };
     let unreadable = store.list("a/", None, |_| ()).await;
     fs::set_permissions(&closed, Permissions::from_mode(0o700)).unwrap();
-    assert_eq!(unreadable.unwrap(), expected);
+    assert_eq!(unreadable.unwrap().into_iter().map(|directory| directory.name).collect::<Vec<_>>(), expected);
 }
 
 #[tokio::test]

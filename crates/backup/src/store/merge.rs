@@ -11,7 +11,7 @@
 
 use std::collections::HashMap;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 
 use super::pack::{self, MAX_DATA_BYTES, MAX_FILES};
 use super::packed::{Listed, decode_index};
@@ -34,7 +34,8 @@ impl Store {
     /// `keep_loose` files of each chain stay loose, and at least one. Holds up to 16 MiB of files.
     ///
     /// Returns the number of objects that remain in `directory`. Stops without an error if the store
-    /// rejects a deletion. After an error, every file is still readable, and the next call continues.
+    /// rejects a deletion, and skips a file that it does not return. After an error, every file is
+    /// still readable, and the next call continues.
     pub async fn merge(&self, directory: &str, keep_loose: usize) -> Result<usize, Error> {
         self.packs.close_all();
         let (mut loose, mut candidates, mut unfinished, mut objects) = (Vec::new(), Candidates::new(), Vec::new(), 0);
@@ -76,11 +77,11 @@ impl Store {
             let mut files: Vec<&Segment> = graph.ancestors(chain.last).collect();
             while !files.is_empty() {
                 let run = merge.take_run(&mut files).await?;
-                if run.len() >= MIN_FILES
-                    && let Some(name) = merge.write_pack(&run).await?
-                    && merge.delete_loose_copies(name).await? == Deletion::Rejected
-                {
-                    return Ok(merge.objects);
+                for part in merge.read_run(&run).await? {
+                    let name = merge.write_pack(part).await?;
+                    if merge.delete_loose_copies(name).await? == Deletion::Rejected {
+                        return Ok(merge.objects);
+                    }
                 }
                 for file in &run {
                     merge.candidates.remove(&key(file));
@@ -97,6 +98,9 @@ enum Deletion {
     Rejected,
 }
 
+/// Consecutive files, each with its stored bytes.
+type StoredFiles = Vec<(Segment, Vec<u8>)>;
+
 struct Merge<'a> {
     store: &'a Store,
     directory: &'a str,
@@ -109,6 +113,15 @@ impl Merge<'_> {
         format!("{}{name}", self.directory)
     }
 
+    /// Logs that a loose file stays because reading it gave `error`. Fails if that is an outage.
+    fn skip(&self, error: Error) -> Result<(), Error> {
+        if self.store.is_outage(&error) {
+            return Err(error);
+        }
+        tracing::warn!(%error, "not merging an incremental file: it is unreadable");
+        Ok(())
+    }
+
     /// Removes at least one file from the end of `chain`, which is ordered newest first. Returns the
     /// consecutive candidates among them that fit into one pack, oldest first.
     async fn take_run(&self, chain: &mut Vec<&Segment>) -> Result<Vec<Segment>, Error> {
@@ -116,7 +129,7 @@ impl Merge<'_> {
         while let Some(&file) = chain.last() {
             bytes = bytes.saturating_add(match self.candidates.get(&key(file)) {
                 Some(Some(size)) => *size,
-                Some(None) => self.store.size(&self.object(file)).await?,
+                Some(None) => self.store.size(&self.object(file)).await.or_else(|error| self.skip(error).map(|()| u64::MAX))?,
                 None => u64::MAX,
             });
             let is_same_epoch = run.first().is_none_or(|first| first.position.epoch == file.position.epoch);
@@ -132,19 +145,36 @@ impl Merge<'_> {
         Ok(run)
     }
 
-    /// Writes the pack of `run`. Returns `None` if another agent has deleted or replaced a file since the listing.
-    async fn write_pack(&mut self, run: &[Segment]) -> Result<Option<PackName>, Error> {
-        let read =
-            async |file: &Segment| Ok::<_, Error>(self.store.stored_bytes(&self.object(file)).await?.map(|stored| (*file, stored)));
-        let files: Vec<_> = stream::iter(run).map(read).buffered(AT_ONCE).try_collect().await?;
-        let files: Vec<_> = files.into_iter().flatten().collect();
-        if files.len() < run.len() || files.iter().map(|(_, stored)| stored.len()).sum::<usize>() > MAX_DATA_BYTES {
-            return Ok(None);
+    /// Reads `run`, and returns its parts between unreadable files that are worth a pack. Returns none
+    /// if another agent has deleted or replaced a file since the listing.
+    async fn read_run(&self, run: &[Segment]) -> Result<Vec<StoredFiles>, Error> {
+        if run.len() < MIN_FILES {
+            return Ok(Vec::new());
         }
+        let read = async |file: &Segment| (*file, self.store.stored_bytes(&self.object(file)).await);
+        let (mut results, mut parts, mut part, mut bytes) =
+            (stream::iter(run).map(read).buffered(AT_ONCE), Vec::new(), Vec::new(), 0);
+        while let Some((file, result)) = results.next().await {
+            match result {
+                Ok(Some(stored)) if bytes + stored.len() <= MAX_DATA_BYTES => {
+                    bytes += stored.len();
+                    part.push((file, stored));
+                }
+                Ok(_) => return Ok(Vec::new()),
+                Err(error) => {
+                    self.skip(error)?;
+                    parts.push(std::mem::take(&mut part));
+                }
+            }
+        }
+        Ok(parts.into_iter().chain([part]).filter(|part| part.len() >= MIN_FILES).collect())
+    }
+
+    async fn write_pack(&mut self, files: StoredFiles) -> Result<PackName, Error> {
         let (name, content) = pack::encode(files).map_err(io("cannot compress the index of a pack"))?;
         self.store.put_bytes(&self.object(name), content, None, self.store.impatience()).await?;
         self.objects += 1;
-        Ok(Some(name))
+        Ok(name)
     }
 
     /// Deletes each candidate whose bytes the stored pack `name` has. Fails if the pack has other bytes for one.
@@ -176,7 +206,8 @@ impl Merge<'_> {
                     return Ok(Deletion::Rejected);
                 }
                 Err(error) if error.refutes() => mismatch = Some(error),
-                Ok((_, Err(error))) | Err(error) => return Err(error),
+                Ok((_, Err(error))) => return Err(error),
+                Err(error) => self.skip(error)?,
             }
         }
         mismatch.map_or(Ok(Deletion::Done), Err)

@@ -15,6 +15,9 @@ use super::tests::{bucket, flags};
 use super::*;
 use crate::catalog::{Choice, PackName, Position, RestoreTarget, Segment};
 use crate::compression::{compress_file, decompress_file};
+use crate::full_backup::tidy;
+use crate::plan::{Planned, Planner};
+use crate::restore_plan::RestorePlan;
 use crate::standin::{Habits, Standin};
 
 const DIRECTORY: &str = "kv/deltas/0000000000000005/";
@@ -36,8 +39,23 @@ struct Faults {
     steps: usize,
     /// The number of further writes that lose their last byte.
     truncated_writes: usize,
-    withholds_packs: bool,
+    /// Reads are denied for names that contain this text.
+    withholds: Option<String>,
+    /// The number of further denials, if it is limited.
+    denials: Option<usize>,
     reads: usize,
+}
+
+impl Faults {
+    fn withholding(text: &str) -> Self {
+        Self { withholds: Some(text.into()), ..Self::default() }
+    }
+
+    fn denies(&mut self, name: &str) -> bool {
+        let is_denied = self.denials != Some(0) && self.withholds.as_ref().is_some_and(|text| name.contains(text));
+        self.denials = self.denials.map(|left| left - usize::from(is_denied));
+        is_denied
+    }
 }
 
 impl Flaky {
@@ -115,7 +133,7 @@ impl ObjectStore for Flaky {
     async fn get_opts(&self, name: &ObjectPath, options: GetOptions) -> object_store::Result<GetResult> {
         self.step().await?;
         self.faults().reads += 1;
-        if self.faults().withholds_packs && is_pack_name(name.as_ref()) {
+        if self.faults().denies(name.as_ref()) {
             return Err(denied());
         }
         self.objects.get_opts(name, options).await
@@ -382,12 +400,69 @@ async fn damaged_or_lost_pack_fails_the_restore() {
 }
 
 #[tokio::test]
-async fn pack_is_deleted_with_its_last_file_unless_another_pack_is_withheld() {
+async fn nothing_expires_on_a_catalog_that_lacks_a_pack_or_a_record() {
+    let (flaky, files) = three_packs().await;
+    let last = files.keys().next_back().unwrap();
+    let (revision, time_ms, ancestry, schedule) = (last.revision, last.time_ms, vec![last.position], Some("s".into()));
+    let manifest = Manifest { revision, time_ms, ancestry, schedule, cluster_id: "0000000000000005".into(), ..Manifest::default() };
+    flaky.store().put("kv/b.snapshot", Vec::new()).await.unwrap();
+    flaky.store().put_manifest("kv/b.snapshot", &manifest).await.unwrap();
+    // This time is in the second pack, so a restore needs the first one too.
+    let expire = async |flaky: Flaky| tidy(&flaky.store(), "kv/", &[], Some("s"), true, Some(75_000), None).await.left;
+    assert_eq!(expire(flaky.clone()).await, None);
+    flaky.store().put(&format!("{DIRECTORY}1-1.epoch"), Vec::new()).await.unwrap();
+    for object in [&flaky.packs().await[1], ".epoch", "a.snapshot.json"] {
+        let left = expire(flaky.with(Faults { denials: Some(1), ..Faults::withholding(object) })).await;
+        assert_holds(&flaky.store(), &files, object).await;
+        assert!(left.unwrap().contains("injected"));
+    }
+    flaky.edit(&flaky.packs().await[1], |pack| pack[8] = 2).await;
+    assert!(expire(flaky.clone()).await.unwrap().contains("newer release"));
+    assert_eq!(flaky.packs().await.len(), 3);
+}
+
+#[tokio::test]
+async fn withheld_pack_fails_a_restore_with_its_cause_and_refutes_nothing() {
+    let (original, files) = three_packs().await;
+    let (pack, newer) = (&original.packs().await[1], original.fork());
+    newer.edit(pack, |pack| pack[8] = 2).await;
+    let source = crate::Source { object: "kv/".into(), ..Default::default() };
+    let [first_file, last_file] = [files.keys().next(), files.keys().next_back()].map(|file| file.map(Segment::to_string));
+    let cluster_id = Some("0000000000000005".into());
+    let plan = RestorePlan { backup: "kv/a.snapshot".into(), cluster_id, first_file, last_file, ..RestorePlan::default() };
+    for (store, cause) in [(original.with(Faults::withholding(pack)).store(), "injected"), (newer.store(), "format 2")] {
+        for error in [
+            Planner::new(&store, &source, |_| false).await.unwrap().plan().await.err(),
+            Planned::load(&store, &plan).await.err(),
+            store.get(&name(files.keys().nth(15).unwrap())).await.err(),
+        ] {
+            let error = error.unwrap();
+            assert!(!error.refutes() && error.to_string().contains(cause), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn unreadable_loose_file_stays_and_the_others_are_merged() {
+    let (flaky, mut files) = (Flaky::default(), Files::new());
+    extend(&flaky.store(), &mut files, 12, 100).await;
+    let (unreadable, interrupted) = (*files.keys().nth(5).unwrap(), flaky.fork());
+    let agent = |flaky: &Flaky| flaky.with(Faults::withholding(&name(&unreadable))).store();
+    assert_eq!(agent(&flaky).merge(DIRECTORY, 1).await.unwrap(), 4);
+    assert_holds(&flaky.store(), &files, "two packs").await;
+
+    // Here the file became unreadable after an interrupted merge had copied it.
+    interrupted.store().merge(DIRECTORY, 1).await.unwrap();
+    interrupted.store().put(&name(&unreadable), compress_file(files[&unreadable].clone()).unwrap()).await.unwrap();
+    extend(&interrupted.store(), &mut files, 10, 100).await;
+    assert_eq!(agent(&interrupted).merge(DIRECTORY, 1).await.unwrap(), 4);
+    assert_holds(&interrupted.store(), &files, "interrupted").await;
+}
+
+#[tokio::test]
+async fn pack_is_deleted_with_its_last_file() {
     let (flaky, files) = three_packs().await;
     let oldest = |count| files.keys().take(count).map(name);
-    let withheld = flaky.with(Faults { withholds_packs: true, ..Faults::default() });
-    assert!(withheld.store().delete_all(oldest(31)).await.is_some());
-    assert_eq!(flaky.names().await.len(), 4);
     let store = flaky.store();
     for (expired, deleted) in [(9, 0), (10, 10), (29, 20), (31, 31)] {
         assert!(store.delete_all(oldest(expired)).await.is_none());

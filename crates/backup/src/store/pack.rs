@@ -31,6 +31,11 @@ pub(super) fn is_pack(content: &[u8]) -> bool {
     content.starts_with(MAGIC)
 }
 
+/// Returns the format of the pack `content` if only a later release can read it.
+pub(super) fn newer_version(content: &[u8]) -> Option<u32> {
+    Some(u32::from_le_bytes(*content.strip_prefix(MAGIC)?.first_chunk()?)).filter(|version| *version > VERSION)
+}
+
 /// The decoded head of a pack.
 #[derive(Debug)]
 pub(super) struct PackIndex {

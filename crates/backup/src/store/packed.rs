@@ -6,13 +6,14 @@ use std::sync::atomic::Ordering;
 
 use futures::{StreamExt, stream};
 use object_store::GetOptions;
+use quorate_client::proto::segment;
 
 use super::names::{Depth, is_probe, name_prefix};
-use super::pack::{MAX_HEAD_BYTES, PackIndex};
+use super::pack::{MAX_HEAD_BYTES, PackIndex, newer_version};
 use super::{AT_ONCE, Store, path};
 use crate::Error;
 use crate::bucket::Place;
-use crate::catalog::{self, PackName, Segment};
+use crate::catalog::{self, PackName, Segment, Withheld};
 use crate::compression::decompress_file;
 use crate::encryption::Decryptor;
 use crate::patience::time_for;
@@ -38,15 +39,30 @@ impl Store {
     /// Passes the names of a pack's files instead of its own, unless its index is unreadable. The
     /// names are in no particular order, and a file is repeated if it has several copies.
     ///
-    /// Returns the subdirectories that could not be read, each with a trailing slash. Fails if
-    /// `prefix` itself cannot be read. An absent `prefix` is empty.
-    pub async fn list(&self, prefix: &str, offset: Option<&str>, mut visit: impl FnMut(&str)) -> Result<Vec<String>, Error> {
-        let expand = |name: &str, listed: Listed<'_>| {
-            let Listed::Pack(Ok(index)) = listed else { return visit(name) };
-            let names = index.files().map(|file| format!("{}{file}", catalog::folder(name)));
-            names.filter(|name| offset.is_none_or(|offset| name.as_str() > offset)).for_each(|name| visit(&name));
+    /// Returns the packs and the subdirectories that could not be read, the latter with a trailing
+    /// slash. Fails if `prefix` itself cannot be read. An absent `prefix` is empty.
+    pub async fn list(&self, prefix: &str, offset: Option<&str>, mut visit: impl FnMut(&str)) -> Result<Vec<Withheld>, Error> {
+        let mut withheld = Vec::new();
+        let expand = |name: &str, listed: Listed<'_>| match listed {
+            Listed::Pack(Ok(index)) => {
+                let names = index.files().map(|file| format!("{}{file}", catalog::folder(name)));
+                names.filter(|name| offset.is_none_or(|offset| name.as_str() > offset)).for_each(|name| visit(&name));
+            }
+            Listed::Pack(Err(error)) if !error.refutes() => {
+                withheld.push(Withheld { name: name.into(), cause: error.to_string() });
+                visit(name);
+            }
+            _ => visit(name),
         };
-        self.list_objects(prefix, offset, expand).await
+        let directories = self.list_objects(prefix, offset, expand).await?;
+        withheld.extend(directories.into_iter().map(|name| Withheld { name, cause: "it cannot be listed".into() }));
+        withheld.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(withheld)
+    }
+
+    /// Returns true if `error`, from reading one object, would probably repeat for all others.
+    pub(super) fn is_outage(&self, error: &Error) -> bool {
+        matches!(error, Error::Store(_)) && !error.is_rejection() && !matches!(self.place, Place::Folder { .. })
     }
 
     /// Lists like [`Self::list`], but passes each pack with its index. A concurrent merge hides no file.
@@ -66,8 +82,7 @@ impl Store {
         };
         let unreadable = self.scan(prefix, offset, Depth::Recursive, add).await?;
         // A service lists a pack after its files. A folder has no order, so one pass can miss both.
-        let is_folder = matches!(self.place, Place::Folder { .. });
-        if is_folder {
+        if matches!(self.place, Place::Folder { .. }) {
             let add = |object: &str, _| {
                 add_pack(object);
                 ControlFlow::Continue(())
@@ -86,9 +101,9 @@ impl Store {
                 Ok(Some(index)) => visit(&object, Listed::Pack(Ok(&index))),
                 // Retention deleted the pack after the listing.
                 Ok(None) => {}
-                Err(error) if error.refutes() || error.is_rejection() || is_folder => visit(&object, Listed::Pack(Err(error))),
                 // An outage must not look like lost files.
-                Err(error) => return Err(error),
+                Err(error) if self.is_outage(&error) => return Err(error),
+                Err(error) => visit(&object, Listed::Pack(Err(error))),
             }
         }
         Ok(unreadable)
@@ -155,12 +170,29 @@ impl Store {
                 if let Listed::Pack(Err(error)) = listed
                     && split(object, PackName::parse).is_some_and(|(_, name)| name.may_hold(file))
                 {
-                    pack_error = Some(error);
+                    pack_error = pack_error.take().filter(|first: &Error| !first.refutes()).or(Some(error));
                 }
             };
             self.list_objects(directory, Some(&format!("{directory}{:019}", file.after)), visit).await?;
         }
         Ok(pack_error)
+    }
+
+    /// Decodes the last file of the newest pack in `directory`, even if it has a loose copy. Returns
+    /// the pack's name, or `None` if there is no pack.
+    pub(crate) async fn read_newest_pack(&self, directory: &str) -> Result<Option<String>, Error> {
+        let mut packs = BTreeMap::new();
+        let visit = |object: &str, listed: Listed<'_>| {
+            if let Listed::Pack(index) = listed {
+                packs.insert(object.to_string(), index.map(|index| index.files().last()));
+            }
+        };
+        self.list_objects(directory, None, visit).await?;
+        let Some((object, last)) = packs.pop_last() else { return Ok(None) };
+        let Some(file) = last? else { return Ok(None) };
+        let decode =
+            |content: Vec<u8>| segment::decode(&content).map_err(|why| Error::Refuted(format!("{file} in {object} {why}")));
+        Ok(self.read_packed(directory, &file, decode).await.transpose()?.map(|_| object))
     }
 
     /// Reads `file` from the known packs. Returns `None` if no existing one holds it.
@@ -207,8 +239,7 @@ impl Store {
 
     /// Deletes objects. Returns the first one that could not be deleted, with the error.
     ///
-    /// Deletes a pack only if `names` has all its files. Deletes nothing while the store withholds the
-    /// index of a pack beside them, because the caller has then mistaken that pack for a gap.
+    /// Deletes a pack only if its index is readable and `names` has all its files.
     pub async fn delete_all(&self, names: impl Iterator<Item = String>) -> Option<(String, Error)> {
         let (mut files, mut others) = (BTreeMap::<String, Vec<Segment>>::new(), Vec::new());
         for name in names {
@@ -235,21 +266,23 @@ impl Store {
     async fn objects_of(&self, directory: &str, mut files: Vec<Segment>) -> Result<(BTreeSet<String>, Vec<Segment>), Error> {
         files.sort_unstable();
         let is_named = |file: &Segment| files.binary_search(file).is_ok();
-        let (mut packs, mut loose, mut withheld) = (BTreeSet::new(), Vec::new(), None);
+        let (mut packs, mut loose) = (BTreeSet::new(), Vec::new());
         let visit = |object: &str, listed: Listed<'_>| match listed {
             _ if catalog::folder(object) != directory => {}
             Listed::Loose(_) => loose.extend(Segment::parse(&object[directory.len()..]).filter(is_named)),
             Listed::Pack(Ok(index)) if index.files().all(|file| is_named(&file)) => drop(packs.insert(object.to_string())),
-            Listed::Pack(Err(error)) if !error.refutes() => withheld = Some(error),
             Listed::Pack(_) => {}
         };
         self.list_objects(directory, None, visit).await?;
-        withheld.map_or(Ok((packs, loose)), Err)
+        Ok((packs, loose))
     }
 }
 
 /// Decodes the head at the start of `content`, and checks that it is the one that `name` describes.
 pub(super) fn decode_index(object: &str, name: PackName, content: &[u8]) -> Result<PackIndex, Error> {
+    if let Some(version) = newer_version(content) {
+        return Err(Error::Refused(format!("the pack has format {version}, which needs a newer release of Quorate")));
+    }
     match PackIndex::decode(content) {
         Ok(index) if index.name == name => Ok(index),
         Ok(_) => Err(Error::Refuted(format!("{object} has the content of another pack"))),
