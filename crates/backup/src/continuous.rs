@@ -283,8 +283,10 @@ impl Location<'_> {
             Ok::<_, Error>((identity, store.catalog(directory).await?))
         };
         let (identity, mut catalog) = match survey.await {
-            Ok((identity, catalog)) if catalog.unreachable_manifests.is_empty() => (identity, catalog),
-            Ok((_, catalog)) => return tracing::warn!(unreadable = ?catalog.unreachable_manifests, "cannot delete old backups"),
+            Ok((_, ref catalog)) if let Some(error) = catalog.withheld_in(directory) => {
+                return tracing::warn!(%error, "cannot delete old backups");
+            }
+            Ok(survey) => survey,
             Err(error) => return tracing::warn!(%error, "cannot delete old backups"),
         };
         catalog.retain_expirable(directory, &identity);

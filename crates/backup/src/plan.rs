@@ -3,7 +3,7 @@
 use quorate_client::proto::backup::Delta;
 use quorate_client::proto::segment::{has_auth_rows, hides_time};
 
-use super::catalog::{self, Catalog, Choice, Manifest, RestoreTarget, Segment, Selection, format_time};
+use super::catalog::{self, Catalog, Choice, Manifest, RestoreTarget, Segment, Selection, Withheld, format_time};
 use super::store::Store;
 use super::{Error, Source};
 use crate::restore_plan::RestorePlan;
@@ -43,17 +43,16 @@ impl Planned {
         let mut planned = Self { plan: plan.clone(), ..Self::of_backup(&plan.backup, store.manifest(&plan.backup).await?) };
         let [first, last] = [&plan.first_file, &plan.last_file].map(|name| name.as_deref().and_then(Segment::parse));
         let Some((first, last)) = first.zip(last) else { return Ok(planned) };
-        for &file in store.segments(&planned.segment_directory(), first.after).await?.ancestors(last) {
+        let (graph, withheld) = store.segments_and_withheld(&planned.segment_directory(), first.after).await?;
+        for &file in graph.ancestors(last) {
             planned.segments.push(file);
             if file == first {
                 planned.segments.reverse();
                 return Ok(planned);
             }
         }
-        Err(Error::Refuted(format!(
-            "a planned incremental file between revisions {} and {} is missing",
-            first.after, last.revision
-        )))
+        let why = format!("a planned incremental file between revisions {} and {} is missing", first.after, last.revision);
+        Err(Withheld::blame(&withheld, why))
     }
 
     fn segment_directory(&self) -> String {
@@ -146,7 +145,7 @@ impl<'a> Planner<'a> {
         let Selection { full, segments, covered_ms, ends_early_ms, mut may_lack_auth, mut shortfalls, warnings } =
             self.resolve(target).map_err(|why| match &self.failure {
                 // The backups may be intact.
-                _ if !self.catalog.unreachable_manifests.is_empty() => Error::Refused(why),
+                _ if !self.catalog.withheld.is_empty() => Withheld::blame(&self.catalog.withheld, why),
                 Some((_, first)) => Error::Refuted(format!("{first}; and without it: {why}")),
                 None if self.catalog.histories.is_empty() => {
                     Error::Refuted(format!("{}: {why}; list the backups to find the location", self.source.object))

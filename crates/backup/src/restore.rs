@@ -76,5 +76,5 @@ pub async fn is_empty(store: &Store, directory: &str) -> Result<bool, Error> {
     if has_objects || !unreadable.is_empty() {
         return Ok(false);
     }
-    store.prove_writes_are_visible(directory).await.map(|()| true)
+    store.prove_writes_are_visible(directory).await.map(|_| true)
 }

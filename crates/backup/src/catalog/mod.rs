@@ -33,7 +33,7 @@ use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
 use serde::{Deserialize, Serialize};
 
 pub use ancestry::{Ancestries, EpochRecord, Position};
-pub use faults::{Unexplained, abridge};
+pub use faults::{Unexplained, Withheld, abridge};
 pub use kinship::{Identity, Kin};
 pub use lineage::Lineage;
 pub use listing::Listing;
@@ -201,8 +201,8 @@ pub struct Catalog {
     pub unexplained: Vec<Unexplained>,
     /// The manifests that cannot be read or parsed.
     pub unreadable_manifests: Vec<String>,
-    /// Those of them that the store failed to return. They may be intact.
-    pub unreachable_manifests: Vec<String>,
+    /// The packs, manifests and records that the catalog lacks although they may be intact.
+    pub withheld: Vec<Withheld>,
     now_ms: i64,
 }
 
@@ -232,7 +232,7 @@ impl Catalog {
             object.name.starts_with(folder(location)) && own.is_empty()
                 || kept.iter().any(|kept| object.name.strip_prefix(kept).is_some_and(is_in_cluster_directory))
         });
-        self.unreachable_manifests.retain(|name| kept.is_empty() || kept.contains(folder(name)));
+        self.withheld.retain(|object| kept.is_empty() || kept.iter().any(|kept| object.is_in(kept)));
         if kept.is_empty() && !self.histories.is_empty() {
             let candidates: Vec<_> = directories(&|_| true).into_iter().take(MAX_CANDIDATES).collect();
             return Err(format!("the directory holds no full backup; directories with backups: {}", candidates.join(", ")));

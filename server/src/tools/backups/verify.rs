@@ -10,7 +10,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_backup::catalog::{self, format_time};
+use quorate_backup::catalog::{self, Withheld, format_time};
 use quorate_backup::plan::{Planned, Planner};
 use quorate_backup::restore_plan::RestorePlan;
 use quorate_backup::store::Store;
@@ -65,7 +65,10 @@ pub async fn verify(
         return Ok(verified);
     }
     verified.chain_revision = Some(expected.revision);
-    let find_lineage = async || store.catalog(catalog::folder(object)).await?.lineage(object).map_err(Error::Refuted);
+    let find_lineage = async || {
+        let catalog = store.catalog(catalog::folder(object)).await?;
+        catalog.lineage(object).map_err(|why| Withheld::blame(&catalog.withheld, why))
+    };
     let Some(lineage) = find_lineage().await? else { return Ok(verified) };
     let is_unrelated = |manifest: &Manifest| !lineage.manifests.contains(manifest);
     let newest = Source { revision: Some(lineage.last_revision), branch: lineage.branch, ..alone };
