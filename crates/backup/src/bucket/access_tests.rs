@@ -87,7 +87,7 @@ fn assert_names(error: &str, expected: &[&str]) {
 #[test]
 fn identity_follows_the_order_of_the_aws_tools() {
     let home = Home::new();
-    let (path, file) = (home.path(""), home.write("file", "[default]\naws_access_key_id=file\naws_secret_access_key=s"));
+    let (path, file) = (home.path(""), home.write("file", "[default] ; [x]\naws_access_key_id=file\naws_secret_access_key=s"));
     let read = |variables: &[(&str, &str)], key| value("s3://b", &[variables, &[("HOME", &path)]].concat(), key);
     let (profile, container) = (("AWS_PROFILE", "Other"), ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "/role"));
     for (variables, expected) in [

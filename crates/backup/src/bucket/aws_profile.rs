@@ -83,6 +83,8 @@ impl Profile {
     fn add(&mut self, sections: BTreeMap<String, Entries>, wanted: &str, is_config: bool) -> bool {
         let mut is_found = false;
         for (section, entries) in sections {
+            // The parser ends a name at the last bracket, which may be in a comment.
+            let section = section.split(']').next().unwrap_or_default().trim();
             let is_wanted = match section.split_once(char::is_whitespace).filter(|_| is_config) {
                 Some(("services", name)) => {
                     self.services.insert(name.trim().into(), entries);
