@@ -9,7 +9,6 @@ mod authorities;
 mod aws_identity;
 mod aws_profile;
 mod azure;
-pub mod check;
 mod connector;
 mod environment;
 mod files;
@@ -34,7 +33,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Error, io};
-pub(crate) use connector::proxy_for;
 pub(crate) use listing_guard::InvalidListing;
 pub use location::{canonical_url, resolve_location};
 pub(crate) use resolved::Settings;

@@ -153,6 +153,8 @@ pub struct Orders {
     pub stop: watch::Receiver<bool>,
     /// Every voter can read packs. The retention of 0.4.0 takes a pack for a gap, and deletes the files after it.
     pub may_merge: watch::Receiver<bool>,
+    /// The member itself is stopping, so the backups may end.
+    pub is_leaving: watch::Receiver<bool>,
 }
 
 /// Backs up `member` until it orders a stop, and then stores all that it has committed. Updates `status` meanwhile.
@@ -295,14 +297,18 @@ impl Location<'_> {
     }
 }
 
-fn describe_rivalry(why: &str) -> String {
+fn describe_obstacle(why: &str) -> String {
     format!(
-        "another cluster has written to this location, so a restore of the newest state needs --branch ({why}). The backups \
-         continue; set --backup-url to an unused prefix on every member"
+        "the backups continue, but a restore of the newest state would fail: {why}. If another cluster has written to this \
+         location, set --backup-url to an unused prefix on every member"
     )
 }
 
-async fn back_up(location: &Location<'_>, status: &Mutex<Status>, Orders { stop, may_merge }: Orders) -> Result<(), Error> {
+async fn back_up(
+    location: &Location<'_>,
+    status: &Mutex<Status>,
+    Orders { stop, may_merge, is_leaving }: Orders,
+) -> Result<(), Error> {
     let Location { settings, store, directory, endpoint, guard, is_taking_full } = location;
     let is_only_draining = *stop.borrow();
     let agent = incremental::Settings {
@@ -316,6 +322,7 @@ async fn back_up(location: &Location<'_>, status: &Mutex<Status>, Orders { stop,
         drains: true,
         guard: guard.clone(),
         may_merge: Some(may_merge),
+        is_leaving: Some(is_leaving),
     };
     let (chain, refresh, failure) = (Arc::<Mutex<Report>>::default(), Notify::new(), RefCell::new(None));
     let read_chain = || lock(&chain).clone();
@@ -323,8 +330,11 @@ async fn back_up(location: &Location<'_>, status: &Mutex<Status>, Orders { stop,
         loop {
             let chain = read_chain();
             let covered_ms = if chain.full_backup_ms > 0 { chain.covered_ms } else { 0 };
-            let error =
-                chain.error.clone().or_else(|| failure.borrow().clone()).or_else(|| chain.rivalry.as_deref().map(describe_rivalry));
+            let error = chain
+                .error
+                .clone()
+                .or_else(|| failure.borrow().clone())
+                .or_else(|| chain.obstacle.as_deref().map(describe_obstacle));
             lock(status).uploaded_ms = chain.covered_ms;
             lock(status).report = Report { covered_ms, error, ..chain };
             tokio::time::sleep(POLL_INTERVAL).await;

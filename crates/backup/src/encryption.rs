@@ -18,7 +18,7 @@ use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Salt};
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use sha2::{Digest, Sha256};
 
-use crate::error::term;
+use crate::terms::term;
 
 const MAGIC: &[u8; 8] = b"QUORSEAL";
 const VERSION: u8 = 1;

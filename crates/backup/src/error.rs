@@ -2,17 +2,8 @@
 
 mod cause;
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use crate::encryption;
 pub(crate) use cause::describe;
-
-static IS_OPERATOR: AtomicBool = AtomicBool::new(false);
-
-/// Returns the name of a setting as the user knows it: on a host, or in the operator's resources.
-pub(crate) fn term(on_host: &'static str, for_operator: &'static str) -> &'static str {
-    if IS_OPERATOR.load(Ordering::Relaxed) { for_operator } else { on_host }
-}
 
 /// Why the work failed.
 #[derive(Debug, thiserror::Error)]
@@ -84,11 +75,6 @@ pub enum Error {
 }
 
 impl Error {
-    /// Makes the errors of this process name the fields of a QuorateBackupStore instead of flags and variables.
-    pub fn use_operator_terms() {
-        IS_OPERATOR.store(true, Ordering::Relaxed);
-    }
-
     /// True when it says something of the backup itself, and not of the way to it: trying again would find the same.
     pub fn refutes(&self) -> bool {
         matches!(self, Self::Sealed { .. } | Self::Damaged(_) | Self::Refuted(_))

@@ -79,6 +79,9 @@ pub struct Settings {
     /// Files are merged only once this is true
     #[arg(skip)]
     pub may_merge: Option<watch::Receiver<bool>>,
+    /// True once the member itself is stopping
+    #[arg(skip)]
+    pub is_leaving: Option<watch::Receiver<bool>>,
 }
 
 type ChangePage = Arc<Mutex<Report>>;
@@ -113,6 +116,7 @@ pub async fn keep(
         distrusts: false,
         keeps_encryption: settings.keeps_encryption,
         guard: settings.guard.as_deref(),
+        is_leaving: settings.is_leaving.clone(),
         tips,
         inventories,
         recorded: None,
@@ -183,6 +187,7 @@ struct IncrementalWriter<'a> {
     distrusts: bool,
     keeps_encryption: bool,
     guard: Option<&'a Guard>,
+    is_leaving: Option<watch::Receiver<bool>>,
     tips: watch::Sender<Option<Tip>>,
     inventories: mpsc::Receiver<Inventory>,
     /// The last coverage record that was written.
@@ -436,7 +441,7 @@ impl IncrementalWriter<'_> {
     /// Reports a gap or a missing full backup, so that one is taken. Fails if the newest file is missing.
     fn apply_inventory(
         &mut self,
-        &Inventory { tip, since, started_ms, full_backup_ms, ref rivalry }: &Inventory,
+        &Inventory { tip, since, started_ms, full_backup_ms, ref obstacle }: &Inventory,
     ) -> Result<(), Error> {
         let Some(last) = self.last.as_mut().filter(|last| (last.cluster, last.since) == (tip.cluster, tip.since)) else {
             return Ok(());
@@ -454,7 +459,7 @@ impl IncrementalWriter<'_> {
         self.tell(|report| {
             (report.since, report.full_backup_ms) = (since, full_backup_ms.unwrap_or(0));
             report.no_full_backup_ms = full_backup_ms.is_none().then_some(started_ms);
-            report.rivalry.clone_from(rivalry);
+            report.obstacle.clone_from(obstacle);
         });
         Ok(())
     }
@@ -479,7 +484,7 @@ impl IncrementalWriter<'_> {
             file: tip.file.to_string(),
             since: tip.since,
             covered_ms,
-            is_final: self.stopping(),
+            is_final: self.is_leaving.as_ref().is_some_and(|is_leaving| *is_leaving.borrow()),
             epoch: self.epoch,
             key,
         });

@@ -9,6 +9,7 @@
 
 pub mod bucket;
 pub mod catalog;
+pub mod check;
 mod compression;
 pub mod continuous;
 pub mod download;
@@ -22,6 +23,7 @@ mod members;
 pub mod patience;
 pub mod plan;
 pub mod pod;
+mod proxy;
 mod report;
 pub mod restore;
 pub mod restore_plan;
@@ -29,6 +31,7 @@ pub mod retention;
 #[cfg(test)]
 mod standin;
 pub mod store;
+mod terms;
 pub mod upload;
 
 use std::path::Path;
@@ -45,6 +48,7 @@ pub use error::{Error, REFUTED, io};
 pub use full_backup::BackupResult;
 pub use report::Report;
 pub use restore::{Restored, Verified};
+pub use terms::use_operator_terms;
 
 /// Bytes of the digest that ends a snapshot.
 const DIGEST: usize = 32;

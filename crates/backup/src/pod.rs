@@ -13,7 +13,7 @@ pub fn run(work: impl Future<Output = Result<String, Error>>) -> ExitCode {
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     // A pod's proxy variables are meant for the backup store.
     quorate_client::proxy::disable();
-    Error::use_operator_terms();
+    crate::use_operator_terms();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let (message, code) = match runtime.map(|runtime| runtime.block_on(work)) {
         Ok(Ok(result)) => (result, ExitCode::SUCCESS),

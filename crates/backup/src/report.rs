@@ -21,9 +21,9 @@ pub struct Report {
     /// When the newest full backup that these files continue was taken; 0 if none is known.
     #[serde(default)]
     pub full_backup_ms: i64,
-    /// Why a restore of the newest state does not give this cluster's, if another cluster has written to the location.
+    /// Why a restore of the newest state would not give exactly this cluster's.
     #[serde(skip)]
-    pub rivalry: Option<String>,
+    pub obstacle: Option<String>,
     /// How the leader's clock disagreed with the agent's at the last write. Such writes cannot be restored by time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error: Option<String>,

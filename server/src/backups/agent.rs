@@ -20,6 +20,9 @@ use crate::telemetry::log;
 pub(super) const PROCESS_NAME: &str = "quorate-backup";
 /// The only argument of the agent. It is not a public interface.
 pub(super) const ARGUMENT: &str = "--internal-backup-agent";
+/// The lines that may follow the assignment. See [`Orders`].
+pub(super) const MERGE: &str = "merge";
+pub(super) const LEAVE: &str = "leave";
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Keeps a report within the length of a line that the member reads.
 const MAX_ERROR_CHARS: usize = 2000;
@@ -90,18 +93,25 @@ fn run(status: &Mutex<Status>) -> Result<(), Box<dyn std::error::Error>> {
     result
 }
 
-/// Reads the member's orders. Any further line on stdin permits merging. SIGTERM, SIGINT or the end of stdin stop the
-/// agent. The member closes stdin, because a signal would kill an agent that has not installed its handlers yet.
+/// Reads the member's orders. SIGTERM, SIGINT or the end of stdin stop the agent. The member closes stdin, because a
+/// signal would kill an agent that has not installed its handlers yet.
 fn orders() -> Result<Orders, quorate_backup::Error> {
-    let (mut signal, (stop, stopped), (permit, may_merge)) =
-        (quorate_backup::stop_signal()?, watch::channel(false), watch::channel(false));
-    let closed =
-        tokio::task::spawn_blocking(move || io::stdin().lines().map_while(Result::ok).for_each(|_| _ = permit.send_replace(true)));
+    let mut signal = quorate_backup::stop_signal()?;
+    let [(stop, stopped), (merge, may_merge), (leave, is_leaving)] = std::array::from_fn(|_| watch::channel(false));
+    let closed = tokio::task::spawn_blocking(move || {
+        for line in io::stdin().lines().map_while(Result::ok) {
+            match line.as_str() {
+                MERGE => merge.send_replace(true),
+                LEAVE => leave.send_replace(true),
+                _ => continue,
+            };
+        }
+    });
     tokio::spawn(async move {
         tokio::select! { _ = closed => {}, _ = signal.changed() => {} }
         stop.send_replace(true);
     });
-    Ok(Orders { stop: stopped, may_merge })
+    Ok(Orders { stop: stopped, may_merge, is_leaving })
 }
 
 /// Gives up any CPU priority that the member has. Threads that start later inherit the result.

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! member -- stdin: one line with the settings --> agent
-//!        -- a further line: merge files ------>
+//!        -- further lines: orders ------------->
 //!        -- the end of stdin: finish and exit -->
 //!        <- stdout: a report every second -------
 //!        <- stderr: log lines -------------------

@@ -255,9 +255,12 @@ impl Context {
             drop(stdin.write_all(assignment.as_bytes()).await);
             let mut are_current = self.state.are_peers_current();
             if stop.run_until_cancelled(async { drop(are_current.wait_for(|are_current| *are_current).await) }).await.is_some() {
-                drop(stdin.write_all(b"merge\n").await);
+                drop(stdin.write_all(format!("{}\n", agent::MERGE).as_bytes()).await);
             }
             stop.cancelled().await;
+            if self.stop.is_cancelled() {
+                drop(stdin.write_all(format!("{}\n", agent::LEAVE).as_bytes()).await);
+            }
         };
         let reports = for_each_line(stdout, |line| match serde_json::from_str::<Status>(line) {
             Ok(status) => {

@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use super::StoreFlags;
 use super::environment::Environment;
 use crate::Error;
-use crate::error::term;
+use crate::terms::term;
 
 /// Holds PEM text or a path.
 const CA_VARIABLE: &str = "QUORATE_STORE_CA";

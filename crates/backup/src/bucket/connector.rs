@@ -9,17 +9,12 @@ use object_store::{ClientConfigKey, ClientOptions};
 use reqwest::{Proxy, Url};
 use rustls::ClientConfig;
 
+use crate::proxy::proxy_for;
+
 /// The defaults of `object_store`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const METADATA_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Returns the variable that selects a proxy for `url`, and the proxy's URL.
-pub(crate) fn proxy_for(url: &Url) -> Option<(&'static str, String)> {
-    let is_tls = url.scheme() == "https";
-    let proxy = quorate_client::proxy::from_env(is_tls, url.host_str()?, url.port_or_known_default()?)?;
-    Some((quorate_client::proxy::variable_name(is_tls), proxy))
-}
 
 /// Holds the TLS settings, unless they are the system's.
 #[derive(Debug)]

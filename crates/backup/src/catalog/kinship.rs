@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 
-use super::{Ancestries, Catalog, Choice, History, Position, RestoreTarget, Segment, SegmentGraph, Selection};
+use super::{Ancestries, Catalog, Chain, Choice, History, Position, RestoreTarget, Segment, SegmentGraph, Selection};
 
 /// The retention of backups that record none: the default of `--backup-retention`.
 const UNRECORDED_RETENTION_MS: i64 = 168 * 3_600_000;
@@ -75,10 +75,35 @@ impl History {
         files.chain(fulls).chain(self.coverage.as_ref().map(|record| record.covered_ms)).max().unwrap_or(0)
     }
 
-    /// Returns true if the last agent stopped in an orderly way, and no other has stored a later file.
-    fn has_ended(&self) -> bool {
-        let last = self.coverage.as_ref().filter(|record| record.is_final).and_then(|record| Segment::parse(&record.file));
-        last.is_some_and(|last| self.graph.chains().all(|chain| chain.last.position <= last.position))
+    /// Returns the positions of the chains' ends that no other chain has passed.
+    fn tips(&self, ancestries: &Ancestries) -> Vec<Position> {
+        let ends = || self.graph.chains().map(|chain| chain.last.position);
+        ends().filter(|end| !ends().any(|other| *end < other && ancestries.are_related(*end, other))).collect()
+    }
+
+    /// Returns true if the last agent's member stopped in an orderly way, and no other has stored a later file.
+    fn has_ended(&self, ancestries: &Ancestries) -> bool {
+        let Some(record) = self.coverage.as_ref().filter(|record| record.is_final) else { return false };
+        Segment::parse(&record.file).is_some_and(|last| {
+            let is_later = |chain: Chain| chain.last.time_ms > last.time_ms.max(record.covered_ms);
+            self.tips(ancestries).contains(&last.position) && !self.graph.chains().any(is_later)
+        })
+    }
+
+    /// Returns true if an agent in `epoch` has written here. No copy shares a cluster's current epoch.
+    fn is_written_in(&self, epoch: u64) -> bool {
+        let files = self.graph.chains().map(|chain| chain.last.position.epoch);
+        epoch != 0 && files.chain(self.coverage.as_ref().map(|record| record.epoch)).any(|written| written == epoch)
+    }
+
+    /// Returns true if these backups were kept for longer than `retention_ms`.
+    fn has_longer_retention(&self, retention_ms: i64, now_ms: i64) -> bool {
+        // Release 0.4.0 recorded no retention, and kept two backups beyond it.
+        let older = || self.fulls.iter().filter(|full| full.manifest.seen_ms() < now_ms.saturating_sub(retention_ms)).count();
+        self.fulls
+            .last()
+            .and_then(|full| full.manifest.retention_ms)
+            .map_or_else(|| older() > 2, |recorded| recorded > retention_ms)
     }
 
     fn retention_ms(&self) -> i64 {
@@ -121,37 +146,37 @@ impl Catalog {
         });
     }
 
-    /// Returns when another agent was last active in `directory`, if the cluster may be a copy of one that still runs.
+    /// Returns false if the cluster may be a copy of the one that backs up to `directory`.
     ///
-    /// A cluster that continues a chain of its own is taken for the original. A clone of an idle cluster does so too, which
-    /// matters if it would delete more than the original does.
-    pub fn original_active_ms(&self, directory: &str, identity: &Identity, retention_ms: i64) -> Option<i64> {
-        let histories = || self.histories.iter().filter(|history| history.directory == directory);
+    /// A cluster that continues a live chain of its own is taken for the original. A clone of an idle cluster does so too,
+    /// which matters if it would delete more than the original does.
+    pub fn is_original(&self, directory: &str, identity: &Identity, retention_ms: i64) -> bool {
         let is_original = |history: &History| {
-            let is_writing =
-                history.coverage.as_ref().is_some_and(|record| record.epoch != 0 && record.epoch == identity.position().epoch);
-            let deletes_more = history.fulls.last().and_then(|full| full.manifest.retention_ms) > Some(retention_ms);
-            is_writing || (!deletes_more && history.graph.chains().any(|chain| identity.contains(chain.last.position)))
+            let continues = || history.tips(&self.ancestries).into_iter().any(|tip| identity.contains(tip));
+            history.is_written_in(identity.position().epoch)
+                || (!history.has_longer_retention(retention_ms, self.now_ms) && continues())
         };
-        if histories().filter(|history| history.cluster_id == identity.cluster_id).any(is_original) {
-            return None;
-        }
-        histories().filter(|history| !history.has_ended()).map(History::active_ms).max()
+        self.histories
+            .iter()
+            .filter(|history| history.directory == directory && history.cluster_id == identity.cluster_id)
+            .any(is_original)
     }
 
-    /// Returns why a restore of the newest state would not give the state of the chain that ends at `tip`, if another
-    /// cluster's backups are the cause.
-    pub fn rivalry(&self, tip: Position) -> Option<String> {
-        let positions = || self.histories.iter().flat_map(History::positions);
-        let is_own =
-            |position: Position| position.epoch == tip.epoch || (position < tip && self.ancestries.are_related(position, tip));
-        if !tip.is_known() || positions().filter(|position| position.is_known()).all(is_own) {
-            return None;
-        }
+    /// Returns when an agent that has not stopped in an orderly way was last active in `directory`.
+    pub fn active_ms(&self, directory: &str) -> Option<i64> {
+        let running =
+            self.histories.iter().filter(|history| history.directory == directory && !history.has_ended(&self.ancestries));
+        running.map(History::active_ms).max()
+    }
+
+    /// Returns why a restore of the newest state would not give exactly that of the chain which ends at `tip`.
+    pub fn restore_obstacle(&self, tip: Position) -> Option<String> {
+        let is_own = |end: Position| end.epoch == tip.epoch || (end < tip && self.ancestries.are_related(end, tip));
         match self.resolve(RestoreTarget::Newest, Choice::None) {
-            Ok(Selection { full, segments, .. }) => {
+            Ok(Selection { full, segments, shortfalls, .. }) => {
                 let end = segments.last().map_or(full.manifest.position(), |file| file.position);
-                (!is_own(end)).then(|| "it gives another cluster's state".into())
+                let is_foreign = end.is_known() && !is_own(end);
+                is_foreign.then(|| "another cluster has stored a newer one".into()).or(shortfalls.into_iter().next())
             }
             Err(why) => Some(why),
         }

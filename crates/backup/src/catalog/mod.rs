@@ -155,7 +155,7 @@ pub struct Coverage {
     pub since: i64,
     /// The chain holds every write acknowledged before this time, by the agent's clock.
     pub covered_ms: i64,
-    /// The agent wrote this record as it stopped.
+    /// The agent wrote this record as its member stopped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_final: bool,
     /// The ID of the epoch that the agent's member was in, or 0.

@@ -82,7 +82,9 @@ struct Contents {
     /// An object of the cluster or of a predecessor.
     has_kin: bool,
     has_others: bool,
-    /// See [`Catalog::original_active_ms`].
+    /// See [`Catalog::is_original`].
+    is_original: bool,
+    /// When another agent that has not stopped was last active.
     original_active_ms: Option<i64>,
 }
 
@@ -127,6 +129,10 @@ struct Original {
 }
 
 impl Original {
+    fn seen_ms(&self) -> Option<i64> {
+        Some(self.active_ms).filter(|active_ms| *active_ms != 0)
+    }
+
     fn observe(&mut self, active_ms: i64, now_ms: i64, elapsed: Duration) -> Activity {
         if active_ms != self.active_ms {
             *self = Self { active_ms, changed: elapsed };
@@ -177,7 +183,8 @@ impl Applicant<'_> {
         let Self { store, directory, .. } = *self;
         let mut catalog = store.catalog(directory).await?;
         let identity = identify().await?;
-        let original_active_ms = catalog.original_active_ms(directory, &identity, self.retention_ms);
+        let (is_original, original_active_ms) =
+            (catalog.is_original(directory, &identity, self.retention_ms), catalog.active_ms(directory));
         let has_others = catalog.retain_kin(directory, &identity) || has_unexplained(&catalog, directory);
         let own = catalog.histories.iter().filter(|history| history.cluster_id == identity.cluster_id);
         let newest = own.flat_map(|history| history.positions()).map(|position| position.index).max();
@@ -187,6 +194,7 @@ impl Applicant<'_> {
             has_bound_object: bound.zip(newest).is_some_and(|(binding, newest)| newest >= binding.index),
             has_kin: !catalog.histories.is_empty(),
             has_others,
+            is_original,
             original_active_ms,
         };
         let (own_marker, mut markers) = (bound.and_then(Binding::marker).map(|id| marker_name(directory, id)), Vec::new());
@@ -249,7 +257,9 @@ impl Applicant<'_> {
                 }
                 _ => {}
             }
-            match contents.original_active_ms.map(|active_ms| original.observe(active_ms, now_ms(), began.elapsed())) {
+            // An original that was seen running may only be restarting.
+            let active_ms = contents.original_active_ms.or(original.seen_ms()).filter(|_| !contents.is_original);
+            match active_ms.map(|active_ms| original.observe(active_ms, now_ms(), began.elapsed())) {
                 None | Some(Activity::Ended) => return self.bind(binding, &verdict, &identity, &identify).await,
                 Some(Activity::Continues) => {
                     *binding = Some(self.successor(binding.as_ref(), &identity, Claim::Copy));

@@ -4,8 +4,8 @@ use std::error::Error;
 
 use reqwest::Url;
 
-use super::term;
-use crate::bucket::proxy_for;
+use crate::proxy::proxy_for;
+use crate::terms::term;
 
 /// Limits each text that comes from a service or a library.
 const MAX_CHARS: usize = 400;

@@ -14,6 +14,8 @@ use crate::{Error, now_ms};
 
 const INTERVAL: Duration = Duration::from_secs(3600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// Inventories are this much more frequent while a restore would fail, so that the report clears soon.
+const OBSTACLE_SPEEDUP: u32 = 12;
 /// The files of the last ten minutes stay loose, so that a new agent resumes without reading a pack.
 const LOOSE_FILES: usize = 120;
 /// Each further this many objects add one [`INTERVAL`], up to a day. That limits the cost of files that cannot be merged.
@@ -40,14 +42,16 @@ pub(super) struct Inventory {
     /// When the newest full backup that the chain continues was taken. It counts only if the current key
     /// decrypts it and the files after it.
     pub full_backup_ms: Option<i64>,
-    /// See [`Catalog::rivalry`](crate::catalog::Catalog::rivalry).
-    pub rivalry: Option<String>,
+    /// See [`crate::catalog::Catalog::restore_obstacle`].
+    pub obstacle: Option<String>,
 }
 
 pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inventory, Error> {
     let (started_ms, id) = (now_ms(), format!("{:016x}", tip.cluster));
     let mut catalog = store.catalog(directory).await?;
     catalog.histories.retain(|history| history.directory == directory);
+    // The agent may have renewed its record since the listing, which would look like lost files.
+    catalog.histories.iter_mut().filter(|history| history.cluster_id == id).for_each(|history| history.coverage = None);
     let none = History::default();
     let history = catalog.histories.iter().find(|history| history.cluster_id == id).unwrap_or(&none);
     let first = history.graph.ancestors(tip.file).last();
@@ -56,13 +60,13 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
     let bases = history.fulls.iter().filter(is_base).map(|full| &full.manifest);
     let newest = bases.max_by_key(|manifest| (manifest.revision, manifest.position(), manifest.sequence));
     let newest = newest.filter(|manifest| manifest.key == store.key_id() && manifest.seen_ms() >= tip.key_since_ms);
-    let rivalry = newest.and_then(|_| catalog.rivalry(tip.file.position));
+    let obstacle = newest.and_then(|_| catalog.restore_obstacle(tip.file.position));
     Ok(Inventory {
         tip,
         since: first.map(|first| first.after),
         started_ms,
         full_backup_ms: newest.map(|full| full.seen_ms()),
-        rivalry,
+        obstacle,
     })
 }
 
@@ -127,7 +131,12 @@ async fn send_inventories(
         let (tip, mut pause) = (*tips.borrow(), interval.get());
         if let Some(tip) = tip {
             match take(store, directory, tip).await {
-                Ok(inventory) => drop(results.send(inventory).await),
+                Ok(inventory) => {
+                    if inventory.obstacle.is_some() {
+                        pause /= OBSTACLE_SPEEDUP;
+                    }
+                    drop(results.send(inventory).await);
+                }
                 Err(error) => {
                     tracing::warn!(%error, "cannot list the files in the backup store");
                     pause = RETRY_INTERVAL;

@@ -14,6 +14,7 @@ fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: wat
         distrusts: false,
         keeps_encryption: false,
         guard: None,
+        is_leaving: None,
         tips: watch::channel(None).0,
         inventories: mpsc::channel(1).1,
         recorded: None,

@@ -206,7 +206,7 @@ async fn execute(
             Ok((json!(summary), summary.to_string()))
         }
         BackupsCommand::Check { .. } => {
-            let result = bucket::check::run(store, &directory).await?;
+            let result = quorate_backup::check::run(store, &directory).await?;
             Ok((json!({"result": result}), result))
         }
         BackupsCommand::Verify { state, max_age, .. } => {

@@ -171,7 +171,7 @@ async fn any_active_cluster_makes_a_possible_copy_wait() {
     store.put(&format!("deltas/b/{file}"), Vec::new()).await.unwrap();
     store.put_json("deltas/b.json", &Coverage { file: file.to_string(), epoch: 0xb, ..Coverage::default() }).await.unwrap();
     let catalog = store.catalog("").await.unwrap();
-    let waits = |identity, hours: i64| catalog.original_active_ms("", identity, hours * HOUR_MS).is_some();
+    let waits = |identity, hours: i64| !catalog.is_original("", identity, hours * HOUR_MS) && catalog.active_ms("").is_some();
     let sibling = restored_from(&original, 0xc);
     assert!(waits(&sibling, 24), "a drill from before production's own restore");
     assert!(waits(&clone, 1) && !waits(&clone, 24), "a clone, or production after a crash");
@@ -182,9 +182,42 @@ async fn any_active_cluster_makes_a_possible_copy_wait() {
 async fn cluster_whose_backups_overlap_anothers_reports_that() {
     let (store, own) = (memory(), cluster(&[0xa], 5));
     back_up(&store, "a.snapshot", &own, 2 * HOUR_MS).await;
-    assert_eq!(store.catalog("").await.unwrap().rivalry(own.position()), None);
+    assert_eq!(store.catalog("").await.unwrap().restore_obstacle(own.position()), None);
     let other = restored_from(&own, 0xb);
     back_up(&store, "b.snapshot", &other, HOUR_MS).await;
     let catalog = store.catalog("").await.unwrap();
-    assert!(catalog.rivalry(own.position()).is_some() && catalog.rivalry(other.position()).is_none());
+    assert!(catalog.restore_obstacle(own.position()).is_some() && catalog.restore_obstacle(other.position()).is_none());
+}
+
+#[tokio::test]
+async fn only_a_live_chain_or_the_current_epoch_proves_the_original() {
+    let (store, production) = (memory(), cluster(&[0xa], 9));
+    back_up(&store, "a.snapshot", &cluster(&[0xa], 4), 0).await;
+    // A follower stood in and left the first chain behind. The bucket has kept no coverage record.
+    for index in [5, 9] {
+        let position = Position { index, ..production.position() };
+        let file = Segment { revision: index.cast_signed(), own: index, position, ..Segment::default() };
+        store.put(&format!("deltas/c1/{file}"), Vec::new()).await.unwrap();
+    }
+    let catalog = store.catalog("").await.unwrap();
+    let waits =
+        |identity: &Identity, hours: i64| !catalog.is_original("", identity, hours * HOUR_MS) && catalog.active_ms("").is_some();
+    assert!(waits(&cluster(&[0xa, 0xd], 7), 24), "a clone from between the two chains' ends");
+    assert!(!waits(&cluster(&[0xa, 0xd], 9), 24) && !waits(&production, 1));
+}
+
+#[tokio::test]
+async fn clone_waits_before_it_expires_backups_that_record_no_retention() {
+    let (store, original) = (memory(), cluster(&[0xa], 5));
+    for hours in 0..6 {
+        let name = format!("{hours}.snapshot");
+        back_up(&store, &name, &original, hours * HOUR_MS).await;
+        let manifest = Manifest { retention_ms: None, ..store.manifest(&name).await.unwrap().unwrap() };
+        store.put_manifest(&name, &manifest).await.unwrap();
+    }
+    let file = Segment { revision: 1, own: 1, position: original.position(), ..Segment::default() };
+    store.put(&format!("deltas/c1/{file}"), Vec::new()).await.unwrap();
+    let catalog = store.catalog("").await.unwrap();
+    let waits = |hours: i64| !catalog.is_original("", &cluster(&[0xa, 0xd], 5), hours * HOUR_MS) && catalog.active_ms("").is_some();
+    assert!(waits(1) && !waits(4));
 }

@@ -78,6 +78,12 @@ async fn restored_keys(store: &Path) -> i64 {
     client(std::slice::from_ref(&member)).range(all).await.unwrap().count
 }
 
+fn coverage_record(store: &Path) -> Value {
+    let mut entries = store.join("deltas").read_dir().unwrap().map(|entry| entry.unwrap().path());
+    let record = entries.find(|path| path.extension().is_some_and(|extension| extension == "json"));
+    serde_json::from_slice(&std::fs::read(record.unwrap()).unwrap()).unwrap()
+}
+
 /// Returns the PID of the agent that `member` started last.
 fn agent(member: &Member) -> Option<Pid> {
     let log = member.log();
@@ -108,6 +114,7 @@ async fn backups_follow_the_leader_with_authentication_on() {
     let transfer = pb::MoveLeaderRequest { target_id: status.header.unwrap().member_id };
     client(&members[old..=old]).move_leader(transfer).await.unwrap();
     has_exited(&members, old_agent).await;
+    assert!(coverage_record(store.path())["isFinal"].is_null(), "the cluster is still running");
     put(&members, "between").await;
 
     let mut leader = members.remove(backed_up(&members).await);
@@ -150,16 +157,12 @@ async fn new_leader_backs_up_its_last_write_without_a_quorum() {
 #[tokio::test(flavor = "multi_thread")]
 async fn short_leadership_keeps_the_coverage_of_an_idle_period() {
     let store = tempfile::tempdir().unwrap();
-    let covered_ms = || {
-        let mut entries = store.path().join("deltas").read_dir().unwrap().map(|entry| entry.unwrap().path());
-        let record =
-            std::fs::read(entries.find(|path| path.extension().is_some_and(|extension| extension == "json")).unwrap()).unwrap();
-        serde_json::from_slice::<Value>(&record).unwrap()["coveredMs"].as_i64().unwrap()
-    };
+    let covered_ms = || coverage_record(store.path())["coveredMs"].as_i64().unwrap();
     let mut members = Member::start_cluster(harness::quorate(), 1, &["--backup-url", text(store.path())]);
     members[0].assert_ready();
     backed_up(&members).await;
     members[0].stop();
+    assert_eq!(coverage_record(store.path())["isFinal"], true);
     let before = covered_ms();
     members[0].start().assert_ready();
     members[0].stop();
