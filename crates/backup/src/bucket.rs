@@ -19,7 +19,7 @@ mod resolved;
 mod s3;
 mod settings;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ pub(super) fn locate(location: &str) -> (StoreFlags, String) {
     resolve_location(location, &StoreFlags::default()).unwrap()
 }
 
-pub(super) fn settings(url: &str, variables: &[(&str, &str)]) -> Result<Settings, Error> {
+pub(crate) fn settings(url: &str, variables: &[(&str, &str)]) -> Result<Settings, Error> {
     Settings::resolve(&locate(url).0, &variables.iter().copied().collect())
 }
 
