@@ -2,7 +2,7 @@
 //!
 //! In: who founds the cluster, the settings. Out: a folder with identity, log and rows, made whole or not at all.
 
-use super::identity::{VolumeOwner, write_identity};
+use super::identity::{VolumeOwner, read_unfinished, write_identity};
 use super::open::open_rows;
 use super::origin::hash_content;
 use super::raft_types::configuration;
@@ -12,7 +12,7 @@ use crate::env::failpoint::{self, Failpoint};
 use crate::env::files::Files;
 use crate::mvcc::Store;
 use crate::state::StateMachine;
-use crate::wal::{Group, HardState as LogHardState, Identity, Replay, SnapshotMark, Wal};
+use crate::wal::{Group, HardState as LogHardState, Identity, Replay, SnapshotMark, Wal, WalError, replace};
 use prost::Message as _;
 use quorate_proto::state::Member;
 use raft::eraftpb::ConfState;
@@ -111,6 +111,34 @@ pub(super) fn check_leftover_wal(dir: &Path, replay: &Replay, index: u64) -> Res
     }
 }
 
+/// Returns true if the WAL belongs to an unfinished [`found`] in this data directory, and no member has used it.
+pub(super) fn has_unfinished_wal(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<bool, StartError> {
+    let new = Paths::of(settings, "member.new");
+    let Some(identity) = read_unfinished(&new.dir) else { return Ok(false) };
+    match replace::inspect(&new.wal, identity, files) {
+        Ok((replay, _lock)) => Ok(check_leftover_wal(&new.wal, &replay, RESTORED_INDEX).is_ok()),
+        Err(error @ WalError::Locked { .. }) => Err(error.into()),
+        Err(_) => Ok(false),
+    }
+}
+
+/// Removes the files of a [`found`] that failed or was interrupted. The next one may have another identity.
+///
+/// # Errors
+/// Fails if another process is still creating the member, or if the disk fails.
+pub fn discard_unfinished(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<(), StartError> {
+    let new = Paths::of(settings, "member.new");
+    let is_own_wal = match settings.wal_dir {
+        Some(_) => has_unfinished_wal(settings, files)?,
+        None => Wal::exists(&new.wal, files).map_err(io(&new.wal))?,
+    };
+    let _lock = is_own_wal.then(|| replace::discard(&new.wal, files)).transpose()?;
+    match std::fs::remove_dir_all(&new.dir) {
+        Err(e) if e.kind() != std::io::ErrorKind::NotFound => Err(io(&new.dir)(e)),
+        _ => Ok(()),
+    }
+}
+
 /// Writes a founding member's files and gives the folder its name. `rows` may put rows into the folder it is told first.
 /// The log starts after a snapshot at `index`.
 pub fn found(
@@ -121,11 +149,7 @@ pub fn found(
     rows: impl FnOnce(&Path) -> Result<(), StartError>,
 ) -> Result<(), StartError> {
     let new = Paths::of(settings, "member.new");
-    // Left over from a start that was cut short; nothing in it was ever acknowledged.
-    match std::fs::remove_dir_all(&new.dir) {
-        Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(io(&new.dir)(e)),
-        _ => {}
-    }
+    discard_unfinished(settings, files)?;
     files.create_dir(&new.dir).map_err(io(&new.dir))?;
     let conf = founding.conf_state();
     let identity = Identity { cluster: founding.cluster_id, member: founding.member_id };
@@ -136,19 +160,26 @@ pub fn found(
             check_leftover_wal(&new.wal, &replay, index)?;
             wal
         }
-        _ => Wal::create(&new.wal, identity, files.clone())?,
+        _ => {
+            // This file proves to `discard_unfinished` that a WAL in a separate directory is this attempt's.
+            if settings.wal_dir.is_some() {
+                write_identity(&new.dir, identity, &founding.stamp)?;
+            }
+            Wal::create(&new.wal, identity, files.clone())?
+        }
     };
     // A failed restore must leave no snapshot in a separate WAL directory.
     rows(&new.db())?;
     if !founding.joins {
         wal.append(&[first_group(&conf, founding.term, index)])?;
     }
-    wal.close()?;
     failpoint::visit(Failpoint::FoundLog);
     let store = open_rows(&new.db(), settings)?;
     found_rows(&store, founding, &conf, index)?;
     drop(store);
     write_identity(&new.dir, identity, &founding.stamp)?;
+    // Until here, the WAL's lock keeps another process from discarding these files.
+    wal.close()?;
     let real = Paths::of(settings, "member");
     failpoint::visit(Failpoint::FoundBeforeRename);
     std::fs::rename(&new.dir, &real.dir).map_err(io(&real.dir))?;

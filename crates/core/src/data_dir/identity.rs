@@ -89,6 +89,11 @@ pub fn write_identity(member: &Path, id: Identity, stamp: &VolumeOwner) -> Resul
     std::fs::File::open(member).and_then(|f| f.sync_all()).map_err(io(member))
 }
 
+/// Returns the identity in `dir`, the directory of an unfinished member, if it has a valid one.
+pub(super) fn read_unfinished(dir: &Path) -> Option<Identity> {
+    Some(parse_identity(&std::fs::read_to_string(dir.join("identity")).ok()?)?.0)
+}
+
 /// Returns true if `data_dir` is etcd's. An etcd that fails to start on Quorate's directory leaves an
 /// empty database there, which does not count.
 pub fn holds_etcd_data(data_dir: &Path) -> bool {

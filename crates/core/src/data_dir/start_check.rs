@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_proto::state::Member;
 
 use super::apply_log::apply;
-use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, RESTORED_INDEX, check_leftover_wal};
+use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, RESTORED_INDEX, check_leftover_wal, has_unfinished_wal};
 use super::open::{open_read_only, refuse_half_recovered};
 use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io, no_log};
@@ -86,7 +86,7 @@ pub fn check_new_wal(
 ) -> Result<(), StartError> {
     check_wal_location(settings)?;
     let dir = Paths::of(settings, "member.new").wal;
-    if settings.wal_dir.is_none() || !Wal::exists(&dir, files).map_err(io(&dir))? {
+    if settings.wal_dir.is_none() || !Wal::exists(&dir, files).map_err(io(&dir))? || has_unfinished_wal(settings, files)? {
         return Ok(());
     }
     let (cluster, member) = plan.map_or((0, 0), |plan| (plan.cluster_id, plan.member_id));

@@ -76,19 +76,32 @@ pub fn settle(dir: &Path, identity: Identity, files: &Arc<dyn Files>) -> Result<
     if waiting_for(&waiting, files.as_ref())? != Some(identity) {
         return forget(&waiting);
     }
-    // Oldest last: what is left of a log that begins in the middle is never taken for a whole one.
-    for name in names(dir, files.as_ref())?.iter().rev() {
-        if let Some(FileName::Segment(_)) = FileName::parse(name) {
-            let path = dir.join(name);
-            files.remove(&path).map_err(changing("remove", &path))?;
-        }
-    }
-    files.sync_dir(dir).map_err(changing("sync", dir))?;
+    remove_segments(dir, files.as_ref())?;
     failpoint::visit(Failpoint::RecoverSwap);
     let place = dir.join(FIRST.to_string());
     files.rename(&waiting.join(FIRST.to_string()), &place).map_err(changing("rename", &place))?;
     files.sync_dir(dir).map_err(changing("sync", dir))?;
     forget(&waiting)
+}
+
+/// Removes the log in `dir`, and returns the directory's lock.
+///
+/// # Errors
+/// Fails if the log is in use, or if the disk fails.
+pub fn discard(dir: &Path, files: &Arc<dyn Files>) -> Result<Box<dyn FileLock>, WalError> {
+    let lock = take_lock(dir, files.as_ref())?;
+    remove_segments(dir, files.as_ref()).map(|()| lock)
+}
+
+fn remove_segments(dir: &Path, files: &dyn Files) -> Result<(), WalError> {
+    // Oldest last: what is left of a log that begins in the middle is never taken for a whole one.
+    for name in names(dir, files)?.iter().rev() {
+        if let Some(FileName::Segment(_)) = FileName::parse(name) {
+            let path = dir.join(name);
+            files.remove(&path).map_err(changing("remove", &path))?;
+        }
+    }
+    files.sync_dir(dir).map_err(changing("sync", dir))
 }
 
 /// Reads a log without changing it, the one that waits when it is the one that counts; nobody else can open it while the lock is held.
