@@ -92,6 +92,9 @@ pub struct Manifest {
     /// The `--backup-retention` of the members that took it. A cluster that is restored from it keeps it that long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_ms: Option<i64>,
+    /// The member's `segment::auth_version` just after the snapshot. 0 if unknown.
+    #[serde(default)]
+    pub auth_version: u64,
 }
 
 impl Manifest {
