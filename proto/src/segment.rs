@@ -98,6 +98,12 @@ pub fn hides_time(delta: &Delta, previous_ms: i64, wanted_ms: i64) -> bool {
     wanted_ms.saturating_sub(earliest_ms) >= TIME_RESOLUTION_MS
 }
 
+/// Returns a number above 0 that rises with every change of users, roles and the authentication state.
+/// The auth `revision` does not suffice, because enabling authentication keeps it.
+pub fn auth_version(is_enabled: bool, revision: u64) -> u64 {
+    revision.max(1).saturating_mul(2) | u64::from(is_enabled)
+}
+
 /// Returns true if `side` holds a user, a role or the authentication state.
 pub fn has_auth_rows(side: &[SideRow]) -> bool {
     const AUTH_TAG: u8 = 0x40;

@@ -188,6 +188,9 @@ impl DeltaStream<'_> {
             let side_checked = self.side_checked;
             let read = move |store: &Store| {
                 base.has_undated_auth = backup_side::has_undated_auth(store, &copier, side_checked.elapsed() >= HEARTBEAT + PACE)?;
+                if base.has_undated_auth {
+                    base.auth_version = backup_side::auth_version(store.sys_get(&backup_side::auth_state_key())?);
+                }
                 read_page(store, &shared, &copier, next, base)
             };
             let Page { backlog, last, next } = self.ctx.read(false, read).await?.ok_or_else(|| gap(next.main))?;
@@ -273,16 +276,17 @@ fn read_page(
             backlog = split(history.rows.into_iter().map(row), &time_marks::read(store, from.main - 1, last.main)?, &end);
         }
     }
-    let mut last = None;
-    if end.revision == upto {
-        let delta = last.insert(backlog.pop_if(|delta| (delta.revision, delta.time_ms) == (upto, time_ms)).unwrap_or(end));
+    let is_last = |delta: &mut pb::Delta| (delta.revision, delta.time_ms) == (upto, time_ms);
+    let mut last = (end.revision == upto).then(|| backlog.pop_if(is_last).unwrap_or(end));
+    for delta in &mut backlog {
+        backup_side::add_named_leases(store, copier, delta)?;
+    }
+    if let Some(delta) = &mut last {
         backup_side::add_changes(store, copier, delta, MAX_PAGE_LEASES)?;
         // A mark may be newer than the revision that was read first; the next message has it.
         delta.compacted = Some(store.compact_revision()).filter(|mark| *mark <= upto).unwrap_or(delta.compacted);
     }
-    for delta in &mut backlog {
-        backup_side::add_named_leases(store, delta)?;
-    }
+    copier.forget_revoked_before(next.main);
     Ok(Some(Page { backlog, last, next }))
 }
 

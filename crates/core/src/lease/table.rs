@@ -66,6 +66,10 @@ pub struct LeaseTable {
     checkpoints: BTreeMap<LeaseId, Checkpoint>,
 }
 
+fn encode(Lease { id, ttl, remaining, granted_at_ms, left, left_term }: Lease) -> Bytes {
+    LeaseRow { id, ttl, remaining_ttl: remaining, granted_at_ms, left, left_term }.encode_to_vec().into()
+}
+
 impl LeaseTable {
     /// Reads the table from its rows.
     pub fn load(store: &Store) -> Result<Self, EngineError> {
@@ -122,13 +126,14 @@ impl LeaseTable {
 
     /// Keeps a lease in memory and in its row.
     pub fn put(&mut self, store: &Store, lease: Lease) {
-        let Lease { id, ttl, remaining, granted_at_ms, left, left_term } = lease;
-        let row = LeaseRow { id, ttl, remaining_ttl: remaining, granted_at_ms, left, left_term };
-        store.put_sys(sys::lease(lease.id), Some(row.encode_to_vec().into()));
+        store.put_sys(sys::lease(lease.id), Some(encode(lease)));
         self.insert(lease);
     }
 
     pub fn remove(&mut self, store: &Store, id: LeaseId) -> bool {
+        if let Some(lease) = self.get(id) {
+            store.note_revoked(id, || encode(lease));
+        }
         store.put_sys(sys::lease(id), None);
         self.checkpoints.remove(&id);
         self.leases.remove(&id).is_some()

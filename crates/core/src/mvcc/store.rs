@@ -494,6 +494,11 @@ impl Store {
         self.journal.note(&key);
     }
 
+    /// Keeps the `row` of the lease `id` for the backup streams. Call this before the row is deleted.
+    pub(crate) fn note_revoked(&self, id: crate::types::LeaseId, row: impl Fn() -> Bytes) {
+        self.journal.note_revoked(id, self.revision(), row);
+    }
+
     /// Marks history below `rev` as gone. The deterministic half: readers refuse from here on.
     pub fn compact(&self, rev: i64) -> Result<(), ReadError> {
         self.rows.load().compact(rev)

@@ -361,6 +361,36 @@ async fn leases_in_pages_restore_with_and_without_their_ranges() {
     world.stop().await;
 }
 
+#[tokio::test]
+async fn running_stream_has_the_ttl_of_every_lease_that_a_key_names() {
+    let (world, dir) = (World::alone().await, tempfile::tempdir().unwrap());
+    let full = dir.path().join("full");
+    save(&world, &full, SnapshotFormat::Quorate).await;
+    let mut stream = BackupClient::new(world.channel.clone()).deltas(ask(2)).await.unwrap().into_inner();
+    let mut deltas = vec![stream.message().await.unwrap().unwrap()];
+    for id in [1, 2, 1, 3, 4, 5] {
+        grant(&world, id).await;
+        world.kv().put(pb::PutRequest { lease: id, ..put("lock", "v") }).await.unwrap();
+        tokio::time::sleep(std::time::Duration::from_millis(90)).await;
+        LeaseClient::new(world.channel.clone()).lease_revoke(pb::LeaseRevokeRequest { id }).await.unwrap();
+    }
+    deltas.extend(collect(&mut stream, 13).await);
+    let files = files(&deltas, 1, dir.path(), &mut StdRng::seed_from_u64(1));
+    let times = deltas.iter().map(|delta| ReplayTarget::Time(delta.time_ms));
+    for (number, target) in (2..=13).map(ReplayTarget::Revision).chain(times).chain([ReplayTarget::Newest]).enumerate() {
+        // A time applies only to the last file.
+        let end = |file: &PathBuf| segment::decode(&std::fs::read(file).unwrap()).unwrap().0.time_ms;
+        let count = files.iter().position(|file| matches!(target, ReplayTarget::Time(wanted) if end(file) > wanted));
+        let files = &files[..count.map_or(files.len(), |last| last + 1)];
+        let (reached, found) = restored(&full, &dir.path().join(number.to_string()), files, target).unwrap();
+        let ttls: Vec<_> = LeaseTable::load(&found).unwrap().all().map(|lease| lease.ttl).collect();
+        assert!(reached.shortfalls.is_empty() && ttls.iter().all(|ttl| *ttl == 1000), "{target:?}: {reached:?} {ttls:?}");
+        assert!(target != ReplayTarget::Newest || ttls.is_empty(), "a revoked lease stays");
+    }
+    drop(stream);
+    world.stop().await;
+}
+
 /// A sweep waits for what the agent has not stored; what was swept is never passed over in silence.
 #[tokio::test]
 async fn a_sweep_waits_for_the_agent() {
