@@ -13,6 +13,7 @@ use quorate_client::proto::backup;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::catalog::RestoreTarget;
+pub use super::plan::DownloadError;
 use super::plan::Planned;
 use super::restore_plan::RestorePlan;
 use super::store::Store;
@@ -29,17 +30,20 @@ const MEMORY_PER_FILE: u64 = 32 << 20;
 pub struct Download {
     pub plan: RestorePlan,
     pub target: RestoreTarget,
+    /// See [`Planned::next_auth_version`].
+    pub next_auth_version: Option<u64>,
     pub snapshot: SnapshotReader,
     /// The size of the full backup in bytes.
     pub size: u64,
     pub files: IncrementalFiles,
 }
 
-/// Why a download failed.
-pub enum DownloadError {
-    /// An older full backup may lead to the same state.
-    FullBackup(Error),
-    Other(Error),
+impl Download {
+    /// Returns where the replay stops.
+    pub fn replay_target(&self) -> RestoreTarget {
+        // The planner has chosen a full backup without files for its time, which its entry clock may contradict.
+        if self.files.len() == 0 && matches!(self.target, RestoreTarget::Time(_)) { RestoreTarget::Newest } else { self.target }
+    }
 }
 
 /// A decoded incremental file.
@@ -111,11 +115,14 @@ pub async fn start<'a>(
         read_full(store, planned, send).await.map_err(DownloadError::FullBackup)?;
         let _ = piece_sender.send(None).await;
         let max_files = (memory / MEMORY_PER_FILE).clamp(MIN_PREFETCHED_FILES as u64, MAX_PREFETCHED_FILES as u64) as usize;
-        send_files(store, planned.segment_names(), max_files, file_sender).await.map_err(DownloadError::Other)
+        send_files(store, planned.segment_names(), max_files, file_sender).await
     };
     let snapshot = SnapshotReader { pieces, piece: Some(Bytes::new()) };
     let files = IncrementalFiles { files, remaining: planned.segments.len() };
-    Ok((Download { plan: planned.plan.clone(), target, snapshot, size, files }, fetch))
+    Ok((
+        Download { plan: planned.plan.clone(), target, next_auth_version: planned.next_auth_version, snapshot, size, files },
+        fetch,
+    ))
 }
 
 /// Reads a full backup to its end, and checks it.
@@ -142,9 +149,13 @@ async fn send_files(
     mut names: impl Iterator<Item = String>,
     max_files: usize,
     sender: Sender<IncrementalFile>,
-) -> Result<(), Error> {
-    let fetch =
-        |name: String| async move { store.segment(&name).await.map(|(content, hash)| IncrementalFile { name, content, hash }) };
+) -> Result<(), DownloadError> {
+    let fetch = |name: String| async move {
+        match store.segment(&name).await {
+            Ok((content, hash)) => Ok(IncrementalFile { name, content, hash }),
+            Err(error) => Err(DownloadError::IncrementalFile(name, error)),
+        }
+    };
     let (mut requests, mut fetched, mut window) = (FuturesOrdered::new(), VecDeque::new(), MIN_PREFETCHED_FILES);
     loop {
         requests.extend(names.by_ref().take(window.saturating_sub(requests.len() + fetched.len())).map(fetch));

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use prost::Message;
 use quorate_client::proto::etcdserverpb as pb;
-use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
+use quorate_client::proto::segment::{self, MAX_CLOCK_SKEW_MS};
 use quorate_client::proto::state::SnapshotHeader;
 use quorate_client::{Client, EtcdError};
 use serde::{Deserialize, Serialize};
@@ -242,9 +242,11 @@ fn header(head: &[u8]) -> Result<Option<SnapshotHeader>, Error> {
 /// Returns what a restore must show. A member that sent no summary is asked for it, and `None` means
 /// that it has compacted the revision already.
 async fn look(client: &Client, header: &SnapshotHeader) -> Result<Option<Manifest>, Error> {
+    let auth = client.auth_status(pb::AuthStatusRequest {}).await;
+    let auth_version = auth.map_or(0, |auth| segment::auth_version(auth.enabled, auth.auth_revision));
     let client = &client.timeout(Some(READ_ALL));
     let revision = describe(header).revision;
-    let observation = |hash, compacted, keys| Some(Manifest { hash, compacted, keys, ..describe(header) });
+    let observation = |hash, compacted, keys| Some(Manifest { hash, compacted, keys, auth_version, ..describe(header) });
     if let Some(summary) = header.summary {
         return Ok(observation(summary.hash, summary.compact_revision, i64::try_from(summary.keys).unwrap_or(i64::MAX)));
     }

@@ -65,7 +65,7 @@ pub struct Source {
     #[arg(skip)]
     pub branch: Option<u64>,
     /// Proceed even if the backups lack a part of the requested state
-    #[arg(long)]
+    #[arg(long, env = restore::ACCEPT_LOSS_VARIABLE)]
     pub accept_data_loss: bool,
 }
 

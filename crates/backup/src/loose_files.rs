@@ -9,7 +9,7 @@ use quorate_client::proto::state::SnapshotHeader;
 
 use crate::catalog::{Choice, EpochRecord, FullBackup, Listing, Position, RestoreTarget, Segment, abridge};
 use crate::compression::decompress_file;
-use crate::plan::{UNDATED_AUTH, ends_early, may_lack_auth_changes};
+use crate::plan::ends_early;
 use crate::store::LocalFile;
 use crate::{Error, full_backup, now_ms};
 
@@ -27,11 +27,14 @@ pub struct LoosePlan {
 /// If the files do not hold that state, or hold two such states.
 pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -> Result<LoosePlan, Error> {
     let (mut listing, mut found, manifest) = (Listing::default(), BTreeMap::new(), full_backup::describe(header));
-    let mut given = Vec::new();
+    let (mut given, mut damaged) = (Vec::new(), BTreeMap::new());
     for path in paths {
         let shown = path.display().to_string();
         if shown.ends_with(".epoch") {
             listing.add_document(&shown, std::fs::read(path).as_deref().map_err(ToString::to_string));
+            continue;
+        }
+        if path.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
             continue;
         }
         match LocalFile::all_in(path) {
@@ -53,13 +56,15 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
                     listing.add_epoch(&EpochRecord { ancestry: Position::list(&delta.ancestry), ..EpochRecord::default() });
                 }
                 let file = Segment::describe(&body, &hash);
-                // An intact copy replaces a damaged one.
                 found.insert(file, local);
                 file
             }
-            // The replay reports the damage if it needs the file.
+            // The damage matters only if a plan needs the file.
             Err(why) => match local.stored_name() {
-                Some(file) => file,
+                Some(file) => {
+                    damaged.insert(file, (shown, why));
+                    file
+                }
                 None => {
                     listing.add_unexplained(&shown, &why);
                     continue;
@@ -67,20 +72,24 @@ pub fn plan(header: &SnapshotHeader, paths: &[PathBuf], target: RestoreTarget) -
             },
         };
         listing.add_file("", &manifest.cluster_id, file);
-        found.entry(file).or_insert(local);
     }
+    damaged.retain(|file, _| !found.contains_key(file));
     listing.add_full(FullBackup { name: "the snapshot".into(), manifest, is_missing: false, defect: None });
-    let catalog = listing.finish(now_ms());
+    let mut catalog = listing.finish(now_ms());
+    while let Ok(selection) = catalog.resolve(target, Choice::None)
+        && let Some((file, (name, why))) = selection.segments.iter().find_map(|file| damaged.remove_entry(file))
+    {
+        catalog.mark_damaged(&name, file, &why);
+    }
     // The files are at fault unless they lead to their own end.
     let is_whole = || catalog.resolve(RestoreTarget::Newest, Choice::None).is_ok_and(|newest| newest.shortfalls.is_empty());
     let mut selection =
         catalog.resolve(target, Choice::None).map_err(|why| if is_whole() { Error::Refused(why) } else { Error::Refuted(why) })?;
     let files: Vec<LocalFile> = selection.segments.iter().map(|file| found[file].clone()).collect();
-    let last = files.last().and_then(|file| read(file).ok());
     if let (RestoreTarget::Time(wanted_ms), Some(end_ms)) = (target, selection.ends_early_ms) {
         selection.shortfalls.insert(0, ends_early(end_ms, wanted_ms));
-    } else if selection.may_lack_auth || last.is_some_and(|(file, _)| may_lack_auth_changes(&file.deltas, target)) {
-        selection.shortfalls.push(UNDATED_AUTH.into());
+    } else if target == RestoreTarget::Newest && found.is_empty() {
+        selection.shortfalls.insert(0, "--incremental names no incremental file: any writes after the snapshot are missing".into());
     }
     Ok(LoosePlan { files, shortfalls: abridge(selection.shortfalls), warnings: abridge(selection.warnings) })
 }

@@ -1,17 +1,36 @@
 //! Turns a restore's source into a plan, and a plan back into its files.
 
 use quorate_client::proto::backup::Delta;
-use quorate_client::proto::segment::{has_auth_rows, hides_time};
+use quorate_client::proto::segment::hides_time;
 
 use super::catalog::{self, Catalog, Choice, Manifest, RestoreTarget, Segment, Selection, Withheld, format_time};
 use super::store::Store;
 use super::{Error, Source};
 use crate::restore_plan::RestorePlan;
 
-pub(super) const UNDATED_AUTH: &str =
-    "no incremental backup was running at that point: the keys are exact, but recent changes to users and roles may be missing";
-
 const MAX_LISTINGS: usize = 3;
+
+/// Why a download failed.
+pub enum DownloadError {
+    /// An older full backup may lead to the same state.
+    FullBackup(Error),
+    /// A plan without the named file may reach the target, or a state before it.
+    IncrementalFile(String, Error),
+    Other(Error),
+}
+
+impl From<Error> for DownloadError {
+    fn from(error: Error) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<DownloadError> for Error {
+    fn from(error: DownloadError) -> Self {
+        let (DownloadError::FullBackup(error) | DownloadError::IncrementalFile(_, error) | DownloadError::Other(error)) = error;
+        error
+    }
+}
 
 /// A plan with all its files.
 pub struct Planned {
@@ -21,6 +40,8 @@ pub struct Planned {
     pub segments: Vec<Segment>,
     /// Until when the selected history is known to be backed up, in Unix milliseconds. 0 if unknown.
     pub covered_ms: i64,
+    /// See [`Selection::next_auth_version`]. A loaded plan has none, because its shortfall includes the comparison.
+    pub next_auth_version: Option<u64>,
 }
 
 impl Planned {
@@ -35,7 +56,7 @@ impl Planned {
             ..RestorePlan::default()
         };
         let covered_ms = manifest.as_ref().map_or(0, Manifest::seen_ms);
-        Self { plan, manifest, segments: Vec::new(), covered_ms }
+        Self { plan, manifest, segments: Vec::new(), covered_ms, next_auth_version: None }
     }
 
     /// Finds the files of an earlier plan. Files that were added since do not affect the result.
@@ -66,7 +87,7 @@ impl Planned {
     }
 }
 
-/// Plans a restore, and plans it again if the chosen full backup is damaged.
+/// Plans a restore, and plans it again if a chosen file is damaged.
 pub struct Planner<'a> {
     store: &'a Store,
     source: &'a Source,
@@ -135,14 +156,24 @@ impl<'a> Planner<'a> {
         Some(self.resolve(self.source.target()?).ok()?.full.name)
     }
 
-    pub async fn plan(&self) -> Result<Planned, Error> {
+    /// Returns the plan for the files that are not known to be damaged.
+    pub async fn plan(&mut self) -> Result<Planned, Error> {
+        loop {
+            match self.try_plan().await {
+                Err(DownloadError::IncrementalFile(name, error)) => self.pass_over_file(&name, error)?,
+                result => return Ok(result?),
+            }
+        }
+    }
+
+    async fn try_plan(&self) -> Result<Planned, DownloadError> {
         let Some(target) = self.source.target() else {
             let mut planned = Planned::of_backup(&self.source.object, self.store.manifest(&self.source.object).await?);
             (planned.plan.highest_revision, planned.plan.warnings) =
                 (self.highest_revision, catalog::abridge(self.warnings.clone()));
             return Ok(planned);
         };
-        let Selection { full, segments, covered_ms, ends_early_ms, mut may_lack_auth, mut shortfalls, warnings } =
+        let Selection { full, segments, covered_ms, ends_early_ms, next_auth_version, mut shortfalls, warnings } =
             self.resolve(target).map_err(|why| match &self.failure {
                 // The backups may be intact.
                 _ if !self.catalog.withheld.is_empty() => Withheld::blame(&self.catalog.withheld, why),
@@ -156,31 +187,29 @@ impl<'a> Planner<'a> {
         let has_later_writes = segments.last().is_some_and(|file| file.revision > full.manifest.revision);
         if is_implicit && full.manifest.safety && !has_later_writes && full.name != self.source.object {
             let why = "holds the data that a restore was about to replace: name it, or an earlier backup, as the location";
-            return Err(Error::Refuted(format!("the newest backup, {}, {why}", full.name)));
+            return Err(Error::Refuted(format!("the newest backup, {}, {why}", full.name)).into());
         }
         let mut reached = (full.manifest.time_ms, full.manifest.revision);
-        let mut planned = Planned { segments, covered_ms, ..Planned::of_backup(&full.name, Some(full.manifest)) };
+        let mut planned =
+            Planned { segments, covered_ms, next_auth_version, ..Planned::of_backup(&full.name, Some(full.manifest)) };
         if let [earlier @ .., last] = &planned.segments[..] {
             let start = earlier.last().map_or(reached, |file| later(reached, file.time_ms, file.revision));
-            let (file, _) = self.store.segment(&format!("{}{last}", planned.segment_directory())).await?;
+            let name = format!("{}{last}", planned.segment_directory());
+            let (file, _) = self.store.segment(&name).await.map_err(|error| DownloadError::IncrementalFile(name, error))?;
             reached = stopping_point(start, &file.deltas, target).map_err(Error::Refuted)?;
-            may_lack_auth |= may_lack_auth_changes(&file.deltas, target);
         }
         let plan = &mut planned.plan;
         (plan.time, plan.revision, plan.highest_revision) = (Some(format_time(reached.0)), Some(reached.1), self.highest_revision);
         [plan.first_file, plan.last_file] =
             [planned.segments.first(), planned.segments.last()].map(|file| file.map(Segment::to_string));
-        // A missing key is no reason to settle for older data.
-        if let Some((first, failure @ Error::Sealed { error, .. })) = &self.failure
+        if let Some((first, failure)) = &self.failure
             && (first.revision != plan.revision || !shortfalls.is_empty())
-            && !matches!(error, super::encryption::Error::Damaged)
+            && lacks_key(failure)
         {
-            return Err(Error::Refuted(failure.to_string()));
+            return Err(Error::Refuted(failure.to_string()).into());
         }
         if let (RestoreTarget::Time(wanted_ms), Some(end_ms)) = (target, ends_early_ms) {
             shortfalls.insert(0, ends_early(end_ms, wanted_ms));
-        } else if may_lack_auth {
-            shortfalls.push(UNDATED_AUTH.into());
         }
         plan.shortfall = (!shortfalls.is_empty()).then(|| catalog::abridge(shortfalls).join("; "));
         plan.warnings = catalog::abridge([self.warnings.clone(), warnings].concat());
@@ -198,26 +227,28 @@ impl<'a> Planner<'a> {
         self.failure.get_or_insert((plan, error));
         Ok(())
     }
+
+    /// Treats the incremental file `name` as missing. Returns `error` unless that shows the file to be damaged.
+    pub fn pass_over_file(&mut self, name: &str, error: Error) -> Result<(), Error> {
+        let file = Segment::parse(&name[catalog::folder(name).len()..]);
+        let Some(file) = file.filter(|_| error.refutes() && !lacks_key(&error)) else { return Err(error) };
+        tracing::warn!(%error, "cannot use an incremental file: planning without it");
+        let cause = error.to_string().replace(name, "it");
+        self.catalog.mark_damaged(name, file, &format!("is unusable ({cause})"));
+        self.passed_over.push(name.into());
+        Ok(())
+    }
+}
+
+/// Returns true if the object may be intact, but cannot be decrypted. That is no reason to settle for older data.
+fn lacks_key(error: &Error) -> bool {
+    matches!(error, Error::Sealed { error, .. } if !matches!(error, super::encryption::Error::Damaged))
 }
 
 /// Returns the shortfall of backups that end at `end_ms`, before `wanted_ms`.
 pub fn ends_early(end_ms: i64, wanted_ms: i64) -> String {
     let (end, seconds) = (format_time(end_ms), wanted_ms.saturating_sub(end_ms) as f64 / 1000.0);
     format!("the backups end at {end}, {seconds:.3} s before the requested time: any later writes are missing")
-}
-
-/// Returns true if `target` is in a period whose changes to users and roles are recorded only at its end.
-pub(super) fn may_lack_auth_changes(deltas: &[Delta], target: RestoreTarget) -> bool {
-    let first_skipped = deltas.iter().find(|delta| match target {
-        RestoreTarget::Time(wanted) => delta.time_ms > wanted,
-        RestoreTarget::Revision(wanted) => delta.revision > wanted,
-        RestoreTarget::Newest => false,
-    });
-    match first_skipped {
-        // Older files mark only the first delta after a reconnection.
-        Some(delta) => delta.has_undated_auth || (delta.side_whole && has_auth_rows(&delta.side)),
-        None => deltas.last().is_some_and(|delta| delta.has_undated_auth && !has_auth_rows(&delta.side)),
-    }
 }
 
 /// Returns the time and revision after a change, which may be older than the state `reached` if it has the same revision.

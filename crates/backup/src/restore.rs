@@ -9,6 +9,12 @@ use super::store::Store;
 /// The variable that sets `--plan` of a restore pod.
 pub const PLAN_VARIABLE: &str = "QUORATE_RESTORE_PLAN";
 
+/// The variable that sets `--accept-data-loss` of a restore pod. An agent of 0.4.0 or earlier would reject the flag.
+pub const ACCEPT_LOSS_VARIABLE: &str = "QUORATE_ACCEPT_DATA_LOSS";
+
+/// The file in a member's directory that holds its binding to a backup location.
+pub const BINDING_FILE: &str = "backup-location";
+
 /// The last words of a restore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -19,7 +25,7 @@ pub struct Restored {
     pub full: String,
     /// Files of deltas after it.
     pub deltas: usize,
-    /// Newer full backups that could not be used.
+    /// Newer full backups and incremental files that could not be used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub passed_over: Vec<String>,
     /// The plan. Agents up to 0.2.0 report none.

@@ -82,13 +82,14 @@ pub(super) fn print_warnings(reached: &ReplayResult) {
 }
 
 /// Returns the file at `path`, or the files of the directory in the order of their names.
+/// An empty directory stands for itself, so that the restore reports it.
 fn files_of(path: &Path) -> std::io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);
     }
     let mut files = std::fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
     files.sort();
-    Ok(files)
+    Ok(if files.is_empty() { vec![path.to_path_buf()] } else { files })
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The objects that are unreadable, unexplained, or proved to be missing.
 
 use super::line::{Point, State};
-use super::{Catalog, Segment, is_in_cluster_directory, segment_directory};
+use super::{Catalog, Segment, SegmentGraph, is_in_cluster_directory, segment_directory};
 use crate::Error;
 
 /// Limits the faults that one message names.
@@ -63,6 +63,16 @@ impl Catalog {
         self.withheld.iter().find(|object| object.is_in(directory))
     }
 
+    /// Treats `file`, which is stored as `name`, as missing. `why` completes a sentence whose subject is the name.
+    pub fn mark_damaged(&mut self, name: &str, file: Segment, why: &str) {
+        for history in self.histories.iter_mut().filter(|history| name.starts_with(&history.directory)) {
+            let mut files = std::mem::take(&mut history.graph).into_files();
+            files.retain(|other| *other != file);
+            history.graph = SegmentGraph::new(files);
+        }
+        self.unexplained.push(Unexplained { name: name.into(), why: why.into(), may_hold_data: true });
+    }
+
     pub(super) fn faults(&self) -> Vec<Fault<'_>> {
         let mut faults = Vec::new();
         for history in &self.histories {
@@ -81,7 +91,8 @@ impl Catalog {
             else {
                 continue;
             };
-            if history.graph.files().binary_search(&file).is_err() {
+            let is_damaged = self.unexplained.iter().any(|object| object.name.ends_with(&record.file));
+            if history.graph.files().binary_search(&file).is_err() && !is_damaged {
                 let Segment { revision, position, time_ms, .. } = file;
                 let state = Some(State { cluster_id: &history.cluster_id, revision, position, time_ms });
                 let text = format!("{}{file} is missing", segment_directory(&history.directory, &history.cluster_id));

@@ -110,7 +110,10 @@ impl Listing {
     /// Adds a full backup.
     pub fn add_full(&mut self, mut full: FullBackup) {
         self.catalog.ancestries.add(&full.manifest.ancestry, full.manifest.covered_ms);
+        // The first term shows how the cluster began.
+        let founding = full.manifest.ancestry.first().copied().filter(|first| first.term == 1 && full.manifest.ancestry.len() > 1);
         full.manifest.keep_only_position();
+        full.manifest.ancestry.splice(..0, founding);
         let key = (folder(&full.name).into(), full.manifest.cluster_id.clone());
         self.histories.entry(key).or_default().0.fulls.push(full);
     }

@@ -2,7 +2,7 @@
 
 use super::line::{Line, Period, Point, State};
 use super::timeline::Timeline;
-use super::{Catalog, FullBackup, RESTART, Segment, format_time};
+use super::{Catalog, FullBackup, Manifest, RESTART, Segment, format_time};
 
 /// The requested state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,8 +38,8 @@ pub struct Selection {
     pub covered_ms: i64,
     /// Set if the target is later than all backups: the time at which they end.
     pub ends_early_ms: Option<i64>,
-    /// Users and roles may have changed between the last file and the target.
-    pub may_lack_auth: bool,
+    /// Set if no agent ran between the last file and the target: the `auth_version` of the next full backup, or 0.
+    pub next_auth_version: Option<u64>,
     /// The reasons why the state may differ from the requested one.
     pub shortfalls: Vec<String>,
     /// The faults of the store that do not affect the state.
@@ -58,6 +58,11 @@ enum Failure {
     Ambiguous(String),
     Unreachable(String),
 }
+
+/// The log index at which a cluster that forms empty starts, in term 1. A restored or converted cluster starts later.
+const EMPTY_INDEX: u64 = 1;
+/// The retention of backups that record none.
+const DEFAULT_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
 const NO_ANCESTRY: &str = "these backups are of Quorate 0.3.0 or earlier, which recorded no ancestry";
 
@@ -129,7 +134,9 @@ impl Catalog {
             let covered = line.fulls().filter(|(at, _)| *at <= reached).map(|(_, full)| full.manifest.covered_ms);
             end > reached || time_ms <= covered.fold(line.times[reached].max(line.idle_until_ms), i64::max)
         };
-        let may_lack_auth = matches!(target, RestoreTarget::Time(time_ms) if !is_recorded(time_ms));
+        let is_unrecorded = ends_early_ms.is_none() && matches!(target, RestoreTarget::Time(time_ms) if !is_recorded(time_ms));
+        let next_full = line.fulls().find(|(at, _)| *at > reached);
+        let next_auth_version = is_unrecorded.then(|| next_full.map_or(0, |(_, full)| full.manifest.auth_version));
         let (mut shortfalls, mut warnings) = (Vec::new(), Vec::new());
         if !segments.is_empty() && (!full.manifest.position().is_known() || segments.iter().any(|file| !file.position.is_known())) {
             match has_signs_of_rollback(timeline, line) {
@@ -153,11 +160,16 @@ impl Catalog {
             shortfalls
                 .push(format!("another history ends after this host's clock, and may be newer: {}", describe(timeline, other)));
         }
-        if let Some(other) = others.clone().find(|other| may_hide(timeline, line, other)) {
-            shortfalls.push(format!(
-                "the newest history may have started empty; to restore the one before it, use its --branch or name its backup: {}",
-                describe(timeline, other)
-            ));
+        let replaced = others.clone().filter(|other| may_replace_with_empty(timeline, line, other));
+        if let Some(other) = replaced.max_by_key(|other| other.head.revision) {
+            if is_established(timeline, line, other) {
+                warnings.push(format!("the newest history is unrelated to an earlier one: {}", describe(timeline, other)));
+            } else {
+                // A plan limits the length of each text.
+                shortfalls.push(format!("the newest history may have started empty: {}", describe(timeline, line)));
+                shortfalls
+                    .push(format!("choose it or the one before it by --branch or by a backup: {}", describe(timeline, other)));
+            }
         } else if let Some(other) = others.clone().find(|other| other.head.revision > line.head.revision) {
             warnings.push(format!("an earlier history reached a higher revision: {}", describe(timeline, other)));
         }
@@ -180,24 +192,36 @@ impl Catalog {
             segments,
             covered_ms: line.end_ms(),
             ends_early_ms,
-            may_lack_auth,
+            next_auth_version,
             shortfalls,
             warnings,
         })
     }
 }
 
-/// Returns true if the branch of `own` shares no state with `other`, and began below its revision. A member that lost its
-/// disk starts such a history, whereas a restore continues above the backed-up revisions.
-fn may_hide(timeline: &Timeline<'_>, own: &Line<'_>, other: &Line<'_>) -> bool {
-    let first = timeline.lines.iter().filter(|line| timeline.is_on(line, own)).map(|line| line.state(0));
-    let first = first.min_by_key(|state| state.revision).unwrap_or(own.head);
+/// Returns true if the branch of `own` shares no state with `other`, and may have formed empty, as a member that lost its
+/// disk does. Without a record of how it formed, a start above the revision of `other` proves a restore.
+fn may_replace_with_empty(timeline: &Timeline<'_>, own: &Line<'_>, other: &Line<'_>) -> bool {
+    let lines = || timeline.lines.iter().filter(|line| timeline.is_on(line, own));
+    let first = lines().map(|line| line.state(0)).min_by_key(|state| state.revision).unwrap_or(own.head);
     let have_positions = first.position.is_known() && other.head.position.is_known();
     let is_rollback = match have_positions {
         true => timeline.ancestries.root(own.head.position) == timeline.ancestries.root(other.head.position),
         false => timeline.ancestries.precedes(first, other.head),
     };
-    !is_rollback && first.revision < other.head.revision
+    let mut starts = lines().flat_map(Line::fulls).filter_map(|(_, full)| full.manifest.ancestry.first());
+    let founding = starts.find(|start| start.term == 1);
+    !is_rollback && founding.map_or(first.revision < other.head.revision, |start| start.index == EMPTY_INDEX)
+}
+
+/// Returns true if the branch of `own` is unlikely to be an accident: it has passed the revision of `other`, or has been
+/// backed up for its whole retention. Neither changes when its first files expire.
+fn is_established(timeline: &Timeline<'_>, own: &Line<'_>, other: &Line<'_>) -> bool {
+    let fulls =
+        || timeline.lines.iter().filter(|line| timeline.is_on(line, own)).flat_map(Line::fulls).map(|(_, full)| &full.manifest);
+    let retention_ms = fulls().filter_map(|manifest| manifest.retention_ms).max().unwrap_or(DEFAULT_RETENTION_MS);
+    let first_ms = fulls().map(Manifest::seen_ms).filter(|seen_ms| *seen_ms > other.end_ms()).min();
+    own.head.revision >= other.head.revision || first_ms.is_some_and(|first_ms| own.end_ms() - first_ms >= retention_ms)
 }
 
 /// Returns true if the names of both full backups start with a time, and that of `name` is earlier.

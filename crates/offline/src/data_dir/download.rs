@@ -11,7 +11,7 @@ use super::exactness::reject_loss;
 use super::settings::DiskSettings;
 use super::start_error::{StartError, io};
 use crate::snapshot::file::MAGIC;
-use crate::snapshot::{ReplayResult, ReplayTarget, RestoreOptions, Restoring, SnapshotError};
+use crate::snapshot::{ReplayResult, RestoreOptions, Restoring, SnapshotError};
 
 /// Writes the planned state into the new database `folder`.
 pub(super) fn load(
@@ -20,7 +20,8 @@ pub(super) fn load(
     settings: &DiskSettings,
     options: &RestoreOptions,
 ) -> Result<ReplayResult, StartError> {
-    let Download { plan, target, mut snapshot, size, files } = download;
+    let until = download.replay_target();
+    let Download { plan, next_auth_version, mut snapshot, size, files, .. } = download;
     let (name, shortfalls) = (Path::new(&plan.backup), Vec::from_iter(plan.shortfall.clone()));
     reject_loss(&shortfalls, options)?;
     private::create_dir(folder).map_err(io(folder))?;
@@ -36,10 +37,9 @@ pub(super) fn load(
         private::create_file(&file).and_then(|mut out| std::io::copy(&mut input, &mut out)).map_err(io(&file))?;
         Restoring::begin(&file, folder, settings.rocks, options)?
     };
-    // The planner has chosen a full backup without files for its time, which its entry clock may contradict.
-    let until = if files.len() == 0 && matches!(target, ReplayTarget::Time(_)) { ReplayTarget::Newest } else { target };
     let files = files.map(|file| file.map_err(|error| SnapshotError::Io { path: name.into(), error }));
-    let reached = rows.end_with(files, until, options)?;
+    let mut reached = rows.end_with(files, until, options)?;
+    reached.compare_auth(next_auth_version);
     if let Some(planned) = plan.revision.filter(|planned| *planned != reached.revision) {
         let text = format!("the restore reached revision {}, not the planned revision {planned}", reached.revision);
         return Err(SnapshotError::Damaged(text).into());

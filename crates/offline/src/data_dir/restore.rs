@@ -1,14 +1,14 @@
 //! Restore: a member of a new cluster out of a snapshot file or of another member's data directory, and a store to read where no member is to
 //! run.
 
-use super::bootstrap::{BootstrapPlan, found};
+use super::bootstrap::{BootstrapPlan, discard_unfinished, found};
 use super::download;
 use super::exactness::replay_loose_files;
 use super::identity::holds_etcd_data;
 use super::member_rows::{is_member, take_over};
 use super::open::open_rows;
 use super::raise::raise_revision;
-use super::settings::{DiskSettings, Paths};
+use super::settings::DiskSettings;
 use super::start_error::{StartError, io};
 use crate::engine::schema::sys;
 use crate::engine::{self, ColumnFamilyId, RocksEngine};
@@ -19,13 +19,15 @@ use crate::state::{ApplyError, FEATURE_LEVEL, StateMachine};
 use bytes::Bytes;
 use prost::Message;
 use quorate_backup::download::Download;
+use quorate_backup::restore::BINDING_FILE;
 use quorate_cli::private;
 use quorate_proto::entry::{Batch, command::Op};
 use quorate_proto::state::Applied;
+use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The file in `member` that [`RestoreOptions::marks_single_member`] creates.
+/// The file in `member` that [`RestoreOptions::marks_single_member`] creates. It lists the member's peer URLs.
 pub const RESTORED_ALONE: &str = "restored-alone";
 
 /// The input of a [`restore`].
@@ -79,17 +81,23 @@ pub fn restore<'a>(
             RestoreSource::Path(dir) if is_member(dir) => replay_loose_files(take_over(dir, db, settings, files)?, options)?,
             RestoreSource::Path(file) => replay_loose_files(read_rows(file, db, settings, options)?, options)?,
         };
-        if options.marks_single_member && founding.members.len() == 1 {
-            let mark = db.with_file_name(RESTORED_ALONE);
-            private::create_file(&mark).map_err(io(&mark))?;
+        if let ([member], true) = (&founding.members[..], options.marks_single_member) {
+            write_durably(&db.with_file_name(RESTORED_ALONE), member.peer_urls.join(",").as_bytes())?;
+        }
+        if let Some(binding) = &options.binding {
+            write_durably(&db.with_file_name(BINDING_FILE), &serde_json::to_vec(binding).expect("plain data"))?;
         }
         if options.raises_revision { raise_restored(db, settings, founding) } else { Ok(()) }
     });
     if made.is_err() {
-        // What was begun is of no use to anybody.
-        let _ = std::fs::remove_dir_all(Paths::of(settings, "member.new").dir);
+        let _ = discard_unfinished(settings, files);
     }
     made.map(|()| reached)
+}
+
+/// Creates a file of the unfinished member. [`found`] syncs the directory.
+fn write_durably(path: &Path, content: &[u8]) -> Result<(), StartError> {
+    private::create_file(path).and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all())).map_err(io(path))
 }
 
 /// Raises the revision of the restored database in `folder`. Several members must agree on the new

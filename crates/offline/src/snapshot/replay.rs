@@ -5,7 +5,8 @@
 //! out of order fails the replay, and the caller must then discard the database.
 //!
 //! [`chain`] reads the files, [`partial`] holds a revision until it is complete, and [`side`]
-//! restores leases, alarms and authentication. [`preflight()`] checks the files without a database. Memory is bounded by the largest file.
+//! restores leases, alarms and authentication. [`preflight()`] runs the same replay without the keys and
+//! values. Memory is bounded by the largest file.
 
 mod chain;
 mod partial;
@@ -20,8 +21,9 @@ pub use self::preflight::preflight;
 use self::side::SideWriter;
 use super::{SnapshotError, history_row};
 use crate::engine::schema::sys;
-use crate::engine::{Engine, EngineError};
+use crate::engine::{ColumnFamilyId, Engine, EngineError};
 use crate::mvcc::{FlushPolicy, HistoryRow, ReadError, Store};
+use crate::state::backup_side::{auth_state_key, auth_version};
 use crate::types::Revision;
 use prost::Message;
 use quorate_backup::download::IncrementalFile;
@@ -68,7 +70,25 @@ pub struct ReplayResult {
     pub shortfalls: Vec<String>,
     /// The faults of the backups that do not affect the state.
     pub warnings: Vec<String>,
+    /// The [`segment::auth_version`] of the state.
+    pub auth_version: u64,
 }
+
+impl ReplayResult {
+    /// Adds a shortfall if the target lies in a period without an agent, at whose end the users and roles had another version.
+    /// `next_version` is `None` outside such a period, and 0 if it is unknown.
+    pub(crate) fn compare_auth(&mut self, next_version: Option<u64>) {
+        if next_version.is_some_and(|next| next != self.auth_version) && !self.shortfalls.iter().any(|text| text == UNDATED_AUTH) {
+            self.shortfalls.push(UNDATED_AUTH.into());
+        }
+    }
+}
+
+const UNDATED_AUTH: &str =
+    "no incremental backup was running at that point: the keys are exact, but recent changes to users and roles may be missing";
+
+/// Applies one row of a complete revision, which is in the named file.
+type ApplyRow = fn(&Store, &Path, Row) -> Result<(), SnapshotError>;
 
 fn damaged(text: impl Into<String>) -> SnapshotError {
     SnapshotError::Damaged(text.into())
@@ -96,7 +116,19 @@ pub(super) fn replay(
     until: ReplayTarget,
     spool_dir: Option<&Path>,
 ) -> Result<ReplayResult, SnapshotError> {
-    let full = ReplayResult { revision: applied.revision, time_ms: applied.time_ms, ..ReplayResult::default() };
+    replay_with(apply_row, base, cluster, applied, files, until, spool_dir)
+}
+
+fn replay_with(
+    apply_row: ApplyRow,
+    base: &Arc<dyn Engine>,
+    cluster: u64,
+    applied: &mut Applied,
+    files: impl ExactSizeIterator<Item = Result<IncrementalFile, SnapshotError>>,
+    until: ReplayTarget,
+    spool_dir: Option<&Path>,
+) -> Result<ReplayResult, SnapshotError> {
+    let mut full = ReplayResult { revision: applied.revision, time_ms: applied.time_ms, ..ReplayResult::default() };
     let count = files.len();
     match until {
         ReplayTarget::Revision(wanted) if wanted < full.revision => {
@@ -111,11 +143,12 @@ pub(super) fn replay(
         _ => {}
     }
     if count == 0 {
+        full.auth_version = auth_version(base.get(ColumnFamilyId::Sys, &auth_state_key())?);
         return at_target(full, until);
     }
     // The store takes its revision from this row.
     let mut batch = crate::engine::Batch::default();
-    batch.put(crate::engine::ColumnFamilyId::Sys, sys::single(sys::APPLIED), applied.encode_to_vec());
+    batch.put(ColumnFamilyId::Sys, sys::single(sys::APPLIED), applied.encode_to_vec());
     base.write(batch)?;
     let store = Store::open(base.clone(), FlushPolicy { freeze_bytes: FREEZE, has_keeper: false })?;
     let mut chain = Chain::new(cluster, full.revision);
@@ -126,6 +159,8 @@ pub(super) fn replay(
         partial: PartialRevision::new(spool_dir),
         side: SideWriter::new(&store),
         early: None,
+        next_auth_version: None,
+        apply_row,
     };
     for (file, number) in files.zip(1..) {
         let file = file?;
@@ -140,6 +175,8 @@ pub(super) fn replay(
     }
     let mut reached = at_target(writer.reached, until)?;
     reached.shortfalls.extend(side::lease_shortfall(writer.side.add_missing_leases(reached.time_ms)?));
+    reached.auth_version = auth_version(store.sys_get(&auth_state_key())?);
+    reached.compare_auth(writer.next_auth_version);
     checkpoint(&store)?;
     (applied.revision, applied.time_ms) = (reached.revision, reached.time_ms);
     store.put_sys(sys::single(sys::APPLIED), Some(applied.encode_to_vec().into()));
@@ -189,6 +226,9 @@ struct ReplayWriter<'a> {
     /// The last delta with side rows that seems to precede the snapshot, if positions are unknown.
     /// Its side rows may be newer than its revision, and so than the snapshot. If they are older, the next delta corrects them.
     early: Option<Delta>,
+    /// See [`ReplayResult::compare_auth`].
+    next_auth_version: Option<u64>,
+    apply_row: ApplyRow,
 }
 
 impl ReplayWriter<'_> {
@@ -223,7 +263,9 @@ impl ReplayWriter<'_> {
                 if let ReplayTarget::Revision(wanted) = until {
                     self.apply_rows(path, rows.into_iter().take_while(|row| row.main <= wanted), wanted)?;
                 }
-                self.side.set_later(std::iter::once(delta).chain(deltas).flat_map(|delta| delta.side));
+                let skipped: Vec<Delta> = std::iter::once(delta).chain(deltas).collect();
+                self.next_auth_version = side::auth_gap_before(&skipped);
+                self.side.set_later(skipped.into_iter().flat_map(|delta| delta.side));
                 return Ok(true);
             }
             let is_only_a_part = rows.first().is_some_and(|row| row.main > delta.revision);
@@ -237,6 +279,7 @@ impl ReplayWriter<'_> {
                     self.side.apply(path, &early)?;
                 }
                 self.side.apply(path, &delta)?;
+                self.next_auth_version = side::auth_gap_after(&delta);
                 if delta.compacted > self.store.compact_revision() && delta.compacted <= self.reached.revision {
                     self.store.compact(delta.compacted).map_err(|e| failed(path, e))?;
                 }
@@ -251,7 +294,7 @@ impl ReplayWriter<'_> {
 
     /// Applies the revisions up to `complete`, and keeps the rows of a later one.
     fn apply_rows(&mut self, path: &Path, rows: impl Iterator<Item = Row>, complete: i64) -> Result<(), SnapshotError> {
-        let (store, known) = (self.store, self.reached.revision);
+        let (store, known, apply_row) = (self.store, self.reached.revision, self.apply_row);
         let mut rows = rows.skip_while(|row| row.main <= known).peekable();
         if let Some(first) = rows.peek() {
             self.partial.continue_with(path, first)?;

@@ -9,6 +9,7 @@ use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
 use crate::state::predecessors;
 use bytes::Bytes;
 use prost::Message;
+use quorate_backup::continuous::Binding;
 use quorate_backup::download::IncrementalFile;
 use quorate_proto::entry::AlarmKind;
 use quorate_proto::state::{Applied, SnapshotHeader};
@@ -39,6 +40,8 @@ pub struct RestoreOptions {
     pub accepts_loss: bool,
     /// Marks a single member, so that it does not start with the flags of a larger cluster.
     pub marks_single_member: bool,
+    /// The backup location that the member inherits.
+    pub binding: Option<Binding>,
 }
 
 /// What a snapshot file holds.

@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 
+use quorate_backup::catalog::abridge;
 use quorate_backup::download::{self, Download, DownloadError};
 use quorate_backup::plan::{Planned, Planner};
 use quorate_backup::restore_plan::RestorePlan;
@@ -13,7 +14,7 @@ use crate::data_dir::{RestoreSource, StartError};
 use crate::snapshot::{self, RestoreOptions, SnapshotError};
 use crate::startup::limit_or_available;
 
-/// Runs the plan of `planner`. If its full backup is damaged, plans again without that backup.
+/// Runs the plan of `planner`. If one of its files is damaged, plans again without that file.
 pub(super) async fn with_fallback(
     mut planner: Planner<'_>,
     run: impl AsyncFn(&Planned) -> Result<Restored, DownloadError>,
@@ -23,30 +24,34 @@ pub(super) async fn with_fallback(
         let RestorePlan { backup, revision, .. } = &planned.plan;
         tracing::info!(backup, revision, deltas = planned.segments.len(), "planned the restore");
         match run(&planned).await {
-            Ok(restored) => return Ok(Restored { passed_over: planner.passed_over, ..restored }),
+            Ok(restored) => return Ok(Restored { passed_over: abridge(planner.passed_over), ..restored }),
             Err(DownloadError::FullBackup(error)) => planner.pass_over(planned.plan, error)?,
+            Err(DownloadError::IncrementalFile(name, error)) => planner.pass_over_file(&name, error)?,
             Err(DownloadError::Other(error)) => return Err(error),
         }
     }
 }
 
 /// Creates `member` from the files that were `planned` for `source`.
+///
+/// Dropping the future cancels the restore, but only until it has called `on_downloaded`.
 pub(super) async fn restore(
     store: &Store,
     source: &Source,
     planned: &Planned,
     member: &Member,
     options: RestoreOptions,
+    on_downloaded: impl FnOnce(),
 ) -> Result<Restored, DownloadError> {
     let member = member.prepare().map_err(DownloadError::Other)?;
     let options = RestoreOptions { accepts_loss: source.accept_data_loss, ..options };
     let restore = move |files| member.restore(RestoreSource::Download(Box::new(files)), &options);
-    Ok(describe(planned, &consume(store, source, planned, restore).await?.shortfalls))
+    Ok(describe(planned, &consume(store, source, planned, restore, on_downloaded).await?.shortfalls))
 }
 
 /// Reads and checks the files that were `planned` for `source`. The result's plan states any shortfall.
 pub(super) async fn preflight(store: &Store, source: &Source, planned: &Planned) -> Result<Restored, DownloadError> {
-    let found = consume(store, source, planned, |files| Ok(snapshot::preflight(files)?)).await?;
+    let found = consume(store, source, planned, |files| Ok(snapshot::preflight(files)?), || ()).await?;
     Ok(describe(planned, &Vec::from_iter(planned.plan.shortfall.clone().into_iter().chain(found))))
 }
 
@@ -62,9 +67,11 @@ async fn consume<T: Send + 'static>(
     source: &Source,
     planned: &Planned,
     work: impl FnOnce(Download) -> Result<T, StartError> + Send + 'static,
+    on_downloaded: impl FnOnce(),
 ) -> Result<T, DownloadError> {
     let started = download::start(store, planned, source.target().unwrap_or_default(), limit_or_available(None)).await;
     let (files, fetch) = started.map_err(DownloadError::Other)?;
+    let fetch = async { fetch.await.map(|()| on_downloaded()) };
     let (mut fetch, mut work) = (pin!(fetch), pin!(member::spawn(move || work(files))));
     let (fetched, result) = tokio::select! {
         fetched = &mut fetch => (fetched, work.await),

@@ -1,5 +1,6 @@
 //! `quorate backups`: lists, verifies and restores backups on a host without Kubernetes.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -175,7 +176,13 @@ pub fn run(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<St
 
 async fn with_progress(command: &BackupsCommand, flags: &StoreFlags, location: &str) -> Result<(Value, String), Error> {
     let store = Store::open(flags)?;
-    let mut work = Box::pin(unless_stopped(execute(command, &store, (flags, location)), told_to_stop()));
+    let is_downloaded = Cell::new(false);
+    let stop = async {
+        told_to_stop().await?;
+        // A restore that has all its files cannot be cancelled, so its result must be reported.
+        if is_downloaded.get() { std::future::pending().await } else { Ok(()) }
+    };
+    let mut work = Box::pin(unless_stopped(execute(command, &store, (flags, location), &is_downloaded), stop));
     loop {
         if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
             return result;
@@ -185,11 +192,12 @@ async fn with_progress(command: &BackupsCommand, flags: &StoreFlags, location: &
     }
 }
 
-/// Returns the result as JSON and as text.
+/// Returns the result as JSON and as text. A restore sets `is_downloaded` once it has all its files.
 async fn execute(
     command: &BackupsCommand,
     store: &Store,
     (flags, location): (&StoreFlags, &str),
+    is_downloaded: &Cell<bool>,
 ) -> Result<(Value, String), Error> {
     let warnings = |plan: &RestorePlan| {
         let shortfall = plan.shortfall.as_ref().map(|_| "this is a shortfall: the state may differ from the requested one");
@@ -220,9 +228,8 @@ async fn execute(
         }
         BackupsCommand::Restore { state, member, .. } => {
             let data_dir = member.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", member.name).into());
-            let plan = member.restore(store, &state.source(location), &data_dir).await?;
             let binding = Binding::inherited(bucket::canonical_url(flags, &directory));
-            crate::backups::write_binding(&data_dir, &binding).map_err(io(data_dir.display().to_string()))?;
+            let plan = member.restore(store, &state.source(location), &data_dir, binding, is_downloaded).await?;
             let bump = member.bump_revision.unwrap_or_else(|| revision_bump(&plan, 0));
             let (shown, warnings, next) = (data_dir.display(), warnings(&plan), member.next_step(&data_dir, bump));
             Ok((
@@ -234,9 +241,16 @@ async fn execute(
 }
 
 impl MemberFlags {
-    async fn restore(&self, store: &Store, source: &Source, data_dir: &Path) -> Result<RestorePlan, Error> {
-        let is_other = |entry: std::io::Result<std::fs::DirEntry>| !entry.is_ok_and(|entry| entry.file_name() == "lost+found");
-        if data_dir.read_dir().is_ok_and(|mut entries| entries.any(is_other)) {
+    async fn restore(
+        &self,
+        store: &Store,
+        source: &Source,
+        data_dir: &Path,
+        binding: Binding,
+        is_downloaded: &Cell<bool>,
+    ) -> Result<RestorePlan, Error> {
+        // `Member::prepare` rejects other files, but not those of an interrupted restore.
+        if data_dir.join("member").exists() {
             return Err(Error::Refused(format!("{} is not empty: choose a new --data-dir", data_dir.display())));
         }
         let run = async |planned: &Planned| {
@@ -251,8 +265,9 @@ impl MemberFlags {
             }
             eprintln!("restoring {plan}");
             eprintln!("replaying {} incremental files, and raising the revision", planned.segments.len());
-            let options = RestoreOptions { marks_single_member: true, ..raise_by(bump) };
-            from_store::restore(store, source, planned, &self.member(data_dir, plan, bump), options).await
+            let options = RestoreOptions { marks_single_member: true, binding: Some(binding.clone()), ..raise_by(bump) };
+            from_store::restore(store, source, planned, &self.member(data_dir, plan, bump), options, || is_downloaded.set(true))
+                .await
         };
         Ok(from_store::with_fallback(Planner::new(store, source, |_| false).await?, run).await?.plan.unwrap_or_default())
     }

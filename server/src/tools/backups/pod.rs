@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use quorate_backup::download::DownloadError;
 use quorate_backup::plan::{Planned, Planner};
 use quorate_backup::restore::{PLAN_VARIABLE, is_empty, revision_bump};
 use quorate_backup::restore_plan::RestorePlan;
@@ -165,10 +164,10 @@ async fn restore(store: &Store, source: &Source, plan: Option<&RestorePlan>, fla
     let run = async |planned: &Planned| {
         // A caller without a plan cannot know how far the other backups reach.
         let bump = flags.bump_revision.max(revision_bump(&planned.plan, 0));
-        from_store::restore(store, source, planned, &flags.member(), raise_by(bump)).await
+        from_store::restore(store, source, planned, &flags.member(), raise_by(bump), || ()).await
     };
     let Some(plan) = plan else { return from_store::with_fallback(Planner::new(store, source, |_| false).await?, run).await };
-    run(&Planned::load(store, plan).await?).await.map_err(|(DownloadError::FullBackup(error) | DownloadError::Other(error))| error)
+    Ok(run(&Planned::load(store, plan).await?).await?)
 }
 
 /// Plans a restore and checks its files. The operator decides whether the plan's shortfall is acceptable.

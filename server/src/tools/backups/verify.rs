@@ -107,6 +107,12 @@ pub async fn verify(
     Ok(verified)
 }
 
+/// Fails if the restore has skipped an object whose name ends in `suffix`.
+fn reject_passed_over(restored: &Restored, suffix: &str) -> Result<(), Error> {
+    let Some(damaged) = restored.passed_over.iter().find(|name| name.ends_with(suffix)) else { return Ok(()) };
+    Err(Error::Refuted(format!("{damaged} is unusable; a restore would load {}", restored.plan.clone().unwrap_or_default())))
+}
+
 fn reject_shortfall(plan: Option<&RestorePlan>) -> Result<(), Error> {
     match plan.and_then(|plan| plan.shortfall.as_ref()) {
         Some(shortfall) => {
@@ -135,9 +141,7 @@ pub(super) async fn check_age(store: &Store, source: &Source, max_age: Duration)
 /// plan and the number of keys.
 pub(super) async fn state(store: &Store, source: &Source, scratch: &Path, server: &Path) -> Result<(RestorePlan, i64), Error> {
     let (restored, found) = show(store, source, |_| false, &scratch.join("state"), server, -1).await?;
-    if let Some(damaged) = restored.passed_over.first() {
-        return Err(Error::Refuted(format!("{damaged} is unusable; a restore would load {}", restored.plan.unwrap_or_default())));
-    }
+    reject_passed_over(&restored, "")?;
     let manifest =
         store.manifest(&restored.full).await?.ok_or_else(|| Error::Refuted(format!("{} has no manifest", restored.full)))?;
     let Manifest { revision, hash, compacted, keys, .. } = manifest;
@@ -186,8 +190,11 @@ async fn show(
 ) -> Result<(Restored, Measured), Error> {
     quorate_cli::private::create_dir(folder).map_err(io(folder.display().to_string()))?;
     let member = member_in(&folder.join("data"));
-    let run = async |planned: &Planned| from_store::restore(store, source, planned, &member, RestoreOptions::default()).await;
+    let run =
+        async |planned: &Planned| from_store::restore(store, source, planned, &member, RestoreOptions::default(), || ()).await;
     let restored = from_store::with_fallback(Planner::new(store, source, is_excluded).await?, run).await?;
+    // Another full backup has its own verification, but an incremental file has none.
+    reject_passed_over(&restored, ".segment")?;
     let asked = TemporaryServer::run(&member, server, folder, async |copy| copy.measure(compacted).await).await;
     let _ = tokio::fs::remove_dir_all(folder).await;
     Ok((restored, asked?))

@@ -23,7 +23,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("membership", &["api", "config", "data_dir", "env", "node", "peer", "state"]),
     ("mvcc", &["engine", "env"]),
     ("node", &["data_dir", "engine", "env", "lease", "mvcc", "queue", "snapshot", "state", "wal"]),
-    ("tools", &["backups", "config", "data_dir", "env", "membership", "mvcc", "startup", "snapshot", "telemetry"]),
+    ("tools", &["config", "data_dir", "env", "membership", "mvcc", "startup", "snapshot", "telemetry"]),
     ("peer", &["lease", "node", "snapshot", "telemetry"]),
     ("proxy", &["api", "net", "startup", "telemetry"]),
     ("queue", &[]),

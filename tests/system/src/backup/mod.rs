@@ -55,6 +55,8 @@ impl Server {
         member.environment.extend_from_slice(environment);
         member.dir = data_dir.into();
         member.inherits_environment = true;
+        // The tests restore before they know this member's peer URL.
+        let _ = std::fs::remove_file(data_dir.join("member/restored-alone"));
         member.start().assert_ready();
         let endpoint = member.client.clone();
         let client = Client::new(Config::new([endpoint.clone()])).expect("the endpoint can be used");

@@ -49,16 +49,32 @@ fn chain_survives_a_lost_record_and_a_leader_of_an_older_release() {
 #[test]
 fn history_that_started_empty_is_the_newest_state_only_with_a_shortfall() {
     let shortfalls = |bucket: Bucket, choice| bucket.catalog().resolve(Newest, choice).unwrap().shortfalls;
-    let empty = || start().backup("n2", 1, (2000, 2001), &[at(2, 0xb, 2)]);
+    let formed_at = |index| [at(1, 0, index), at(2, 0xb, 3)];
+    let empty = || start().backup("n2", 1, (2000, 2001), &formed_at(1));
+    let unrecorded = start().backup("n2", 1, (2000, 2001), &[at(2, 0xb, 2)]);
+    for bucket in [empty(), unrecorded] {
+        let text = shortfalls(bucket, Choice::None).concat();
+        assert!(
+            ["may have started empty", "branch 000000000000000a", "branch 000000000000000b"].iter().all(|it| text.contains(it))
+        );
+    }
     let overtaken = empty().delta((1, 9, 2010), (0, 2), at(2, 0xb, 10));
-    for bucket in [empty(), overtaken] {
-        assert!(shortfalls(bucket, Choice::None)[0].contains("may have started empty"));
+    let overtaken_and_pruned = start().backup("n2", 9, (2010, 2011), &formed_at(1));
+    let a_week_old = empty().backup("n3", 2, (700_000, 700_001), &[at(1, 0, 1), at(2, 0xb, 4)]);
+    for bucket in [overtaken, overtaken_and_pruned, a_week_old] {
+        let Selection { shortfalls, warnings, .. } = bucket.catalog().resolve(Newest, Choice::None).unwrap();
+        assert!(shortfalls.is_empty() && warnings[0].contains("unrelated to an earlier one"), "{shortfalls:?} {warnings:?}");
     }
     let restored = start().backup("n2", 1000, (2000, 2001), &[at(2, 0xb, 2)]);
+    let not_raised = start().backup("n2", 2, (2000, 2001), &formed_at(2));
     let rolled_back = start().backup("n2", 3, (2000, 2001), &[at(2, 0xa, 2), at(3, 0xb, 4)]);
-    for (bucket, choice) in
-        [(empty(), Choice::Branch(0xa)), (empty(), Choice::Branch(0xb)), (restored, Choice::None), (rolled_back, Choice::None)]
-    {
+    for (bucket, choice) in [
+        (empty(), Choice::Branch(0xa)),
+        (empty(), Choice::Branch(0xb)),
+        (restored, Choice::None),
+        (not_raised, Choice::None),
+        (rolled_back, Choice::None),
+    ] {
         assert_eq!(shortfalls(bucket, choice), [""; 0], "{choice:?}");
     }
 }

@@ -1,82 +1,110 @@
-//! Finds the faults and the shortfall of a replay without a database, so that a restore can be rejected before any member stops.
+//! Finds the faults and the shortfalls of a replay, so that a restore can be rejected before any member stops.
+//!
+//! The preflight runs the restore's own replay on an *outline*: a temporary database with the side rows, and the lease of each
+//! key under the key's hash. The two therefore cannot disagree.
 
-use std::collections::{HashMap, HashSet};
 use std::path::Path;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use prost::Message;
-use quorate_backup::download::Download;
-use quorate_proto::backup::Delta;
+use quorate_backup::download::{Download, IncrementalFile};
+use quorate_proto::backup::Row;
 use quorate_proto::mvccpb::KeyValue;
+use quorate_proto::state::Applied;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::SnapshotError;
-use super::chain::Chain;
-use super::side::lease_shortfall;
-use crate::engine::ColumnFamilyId;
+use super::{ReplayResult, ReplayTarget, SnapshotError, checkpoint_if_full, damaged, replay_with};
 use crate::engine::schema::sys;
+use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
+use crate::mvcc::Store;
 use crate::snapshot::{file, rows};
 use crate::types::LeaseId;
 
-/// Reads and checks all files of `download`. Returns the shortfall that a replay would add to that of the plan.
+/// The tag of the outline's rows that map a key's hash to its `LEASE_KEY` row. No member's database has it.
+const ATTACHMENT: u8 = 0xf0;
+const ROCKS: RocksOptions = RocksOptions { block_cache: 4 << 20, write_buffer: 4 << 20, background_jobs: 2, max_open_files: 128 };
+
+/// Reads and checks all files of `download`. Returns the shortfalls that a replay would add to that of the plan.
 ///
 /// # Errors
 /// Fails if a file is damaged, or does not continue the one before it.
-pub fn preflight(download: Download) -> Result<Option<String>, SnapshotError> {
-    let Download { plan, mut snapshot, files, .. } = download;
+pub fn preflight(download: Download) -> Result<Vec<String>, SnapshotError> {
+    let until = download.replay_target();
+    let Download { plan, mut snapshot, files, next_auth_version, .. } = download;
     let name = Path::new(&plan.backup);
     let io = |error| SnapshotError::Io { path: name.into(), error };
-    if files.len() == 0 {
-        return std::io::copy(&mut snapshot, &mut std::io::sink()).map(|_| None).map_err(io);
+    if files.len() == 0 && next_auth_version.is_none() {
+        return std::io::copy(&mut snapshot, &mut std::io::sink()).map(|_| Vec::new()).map_err(io);
     }
-    let mut leases = LeaseAudit::default();
+    let dir = quorate_cli::private::temp_dir().map_err(|error| SnapshotError::Io { path: std::env::temp_dir(), error })?;
+    let base: Arc<dyn Engine> = Arc::new(RocksEngine::open(dir.path(), ROCKS)?);
     let contents = file::read_verified(name, snapshot, |_, family, chunk| {
         if family != ColumnFamilyId::Sys as u32 {
             return Ok(());
         }
-        rows::each(chunk, |key, _| {
-            leases.add_sys_row(&key);
+        let mut batch = Batch::default();
+        rows::each(chunk, |key, value| {
+            outline_sys_row(&mut batch, key, value);
             Ok(())
-        })
+        })?;
+        Ok(base.write(batch)?)
     })?;
-    let start = contents.header.applied.map_or(0, |applied| applied.revision);
-    let mut chain = Chain::new(contents.header.cluster, start);
-    for file in files {
-        let file = file.map_err(io)?;
-        chain.add(&file)?;
-        file.content.deltas.iter().for_each(|delta| leases.add_delta(delta, start, plan.revision.unwrap_or(i64::MAX)));
-    }
-    Ok(lease_shortfall(leases.count_unknown()))
+    let (applied, files) = (contents.header.applied.unwrap_or_default(), files.map(|file| file.map_err(io)));
+    let mut reached = replay_outline(&base, contents.header.cluster, applied, files, until, dir.path())?;
+    reached.compare_auth(next_auth_version);
+    Ok(reached.shortfalls)
 }
 
-/// Finds the leases that have keys, but no row in any file.
-#[derive(Default)]
-pub(super) struct LeaseAudit {
-    known: HashSet<LeaseId>,
-    /// The lease of each key that was attached to an unknown one, by the key's hash.
-    attached: HashMap<u128, LeaseId>,
+/// Replays `files` on the outline `base`.
+pub(super) fn replay_outline(
+    base: &Arc<dyn Engine>,
+    cluster: u64,
+    mut applied: Applied,
+    files: impl ExactSizeIterator<Item = Result<IncrementalFile, SnapshotError>>,
+    until: ReplayTarget,
+    spool_dir: &Path,
+) -> Result<ReplayResult, SnapshotError> {
+    replay_with(attach, base, cluster, &mut applied, files.map(|file| outline_file(file?)), until, Some(spool_dir))
 }
 
-impl LeaseAudit {
-    fn add_sys_row(&mut self, key: &[u8]) {
-        if key.first() == Some(&sys::LEASE) {
-            self.known.extend(sys::id_of(key).map(|id| id as LeaseId));
-        }
-    }
+fn attachment_key(key: &[u8]) -> Bytes {
+    [&[ATTACHMENT][..], &xxh3_128(key).to_be_bytes()].concat().into()
+}
 
-    /// Adds the leases of `delta`, and its writes after the revision `start` and up to `end`.
-    pub fn add_delta(&mut self, delta: &Delta, start: i64, end: i64) {
-        delta.side.iter().filter(|row| !row.gone).for_each(|row| self.add_sys_row(&row.key));
-        for row in delta.rows.iter().filter(|row| start < row.main && row.main <= end) {
-            let KeyValue { key, lease, .. } = KeyValue::decode(row.kv.clone()).unwrap_or_default();
-            if row.deletion || lease == 0 || self.known.contains(&lease) {
-                self.attached.remove(&xxh3_128(&key));
-            } else {
-                self.attached.insert(xxh3_128(&key), lease);
-            }
+/// Adds the outline of a snapshot's `sys` row to `batch`.
+fn outline_sys_row(batch: &mut Batch, key: Bytes, value: Bytes) {
+    match (key.first(), sys::id_of(&key)) {
+        (Some(&sys::LEASE_KEY), Some(id)) => {
+            let hashed = attachment_key(&sys::lease_key_of(&key));
+            let attached = sys::lease_key(id as LeaseId, &hashed);
+            batch.put(ColumnFamilyId::Sys, attached.clone(), Bytes::new());
+            batch.put(ColumnFamilyId::Sys, hashed, attached);
         }
+        (Some(tag), _) if sys::SIDE.contains(tag) => batch.put(ColumnFamilyId::Sys, key, value),
+        _ => {}
     }
+}
 
-    pub fn count_unknown(&self) -> usize {
-        self.attached.values().filter(|lease| !self.known.contains(lease)).collect::<HashSet<_>>().len()
+/// Replaces each row's content with its `LEASE_KEY` row's key, so that a large revision is spooled without its values.
+fn outline_file(mut file: IncrementalFile) -> Result<IncrementalFile, SnapshotError> {
+    for row in file.content.deltas.iter_mut().flat_map(|delta| &mut delta.rows) {
+        let kv = KeyValue::decode(row.kv.clone()).map_err(|why| damaged(format!("{}: revision {}: {why}", file.name, row.main)))?;
+        row.kv = sys::lease_key(if row.deletion { 0 } else { kv.lease }, &attachment_key(&kv.key));
     }
+    Ok(file)
+}
+
+/// Moves the key of a row from [`outline_file`] to its lease.
+fn attach(store: &Store, _: &Path, Row { kv: attached, .. }: Row) -> Result<(), SnapshotError> {
+    let hashed = sys::lease_key_of(&attached);
+    if let Some(previous) = store.sys_get(&hashed)? {
+        store.put_sys(previous, None);
+        store.put_sys(hashed.clone(), None);
+    }
+    if sys::id_of(&attached) != Some(0) {
+        store.put_sys(attached.clone(), Some(Bytes::new()));
+        store.put_sys(hashed, Some(attached));
+    }
+    Ok(checkpoint_if_full(store)?)
 }

@@ -8,10 +8,12 @@ use super::{SnapshotError, checkpoint_if_full, damaged};
 use crate::engine::EngineError;
 use crate::engine::schema::sys;
 use crate::mvcc::Store;
+use crate::state::backup_side::{auth_state_key, auth_version};
 use crate::types::LeaseId;
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::backup::{Delta, SideRow};
+use quorate_proto::segment::has_auth_rows;
 use quorate_proto::state::LeaseRow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -38,6 +40,12 @@ impl<'a> SideWriter<'a> {
         }
         let ranges = replaced_ranges(delta).ok_or_else(|| damaged(format!("{}: an invalid range of leases", path.display())))?;
         let store = self.store;
+        // A key that names such a lease after it has lost its keys belongs to a new lease with the same ID.
+        for (key, value) in std::mem::take(&mut self.gone) {
+            if self.has_keys(&key)? {
+                self.gone.insert(key, value);
+            }
+        }
         if !ranges.is_empty() {
             let listed: BTreeSet<&Bytes> = delta.side.iter().map(|row| &row.key).collect();
             for range in ranges {
@@ -53,14 +61,18 @@ impl<'a> SideWriter<'a> {
     fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<(), EngineError> {
         if value.is_some() {
             self.gone.remove(&key);
-        } else if let Some(id) = sys::id_of(&key).filter(|_| key[0] == sys::LEASE) {
-            let (lower, upper) = sys::lease_key_range(id as LeaseId);
-            if !self.store.sys_scan(&lower, &upper, 1)?.is_empty() {
-                self.gone.extend(self.store.sys_get(&key)?.map(|value| (key.clone(), value)));
-            }
+        } else if self.has_keys(&key)? {
+            self.gone.extend(self.store.sys_get(&key)?.map(|value| (key.clone(), value)));
         }
         self.store.put_sys(key, value);
         checkpoint_if_full(self.store)
+    }
+
+    /// Returns true if the side row `key` is a lease to which keys are attached.
+    fn has_keys(&self, key: &[u8]) -> Result<bool, EngineError> {
+        let Some(id) = sys::id_of(key).filter(|_| key[0] == sys::LEASE) else { return Ok(false) };
+        let (lower, upper) = sys::lease_key_range(id as LeaseId);
+        Ok(!self.store.sys_scan(&lower, &upper, 1)?.is_empty())
     }
 
     pub fn set_later(&mut self, rows: impl Iterator<Item = SideRow>) {
@@ -95,6 +107,23 @@ pub(super) fn lease_shortfall(count: usize) -> Option<String> {
     (count > 0).then(|| {
         format!("the backups lack the TTL of {count} of the leases, so their keys expire {SHORT_LEASE_SECONDS} s after the restore")
     })
+}
+
+/// If no agent ran just before the deltas `skipped`, returns the auth version at its reconnection, or 0 if that is unknown.
+pub(super) fn auth_gap_before(skipped: &[Delta]) -> Option<u64> {
+    let recorded = |delta: &Delta| {
+        let state = delta.side.iter().find(|row| row.key == auth_state_key());
+        let of_rows = state.map(|row| auth_version((!row.gone).then(|| row.value.clone())));
+        of_rows.or((delta.auth_version != 0).then_some(delta.auth_version))
+    };
+    // Older files mark only the first delta after a reconnection.
+    let is_gap = skipped.first().is_some_and(|first| first.has_undated_auth || (first.side_whole && has_auth_rows(&first.side)));
+    is_gap.then(|| skipped.iter().find_map(recorded).unwrap_or(0))
+}
+
+/// Works like [`auth_gap_before`] for a replay that ends with `delta`, which may be a part of a backlog.
+pub(super) fn auth_gap_after(delta: &Delta) -> Option<u64> {
+    (delta.has_undated_auth && !has_auth_rows(&delta.side)).then_some(delta.auth_version)
 }
 
 /// Returns the key ranges of which `delta` has every row, or `None` if its page of leases has invalid bounds.

@@ -4,7 +4,7 @@ use crate::lease::LeaseTable;
 use crate::types::KeyRange;
 use bytes::Bytes;
 use quorate_proto::backup::{Segment, SideRow};
-use quorate_proto::state::Epoch;
+use quorate_proto::state::{AuthState, Epoch};
 
 const POLICY: FlushPolicy = FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false };
 
@@ -145,11 +145,46 @@ fn lease_without_a_row_is_a_shortfall_that_the_preflight_predicts() {
         (vec![put.clone()], 1, 0),
         (vec![put.clone(), delete.clone(), lease(3, true)], 2, 1),
         (vec![put.clone(), other_side, lease(3, false)], 2, 0),
-        (vec![lease(1, false), put, delete, lease(3, true)], 3, 0),
+        (vec![lease(1, false), put.clone(), delete, lease(3, true)], 3, 0),
+        // The ID is granted again.
+        (vec![lease(1, false), lease(1, true), put], 2, 1),
     ] {
-        let mut audit = preflight::LeaseAudit::default();
-        deltas.iter().for_each(|delta| audit.add_delta(delta, 1, revision));
-        let (reached, _) = restore(&[&deltas], ReplayTarget::Revision(revision)).unwrap();
-        assert_eq!((reached.shortfalls.len(), audit.count_unknown()), (unknown, unknown), "revision {revision} of {deltas:?}");
+        assert_eq!(shortfalls(&deltas, ReplayTarget::Revision(revision)).len(), unknown, "revision {revision} of {deltas:?}");
+    }
+}
+
+/// Returns the shortfalls of a replay, and asserts that the preflight finds the same.
+fn shortfalls(deltas: &[Delta], until: ReplayTarget) -> Vec<String> {
+    let dir = tempfile::tempdir().unwrap();
+    let files = ChangeFiles { files: write_files(dir.path(), &[deltas]), until };
+    let base: Arc<dyn Engine> = Arc::new(MemEngine::new());
+    let applied = Applied { index: 10, revision: 1, time_ms: 100, ..Applied::default() };
+    let predicted = preflight::replay_outline(&base, 0, applied, files.read(), until, dir.path()).unwrap();
+    assert_eq!(predicted, restore(&[deltas], until).unwrap().0);
+    predicted.shortfalls
+}
+
+#[test]
+fn time_before_a_reconnection_is_a_shortfall_only_if_users_or_roles_changed() {
+    let reconnect = |time_ms, enabled, revision| {
+        let side =
+            vec![SideRow { key: auth_state_key(), value: AuthState { enabled, revision }.encode_to_vec().into(), gone: false }];
+        Delta { side, side_whole: true, has_undated_auth: true, ..delta(1, time_ms, &[]) }
+    };
+    let backlog = |auth_version| Delta { has_undated_auth: true, auth_version, ..delta(1, 800, &[]) };
+    for (later, expected) in [
+        (vec![reconnect(900, false, 5)], 0),
+        (vec![reconnect(900, false, 6)], 1),
+        (vec![reconnect(900, true, 5)], 1),
+        (vec![backlog(segment::auth_version(false, 5))], 0),
+        (vec![backlog(segment::auth_version(false, 6))], 1),
+        // Release 0.4.0 records no version in a backlog.
+        (vec![backlog(0), reconnect(900, false, 5)], 0),
+        (vec![backlog(0)], 1),
+    ] {
+        let deltas = [vec![reconnect(200, false, 5)], later].concat();
+        for time_ms in [500, 850] {
+            assert_eq!(shortfalls(&deltas, ReplayTarget::Time(time_ms)).len(), expected, "{time_ms}: {deltas:?}");
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use harness::Member;
 use jiff::Timestamp;
 use quorate_client::proto::etcdserverpb as pb;
 use serde_json::Value;
@@ -209,14 +210,162 @@ async fn member_that_was_restored_alone_does_not_start_as_one_of_three() {
     back_up(&Place::folder(&dir.join("store")), &Server::start(&dir.join("source")).await, "1");
     assert_eq!(quorate(dir, "backups restore ./store/ns/kv --data-dir restored").0, Some(0));
     let [a, b, c, client] = [(); 4].map(|()| loopback());
-    let mut member = Command::new("timeout");
-    member.arg("60").arg(server()).args(["--data-dir=restored", "--name=a", &format!("--initial-cluster=a={a},b={b},c={c}")]);
-    member.args(["listen", "initial-advertise"].map(|flag| format!("--{flag}-peer-urls={a}")));
-    member.args(["listen", "advertise"].map(|flag| format!("--{flag}-client-urls={client}")));
-    let output = member.current_dir(dir).output().unwrap();
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("cluster of one"), "{output:?}");
-    drop(Server::start(&dir.join("restored")).await);
-    assert!(!dir.join("restored/member/restored-alone").exists(), "a member that has started may ignore the flag");
+    let start = |flags: String| {
+        let listen = format!("--listen-peer-urls={a} --listen-client-urls={client} --advertise-client-urls={client}");
+        let mut member = Command::new("timeout");
+        member.arg("10").arg(server()).args(format!("--data-dir=restored --name=a {listen} {flags}").split(' '));
+        let output = member.current_dir(dir).output().unwrap();
+        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+    };
+    for (flags, remedy) in [
+        (format!("--initial-advertise-peer-urls={a} --initial-cluster=a={a},b={b},c={c}"), "lists only itself".into()),
+        (format!("--initial-advertise-peer-urls={a}"), format!("with --initial-advertise-peer-urls {a}")),
+    ] {
+        let (code, error) = start(flags);
+        assert!(code == Some(1) && error.contains("cluster of one") && error.contains(&remedy), "{code:?} {error}");
+    }
+    // The packaged configuration advertises this URL. The member only listens on its own ports.
+    let mut member = Member::new(server(), "a");
+    (member.dir, member.peer_advertised) = (dir.join("restored"), Some("http://127.0.0.1:2380".into()));
+    member.start().assert_ready();
+    assert!(!dir.join("restored/member/restored-alone").exists(), "a member that has started may ignore the flags");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_or_killed_restore_leaves_nothing_that_stops_the_next_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    catch_up(&place, &source, dir).await;
+    back_up(&place, &source, "1");
+    source.put("a", "1").await;
+    back_up(&place, &source, "2");
+    catch_up(&place, &source, dir).await;
+    // Each restore also falls back from this backup.
+    let newest = format!("{DIRECTORY}2.snapshot");
+    place.write(&newest, &place.read(&newest).await[..100]).await;
+    for (name, wal) in [("a", ""), ("b", " --wal-dir b-wal"), ("c", " --wal-dir c/wal")] {
+        let line = format!("backups restore ./store/ns/kv --time 2100-01-01T00:00:00Z --data-dir {name}{wal}");
+        assert_eq!(quorate(dir, &line).0, Some(10));
+        let line = format!("{line} --accept-data-loss");
+        for failpoint in ["found-log=kill:1", "found-before-rename=kill:1"] {
+            let output = Command::new(server()).args(line.split(' ')).env("QUORATE_FAILPOINT", failpoint).current_dir(dir).output();
+            assert_eq!(output.as_ref().unwrap().status.code(), None, "{output:?}");
+        }
+        assert!(dir.join(name).join("member.new/backup-location").exists());
+        let (code, error) = quorate(dir, &line);
+        assert!(code == Some(0) && dir.join(name).join("member/backup-location").exists(), "{line}: {error}");
+    }
+    let (code, error) = quorate(dir, "backups restore ./store/ns/kv --data-dir d --wal-dir b-wal");
+    assert!(code != Some(0) && error.contains("belongs to cluster"), "the WAL of a restored member stays: {error}");
+    let mut member = Member::new(server(), "default");
+    (member.dir, member.peer_advertised) = (dir.join("b"), Some("http://localhost:2380".into()));
+    member.flags.push(format!("--wal-dir={}", dir.join("b-wal").display()));
+    member.start().assert_ready();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_that_is_stopped_reports_success_exactly_if_it_has_created_the_member() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    back_up(&Place::folder(&dir.join("store")), &Server::start(&dir.join("source")).await, "1");
+    for (name, sign) in [("early", "member.new"), ("late", "member.new/restored-alone")] {
+        let mut restore = Command::new(server());
+        let mut restore =
+            restore.args(["backups", "restore", "./store/ns/kv", "--data-dir", name]).current_dir(dir).spawn().unwrap();
+        while ![sign, "member"].iter().any(|file| dir.join(name).join(file).exists()) {
+            assert!(restore.try_wait().unwrap().is_none_or(|status| status.success()));
+        }
+        Command::new("kill").arg(restore.id().to_string()).status().unwrap();
+        assert_eq!(restore.wait().unwrap().success(), dir.join(name).join("member/backup-location").exists(), "{name}");
+        assert_eq!(dir.join(name).join("member/backup-location").exists(), dir.join(name).exists(), "{name}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_period_without_an_agent_is_exact_if_users_and_roles_are_unchanged() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    source.client.role_add(pb::AuthRoleAddRequest { name: "reader".into() }).await.unwrap();
+    catch_up(&place, &source, dir).await;
+    back_up(&place, &source, "1");
+    let before_reconnection = quiet_moment().await;
+    source.put("a", "1").await;
+    catch_up(&place, &source, dir).await;
+    let before_full_backup = quiet_moment().await;
+    source.client.lease_grant(pb::LeaseGrantRequest { ttl: 5000, id: 0 }).await.unwrap();
+    back_up(&place, &source, "2");
+    let before_change = quiet_moment().await;
+    source.client.role_add(pb::AuthRoleAddRequest { name: "writer".into() }).await.unwrap();
+    back_up(&place, &source, "3");
+    for (time, is_exact) in [(before_reconnection, true), (before_full_backup, true), (before_change, false)] {
+        let plan = place.run("preflight", &["--object=ns/kv/".into(), format!("--time={time}")]).unwrap()["plan"].take();
+        let result = restore(&place, time, &dir.join(time.to_string()));
+        assert_eq!((plan["shortfall"].is_null(), result.is_ok()), (is_exact, is_exact), "{plan} {result:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_incremental_file_counts_as_missing_unless_only_its_key_is() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    catch_up(&place, &source, dir).await;
+    back_up(&place, &source, "1");
+    let mut revisions = Vec::new();
+    for value in ["1", "2", "3"] {
+        revisions.push(source.put("a", value).await);
+        catch_up(&place, &source, dir).await;
+    }
+    let files: Vec<_> = place.objects().await.into_iter().filter(|name| name.ends_with(".segment")).collect();
+    let [.., middle, last] = &files[..] else { panic!("{files:?}") };
+    let (intact, loose) = (place.read(last).await, last.rsplit_once('/').unwrap().0);
+    let loose = format!("snapshot restore store/{DIRECTORY}1.snapshot --incremental store/{loose}");
+    let expect = |line: &str, expected: i32, text: &str| {
+        let (code, error) = quorate(dir, &format!("{line} --data-dir out"));
+        assert!(code == Some(expected) && error.contains(text), "{line}: {code:?} {error}");
+        let _ = std::fs::remove_dir_all(dir.join("out"));
+    };
+    place.write(last, "").await;
+    for command in ["backups restore ./store/ns/kv", &loose] {
+        expect(command, 10, "--accept-data-loss");
+        expect(&format!("{command} --accept-data-loss"), 0, "is not a file of deltas");
+    }
+    expect(&format!("backups restore ./store/ns/kv --revision {}", revisions[1]), 0, "");
+    assert_eq!(quorate(dir, "backups verify ./store/ns/kv --accept-data-loss").0, Some(10));
+    place.write(last, intact).await;
+    place.write(middle, "").await;
+    expect("backups restore ./store/ns/kv", 10, &format!("revision {} can be restored", revisions[0]));
+
+    std::fs::write(dir.join("key"), "ab".repeat(32)).unwrap();
+    back_up(&place, &source, "2");
+    source.put("a", "4").await;
+    catch_up(&place.sealed(&dir.join("key")), &source, dir).await;
+    expect("backups restore ./store/ns/kv --accept-data-loss", 10, "is encrypted with key");
+
+    std::fs::create_dir(dir.join("empty")).unwrap();
+    let empty = format!("snapshot restore store/{DIRECTORY}1.snapshot --incremental empty");
+    expect(&empty, 10, "no incremental file");
+    expect(&format!("{empty} --accept-data-loss"), 0, "no incremental file");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_after_a_plain_snapshot_restore_is_exact_but_an_empty_one_is_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    source.put("a", "1").await;
+    back_up(&place, &source, "1");
+    source.put("a", "2").await;
+    back_up(&place, &source, "2");
+    drop(source);
+    assert_eq!(quorate(dir, &format!("snapshot restore store/{DIRECTORY}1.snapshot --data-dir plain")).0, Some(0));
+    back_up(&place, &Server::start(&dir.join("plain")).await, "3");
+    assert_eq!(backups(&place, &["verify", "ns/kv"]).unwrap()["plan"]["backup"], format!("{DIRECTORY}3.snapshot"));
+    back_up(&place, &Server::start(&dir.join("empty")).await, "4");
+    let error = backups(&place, &["verify", "ns/kv"]).unwrap_err();
+    assert!(["may have started empty", "4.snapshot", "2.snapshot"].iter().all(|text| error.contains(text)), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
