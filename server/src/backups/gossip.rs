@@ -20,7 +20,7 @@ use crate::peer::Transport;
 const INTERVAL: Duration = Duration::from_secs(2);
 
 fn binding_file(data_dir: &Path) -> PathBuf {
-    data_dir.join("member/backup-location")
+    data_dir.join("member").join(quorate_backup::restore::BINDING_FILE)
 }
 
 /// Returns the binding that the member in `data_dir` has stored.
@@ -36,7 +36,7 @@ pub(super) fn read_binding(data_dir: &Path) -> Option<Binding> {
 }
 
 /// Stores `binding` for the member in `data_dir`.
-pub fn write_binding(data_dir: &Path, binding: &Binding) -> io::Result<()> {
+fn write_binding(data_dir: &Path, binding: &Binding) -> io::Result<()> {
     let path = binding_file(data_dir);
     let mut file = private::replace_file(&path.with_extension("new"))?;
     file.write_all(&serde_json::to_vec(binding)?)?;

@@ -20,7 +20,6 @@ mod state;
 mod supervisor;
 mod turns;
 
-pub use gossip::write_binding;
 pub use output::redact;
 pub use state::{ActiveBackups, BackupState, BackupStatus};
 pub use supervisor::{LastUpload, Supervisor};
