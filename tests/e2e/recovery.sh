@@ -9,6 +9,7 @@ stalled_with() { resource '.status.conditions[]? | select(.type == "Stalled" and
 serves_keys() { within 180 is True condition Ready && take_keys && within 30 settled 1 && within 30 is "$1" keys_held; }
 delete_cluster() { k delete quoratecluster "$CLUSTER" && within 90 no_pods; }
 auto_cluster() { resource_of QuorateCluster "$CLUSTER" "{replicas: 1, bootstrap: {auto: {storeRef: {name: $1}}}}"; }
+accepts_loss() { k patch quoratecluster "$CLUSTER" --type=merge -p "{\"spec\":{\"bootstrap\":{\"auto\":{\"acceptDataLoss\":$1}}}}"; }
 
 # One manifest starts empty, adopts its volumes, and restores its backups.
 one_manifest_recovers() {
@@ -18,7 +19,7 @@ one_manifest_recovers() {
     fill 1 5 && backed_up auto-five && fill 6 7 && delete_cluster && auto_cluster here && serves_keys 7 &&
     delete_cluster && k delete pvc data-auto-0 && kq backups auto --store here | grep -F 'auto-five' &&
     unreadable_backup_stops_bootstrap && serves_keys 5 && has qc/auto '.status.bootstrap.plan.revision == 2' &&
-    refused 'bootstrap cannot be changed' auto_cluster other && copies_do_not_run &&
+    refused 'bootstrap cannot be changed' auto_cluster other && accepts_loss true && accepts_loss null && copies_do_not_run &&
     delete_cluster && k delete pvc/data-auto-0 quoratebackup/auto-five quoratetask/auto-compact && return
   shown quoratecluster auto
 }

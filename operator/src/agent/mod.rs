@@ -28,9 +28,6 @@ pub const FALLBACK_ENDPOINTS: &str = "QUORATE_FALLBACK_ENDPOINTS";
 /// Sets `--safety`, for the same reason.
 pub const SAFETY_BACKUP: &str = "QUORATE_SAFETY_BACKUP";
 
-/// The commands of `quorate agent`. They need the storage engine, which this program does not link.
-pub const SERVER_COMMANDS: [&str; 5] = ["look", "restore", "restore-volume", "verify", "verify-volume"];
-
 /// What the agent does.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum AgentCommand {
@@ -88,7 +85,7 @@ pub enum AgentCommand {
     },
     /// Copy a running etcd into a new cluster, and replicate its writes until the cutover
     Import(import::Settings),
-    /// One of [`SERVER_COMMANDS`].
+    /// A command of `quorate agent`, which needs the storage engine that this program does not link.
     #[command(external_subcommand)]
     InServer(Vec<OsString>),
 }

@@ -20,7 +20,9 @@ use quorate_backup::restore::revision_bump;
 
 /// Returns a hash of the requested backup source, or `None` if the spec requests none.
 fn request_hash(spec: &BootstrapSpec) -> Option<String> {
-    let request = spec.auto.as_ref().map(|auto| json!({"auto": auto})).or(spec.restore.as_ref().map(|source| json!(source)))?;
+    // `auto.acceptDataLoss` can change at any time, and applies to the recorded plan.
+    let auto = spec.auto.as_ref().map(|auto| json!({"auto": {"storeRef": auto.store_ref}}));
+    let request = auto.or(spec.restore.as_ref().map(|source| json!(source)))?;
     // JSON omits fractions of a second.
     let time = spec.restore.as_ref().and_then(|source| source.time.as_ref()).map(|time| time.0.as_millisecond());
     Some(crate::short_hash(json!([request, time]).to_string().as_bytes()))
@@ -200,7 +202,7 @@ mod tests {
             (restore::unaccepted_loss(Some(&plan), spec.restore.as_ref().unwrap()), request_hash(&spec))
         });
         assert_eq!((strict.0, lenient.0), (Some("a file is missing"), None));
-        assert_ne!(strict.1, lenient.1, "accepting the loss starts the bootstrap again");
+        assert_eq!(strict.1, lenient.1, "taking the acceptance back must not stall members that have started");
     }
 
     #[test]

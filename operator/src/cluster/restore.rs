@@ -267,12 +267,12 @@ pub fn restore_job(
         format!("--token={token}"),
     ];
     let bump = bump.map(|bump| format!("--bump-revision={bump}"));
-    let accept = (source.accept_data_loss && snapshot.is_none()).then(|| "--accept-data-loss".into());
-    let arguments = arguments.into_iter().chain(bump).chain(accept).chain(source.arguments()).collect();
+    let arguments = arguments.into_iter().chain(bump).chain(source.arguments()).collect();
     let claim = cluster.claim(0);
     let worker = AgentJob {
         labels: job_labels(cluster),
         plan: *plan,
+        accepts_loss: source.accept_data_loss,
         image: context.default_image.as_deref(),
         object: snapshot.is_none().then_some(location),
         data: Some(&claim),
@@ -302,4 +302,25 @@ pub async fn bump(
         begins = status.and_then(|status| status.revision).unwrap_or(0);
     }
     Ok((reached - begins).max(0).saturating_add(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::cluster::fake::Fake;
+    use crate::cluster::validate::{tests::sample, validate};
+
+    #[tokio::test]
+    async fn restore_job_has_only_a_command_and_flags_that_release_0_4_0_knows() {
+        let (context, cluster) = (Fake::default().context().await, validate(&sample(), Some("q:1")).unwrap());
+        let source = RestoreSource { accept_data_loss: true, ..RestoreSource::default() };
+        let filling = VolumeRestore { source: &source, plan: None, job: "j".into(), token: "t", bump: None };
+        let job = restore_job(&context, &cluster, &filling, (&Default::default(), &Default::default()), "ns/kv/");
+        let container = &job["spec"]["template"]["spec"]["containers"][0];
+        assert_eq!(container["command"], json!(["/usr/bin/quorate-operator"]));
+        assert!(!container["args"].to_string().contains("accept"), "{container}");
+        assert_eq!(container["env"], json!([{"name": "QUORATE_ACCEPT_DATA_LOSS", "value": "true"}]));
+    }
 }

@@ -54,7 +54,7 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
         .message("metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first"),
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))")
         .message("size cannot be reduced below status.volumeSize: volumes only grow").field_path(".spec.storage.size"),
-    validation = Rule::new("!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : self.spec.bootstrap == oldSelf.spec.bootstrap)")
+    validation = Rule::new("!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : has(self.spec.bootstrap.auto) ? has(oldSelf.spec.bootstrap.auto) && self.spec.bootstrap.auto.storeRef == oldSelf.spec.bootstrap.auto.storeRef : self.spec.bootstrap == oldSelf.spec.bootstrap)")
         .message("bootstrap cannot be changed after the members were created: create a new cluster, or use a QuorateRestore if this one has formed").field_path(".spec.bootstrap"),
     validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.clusterID) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'")
         .message("bootstrap cannot be removed during an import: cut over or fail over first").field_path(".spec.bootstrap"),
@@ -188,7 +188,8 @@ pub struct AutoBootstrap {
     /// The QuorateBackupStore that the cluster's schedule writes to. Volume snapshots are not supported.
     pub store_ref: NameReference,
     /// Restore even if the backups lack a part of the newest state, which the condition
-    /// `TargetCovered` then describes. Default: false.
+    /// `TargetCovered` then describes. Remove it once the cluster has formed, or it also applies to
+    /// the next restore. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_data_loss: bool,
 }

@@ -210,15 +210,72 @@ async fn prepare(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::fake::Fake;
     use crate::cluster::requests::keeps;
     use crate::crd::cluster::{NameReference, RestoreSource};
     use crate::crd::restore::{QuorateRestoreSpec, SafetyBackup};
     use crate::crd::task::OldVolumes;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
     use k8s_openapi::jiff::Timestamp;
+    use serde_json::{Value, json};
 
     fn at(second: i64) -> Time {
         Time(Timestamp::from_second(second).unwrap())
+    }
+
+    /// Reconciles a restore whose preflight has found a shortfall. Returns its status, and the operator's other writes.
+    async fn reconcile_shortfall(accepts_loss: bool) -> (Value, Vec<String>) {
+        let fake = Fake::default();
+        let path = |rest: &str| format!("/apis/quorate.io/v1alpha1/namespaces/ns/quorate{rest}");
+        let put = |kind: &str, rest: &str, spec: Value, status: Value| {
+            let metadata = json!({"name": rest.rsplit('/').next(), "namespace": "ns", "uid": "u"});
+            let object =
+                json!({"apiVersion": "quorate.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec, "status": status});
+            fake.put(&path(rest), object);
+        };
+        put("QuorateCluster", "clusters/kv", json!({"tls": {"mode": "Disabled"}}), json!({"clusterID": "1"}));
+        put("QuorateBackupStore", "backupstores/s", json!({"s3": {"bucket": "b"}}), Value::Null);
+        let source = json!({"storeRef": {"name": "s"}, "location": "ns/kv/", "acceptDataLoss": accepts_loss});
+        let spec = json!({"clusterRef": {"name": "kv"}, "confirm": "1", "source": source, "safetyBackup": {"enabled": false}});
+        put("QuorateRestore", "restores/r", spec, Value::Null);
+        for list in ["persistentvolumeclaims", "pods"] {
+            fake.put(&format!("/api/v1/namespaces/ns/{list}"), json!({"metadata": {}, "items": []}));
+        }
+        let context = fake.context().await;
+        reconcile(&context, "r", "ns").await.unwrap();
+
+        let job_path = "/apis/batch/v1/namespaces/ns/jobs/r-look";
+        let mut job = fake.get(job_path).unwrap();
+        job["metadata"]["uid"] = "j".into();
+        job["status"] = json!({"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]});
+        fake.put(job_path, job);
+        let plan = json!({"backup": "ns/kv/a.snapshot", "shortfall": "a file is missing"});
+        let message = json!({"revision": 5, "full": "ns/kv/a.snapshot", "deltas": 0, "plan": plan}).to_string();
+        let state = json!({"terminated": {"exitCode": 0, "message": message}});
+        let agent = json!({"name": "agent", "ready": false, "restartCount": 0, "image": "", "imageID": "", "state": state});
+        let pod = json!({"metadata": {"name": "r-look-0"}, "status": {"phase": "Succeeded", "containerStatuses": [agent]}});
+        fake.put("/api/v1/namespaces/ns/pods", json!({"metadata": {}, "items": [pod]}));
+        let earlier = fake.writes().len();
+        reconcile(&context, "r", "ns").await.unwrap();
+        let writes = fake.writes().into_iter().skip(earlier).filter(|write| !write.contains("quoraterestores/r"));
+        (fake.get(&path("restores/r")).unwrap()["status"].take(), writes.collect())
+    }
+
+    #[tokio::test]
+    async fn shortfall_stalls_a_restore_before_any_change_unless_it_is_accepted() {
+        let condition = |status: &Value, kind: &str| {
+            let conditions = status["conditions"].as_array().unwrap();
+            conditions
+                .iter()
+                .find(|condition| condition["type"] == kind)
+                .map_or(Value::Null, |condition| condition["status"].clone())
+        };
+        let (status, writes) = reconcile_shortfall(false).await;
+        assert!(status["phase"] == "Failed" && status["step"].as_str().unwrap().contains("acceptDataLoss"), "{status}");
+        assert!(condition(&status, "TargetCovered") == "False" && condition(&status, "Stalled") == "True", "{status}");
+        assert_eq!(writes, [""; 0]);
+        let (status, _) = reconcile_shortfall(true).await;
+        assert!(status["phase"] == "Admitted" && condition(&status, "TargetCovered") == "False", "{status}");
     }
 
     /// Old volumes are deleted only where a safety backup of this moment holds what was on them, or none was wanted.

@@ -86,7 +86,8 @@ spec:
                       acceptDataLoss:
                         description: |-
                           Restore even if the backups lack a part of the newest state, which the condition
-                          `TargetCovered` then describes. Default: false.
+                          `TargetCovered` then describes. Remove it once the cluster has formed, or it also applies to
+                          the next restore. Default: false.
                         type: boolean
                       storeRef:
                         description: The QuorateBackupStore that the cluster's schedule writes to. Volume snapshots are not supported.
@@ -5731,7 +5732,7 @@ spec:
           rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))
         - fieldPath: .spec.bootstrap
           message: 'bootstrap cannot be changed after the members were created: create a new cluster, or use a QuorateRestore if this one has formed'
-          rule: '!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : self.spec.bootstrap == oldSelf.spec.bootstrap)'
+          rule: '!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : has(self.spec.bootstrap.auto) ? has(oldSelf.spec.bootstrap.auto) && self.spec.bootstrap.auto.storeRef == oldSelf.spec.bootstrap.auto.storeRef : self.spec.bootstrap == oldSelf.spec.bootstrap)'
         - fieldPath: .spec.bootstrap
           message: 'bootstrap cannot be removed during an import: cut over or fail over first'
           rule: has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.clusterID) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'

@@ -4,10 +4,10 @@
 //! node of the others that use it. Invariant: credentials and keys come from Secrets, never as arguments.
 
 use clap::ValueEnum;
+use quorate_backup::restore::{ACCEPT_LOSS_VARIABLE, PLAN_VARIABLE};
 use serde_json::{Map, Value, json};
 
 use super::references::{AZURE_KEYS, GCS_KEYS, ReferencedObjects, S3_KEYS, Sharing};
-use crate::agent::SERVER_COMMANDS;
 use crate::cluster::build::{self, merge, pod_template};
 use crate::cluster::container::AGENT;
 use crate::cluster::validate::ValidatedCluster;
@@ -45,6 +45,8 @@ pub struct AgentJob<'a> {
     pub is_safety_backup: bool,
     /// The plan that a restore executes.
     pub plan: Option<&'a RestorePlan>,
+    /// The restore proceeds despite a shortfall.
+    pub accepts_loss: bool,
     /// The volume claim of the member whose data is restored, mounted where members have it.
     pub data: Option<&'a str>,
     /// The VolumeSnapshot that a volume of its own begins with, mounted in the same place, which goes with the pod.
@@ -78,6 +80,7 @@ impl<'a> AgentJob<'a> {
             fallback_endpoints: Vec::new(),
             is_safety_backup: false,
             plan: None,
+            accepts_loss: false,
             data,
             copy_of,
             scratch,
@@ -248,10 +251,10 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
         variables.push(json!({"name": crate::agent::FALLBACK_ENDPOINTS, "value": worker.fallback_endpoints.join(",")}));
     }
     variables.extend(worker.is_safety_backup.then(|| json!({"name": crate::agent::SAFETY_BACKUP, "value": "true"})));
+    variables.extend(worker.accepts_loss.then(|| json!({"name": ACCEPT_LOSS_VARIABLE, "value": "true"})));
     if let Some(plan) = worker.plan {
         // Kubernetes would expand `$(NAME)` in an object's name.
-        variables
-            .push(json!({"name": quorate_backup::restore::PLAN_VARIABLE, "value": json!(plan).to_string().replace('$', "$$")}));
+        variables.push(json!({"name": PLAN_VARIABLE, "value": json!(plan).to_string().replace('$', "$$")}));
     }
     if let Some(encryption) = &store.encryption {
         volumes.push(json!({"name": "keys", "secret": {"secretName": encryption.secret_ref.name, "defaultMode": 0o440}}));
@@ -280,12 +283,9 @@ fn pod(worker: &AgentJob<'_>, pods: &StorePods, restart: &str) -> Value {
         mounts.push(json!({"name": "scratch", "mountPath": "/scratch"}));
     }
     let image = super::image::choose(cluster, worker.image);
-    // Without the operator's image, the members' may be too old to have `quorate agent`.
-    let is_in_server =
-        worker.image.is_some() && worker.arguments.first().is_some_and(|name| SERVER_COMMANDS.contains(&name.as_str()));
-    let program = if is_in_server { "/usr/bin/quorate" } else { "/usr/bin/quorate-operator" };
+    // Images of 0.4.0 and earlier lack `quorate agent`. In later ones, this program runs it.
     let mut container = json!({
-        "name": AGENT, "image": image, "command": [program], "args": arguments,
+        "name": AGENT, "image": image, "command": ["/usr/bin/quorate-operator"], "args": arguments,
         "env": variables, "volumeMounts": mounts,
         "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
         "terminationMessagePath": "/dev/termination-log", "terminationMessagePolicy": "FallbackToLogsOnError",
