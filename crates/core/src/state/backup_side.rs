@@ -65,7 +65,7 @@ pub fn lease_page(store: &Store, from: &Bytes, max_leases: usize) -> Result<(Vec
 /// A restore that ends inside a backlog needs them, but does not reach the side rows that follow it.
 pub fn add_named_leases(store: &Store, copier: &MetaChangeCursor, delta: &mut Delta) -> Result<(), EngineError> {
     add_live_leases(store, delta)?;
-    // These rows are newer than `delta`, so they give way to that of a revoked lease with the same ID.
+    // These rows are newer than `delta`, so the row of a revoked lease with the same ID replaces them.
     let revoked: BTreeMap<Bytes, Bytes> = revoked_leases(copier, delta).collect();
     delta.side.retain(|row| !revoked.contains_key(&row.key));
     revoked.keys().for_each(|key| copier.repeat(key.clone()));
