@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use super::{Ancestries, Catalog, Chain, Choice, History, Position, RestoreTarget, Segment, SegmentGraph, Selection};
 
 /// The retention of backups that record none: the default of `--backup-retention`.
-const UNRECORDED_RETENTION_MS: i64 = 168 * 3_600_000;
+pub(super) const UNRECORDED_RETENTION_MS: i64 = 168 * 3_600_000;
 
 /// What a running cluster knows about its past. A cluster ID alone proves nothing, because equal flags give equal IDs.
 #[derive(Clone, Debug, Default)]

@@ -1,5 +1,6 @@
 //! Selects the files that restore a requested state, or explains why none do.
 
+use super::kinship::UNRECORDED_RETENTION_MS;
 use super::line::{Line, Period, Point, State};
 use super::timeline::Timeline;
 use super::{Catalog, FullBackup, Manifest, RESTART, Segment, format_time};
@@ -61,8 +62,6 @@ enum Failure {
 
 /// The log index at which a cluster that forms empty starts, in term 1. A restored or converted cluster starts later.
 const EMPTY_INDEX: u64 = 1;
-/// The retention of backups that record none.
-const DEFAULT_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
 const NO_ANCESTRY: &str = "these backups are of Quorate 0.3.0 or earlier, which recorded no ancestry";
 
@@ -219,7 +218,7 @@ fn may_replace_with_empty(timeline: &Timeline<'_>, own: &Line<'_>, other: &Line<
 fn is_established(timeline: &Timeline<'_>, own: &Line<'_>, other: &Line<'_>) -> bool {
     let fulls =
         || timeline.lines.iter().filter(|line| timeline.is_on(line, own)).flat_map(Line::fulls).map(|(_, full)| &full.manifest);
-    let retention_ms = fulls().filter_map(|manifest| manifest.retention_ms).max().unwrap_or(DEFAULT_RETENTION_MS);
+    let retention_ms = fulls().filter_map(|manifest| manifest.retention_ms).max().unwrap_or(UNRECORDED_RETENTION_MS);
     let first_ms = fulls().map(Manifest::seen_ms).filter(|seen_ms| *seen_ms > other.end_ms()).min();
     own.head.revision >= other.head.revision || first_ms.is_some_and(|first_ms| own.end_ms() - first_ms >= retention_ms)
 }
