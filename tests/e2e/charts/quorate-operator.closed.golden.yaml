@@ -840,7 +840,7 @@ spec:
             summary: "A full backup of the schedule {{ $labels.namespace }}/{{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue"
             description: No full backup has succeeded since this backup was due. Check the status of the schedule's newest QuorateBackups.
         - alert: QuorateBackupStale
-          # Only the leader reports a time, so the range bridges a leader change. A time in the future is also wrong.
+          # Only a member with an agent reports a time, so the range bridges a leader change. A time in the future is also wrong.
           expr: min by (namespace, job) (abs(time() - max_over_time(quorate_backup_covered_timestamp_seconds[5m]))) > 300
           for: 5m
           labels: {severity: warning}
