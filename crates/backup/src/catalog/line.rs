@@ -228,8 +228,19 @@ impl Catalog {
         let chain = Chain { first: *first, last: *last, length: 0 };
         // An upgrade or a downgrade needs a new backup.
         state.position.is_known() == tip.position.is_known()
+            && !lacks_file_after(first, full)
             && (is_ahead || passes_through(history, &chain, state, &self.ancestries))
     }
+}
+
+/// Returns true if the file before `first`, which starts a chain, is lost and may be newer than `full`. It has that backup's
+/// revision, so it changed no key, but it may have changed users, roles or leases. Retention keeps such files.
+pub(super) fn lacks_file_after(first: &Segment, full: &FullBackup) -> bool {
+    let position = full.manifest.position();
+    !matches!(first.previous, 0 | RESTART)
+        && first.after == full.manifest.revision
+        && position.is_known()
+        && first.position > position
 }
 
 /// Returns true if `chain` holds the writes that followed the full backup of `state`.

@@ -1,7 +1,7 @@
 //! Selects the files that restore a requested state, or explains why none do.
 
 use super::kinship::UNRECORDED_RETENTION_MS;
-use super::line::{Line, Period, Point, State};
+use super::line::{Line, Period, Point, State, lacks_file_after};
 use super::timeline::Timeline;
 use super::{Catalog, FullBackup, Manifest, RESTART, Segment, format_time};
 
@@ -137,6 +137,12 @@ impl Catalog {
         let next_full = line.fulls().find(|(at, _)| *at > reached);
         let next_auth_version = is_unrecorded.then(|| next_full.map_or(0, |(_, full)| full.manifest.auth_version));
         let (mut shortfalls, mut warnings) = (Vec::new(), Vec::new());
+        if line.chain.is_some_and(|chain| lacks_file_after(&chain.first, full)) && !segments.is_empty() {
+            let revision = full.manifest.revision;
+            shortfalls.push(format!(
+                "an incremental file at revision {revision} is missing: changes to users, roles and leases may be lost"
+            ));
+        }
         if !segments.is_empty() && (!full.manifest.position().is_known() || segments.iter().any(|file| !file.position.is_known())) {
             match has_signs_of_rollback(timeline, line) {
                 true => shortfalls.push(format!("{NO_ANCESTRY}, and they show a disk rollback: the state may mix two histories")),

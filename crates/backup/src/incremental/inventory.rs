@@ -49,11 +49,13 @@ pub(super) struct Inventory {
 pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inventory, Error> {
     let (started_ms, id) = (now_ms(), format!("{:016x}", tip.cluster));
     let mut catalog = store.catalog(directory).await?;
-    catalog.histories.retain(|history| history.directory == directory);
+    // This fails only if the directory has no backups, which the inventory then reports.
+    drop(catalog.retain_cluster(directory));
     // The agent may have renewed its record since the listing, which would look like lost files.
     catalog.histories.iter_mut().filter(|history| history.cluster_id == id).for_each(|history| history.coverage = None);
     let none = History::default();
-    let history = catalog.histories.iter().find(|history| history.cluster_id == id).unwrap_or(&none);
+    let history =
+        catalog.histories.iter().find(|history| history.directory == directory && history.cluster_id == id).unwrap_or(&none);
     let first = history.graph.ancestors(tip.file).last();
     let is_base =
         |full: &&FullBackup| full.is_usable() && first.is_some_and(|first| catalog.will_continue(history, full, first, &tip.file));

@@ -167,3 +167,16 @@ async fn backup_from_before_another_keys_files_is_no_base() {
     let tip = Tip { key_since_ms: end.key_since_ms, ..keeper.tips.borrow().unwrap() };
     assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms, None);
 }
+
+#[tokio::test]
+async fn only_a_fault_that_affects_a_restore_is_an_obstacle() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    append(&mut keeper, 6).await;
+    add_full_backup(&store, member(5, &[(0xa, 5)])).await;
+    let tip = keeper.tips.borrow().unwrap();
+    for (name, is_obstacle) in [("f/other/etcd.snapshot", false), ("f/etcd.snapshot", true)] {
+        store.put(name, b"unknown".to_vec()).await.unwrap();
+        assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().obstacle.is_some(), is_obstacle, "{name}");
+    }
+}

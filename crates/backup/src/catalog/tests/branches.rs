@@ -40,6 +40,20 @@ fn start() -> Bucket {
 }
 
 #[test]
+fn lost_file_without_a_revision_is_a_shortfall_unless_the_backup_is_newer() {
+    let after_loss = |backup_index| {
+        Bucket::default().backup("n1", 2, (1000, 1001), &[at(2, 0xa, backup_index)]).delta((2, 2, 1005), (1, 2), at(2, 0xa, 5))
+    };
+    for target in [Newest, Revision(3), Time(1010 * SECOND)] {
+        let check = |backup_index, expected| {
+            after_loss(backup_index).delta((2, 4, 1010), (2, 3), at(2, 0xa, 7)).check(DIR, target, expected)
+        };
+        check(2, "an incremental file at revision 2 is missing");
+        check(5, "None []");
+    }
+}
+
+#[test]
 fn chain_survives_a_lost_record_and_a_leader_of_an_older_release() {
     start().delta((4, 6, 1020), (1, 2), at(3, 0xb, 7)).check(DIR, Newest, "n1 [4, 6] None []");
     let mixed = start().delta((4, 5, 1015), (1, 2), Position::default()).delta((5, 6, 1020), (2, 3), at(4, 0xc, 9));
