@@ -12,7 +12,10 @@ use crate::membership::bootstrap::{self, BootstrapMembers};
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::net::{Listener, ListenerConfig, ListenerSet, NetThreads, ServerTls};
 use crate::peer::{Dial, vacant};
-use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::get;
+use axum::{Json, Router};
+use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,6 +97,7 @@ pub(super) async fn founding(
     }
     let boot = rand::random();
     let peers = open_peers(peers, clients, boot)?;
+    let store_error = Arc::<Mutex<Option<String>>>::default();
     let passed = async {
         let plan = match plan {
             Ok(plan) => plan,
@@ -102,6 +106,7 @@ pub(super) async fn founding(
         let objection = async || {
             let Some(settings) = &config.backup else { return Ok(None) };
             let objection = crate::backups::objection_to_forming(settings).await;
+            *store_error.lock() = objection.clone().unwrap_or_else(Some);
             if objection != Ok(None) {
                 tokio::time::sleep(STORE_RETRY_DELAY).await;
             }
@@ -113,7 +118,8 @@ pub(super) async fn founding(
     let (clients, passed) = tokio::select! {
         passed = &mut passed => (None, passed),
         () = tokio::time::sleep(SILENT) => {
-            let waiting = open_clients(clients, Answers::refusing(config, "not joined", None))?;
+            let answers = Answers::refusing(config, "not joined", None).with_store_error(store_error.clone());
+            let waiting = open_clients(clients, answers)?;
             announce::log_listening();
             (Some(waiting), passed.await)
         }
@@ -187,6 +193,15 @@ impl Answers {
             http: gateway::waiting_routes(reason, site),
             metrics: site.map_or_else(|| gateway::waiting_routes(reason, None), gateway::metrics_routes),
         }
+    }
+
+    /// Shows why the backup store keeps the cluster from forming, where a member shows its backups' errors.
+    fn with_store_error(self, error: Arc<Mutex<Option<String>>>) -> Self {
+        let page = move || async move {
+            let backup = serde_json::json!({"active": false, "error": *error.lock()});
+            (StatusCode::SERVICE_UNAVAILABLE, Json(serde_json::json!({"backup": backup})))
+        };
+        Self { http: self.http.route("/debug/quorate", get(page)), ..self }
     }
 }
 

@@ -154,11 +154,11 @@ fn has_unexplained(catalog: &Catalog, directory: &str) -> bool {
     catalog.unexplained.iter().any(|object| object.may_hold_data && is_inside(&object.name))
 }
 
-/// Returns true if `directory` holds backups of any cluster.
+/// Returns true if `directory` may hold a full backup of any cluster. Incremental files alone restore nothing.
 pub(super) async fn has_backups(store: &Store, directory: &str) -> Result<bool, Error> {
     let catalog = store.catalog(directory).await?;
     let mut histories = catalog.histories.iter().filter(|history| history.directory == directory);
-    Ok(histories.any(|history| history.positions().next().is_some()) || has_unexplained(&catalog, directory))
+    Ok(histories.any(|history| !history.fulls.is_empty()) || has_unexplained(&catalog, directory))
 }
 
 /// Returns the cluster's current identity.

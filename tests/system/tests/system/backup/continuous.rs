@@ -263,6 +263,13 @@ async fn cluster_forms_only_once_its_store_shows_no_backups() {
     std::os::unix::fs::symlink(&store, &store).unwrap();
     members[0].args(["--backup-url", text(&store)]).start();
     until(&members, async || members[0].log().contains("cannot tell whether").then_some(())).await;
+    let page = Command::new("curl")
+        .args(["--silent", "--noproxy", "*", &format!("{}/debug/quorate", members[0].client)])
+        .output()
+        .unwrap();
+    assert!(
+        serde_json::from_slice::<Value>(&page.stdout).unwrap()["backup"]["error"].as_str().unwrap().contains("cannot tell whether")
+    );
     assert!(!members[0].dir.join("member").exists());
     std::fs::remove_file(&store).unwrap();
     backed_up(&members).await;
