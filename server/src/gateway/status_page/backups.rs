@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_cli::scalar::show_duration;
 
 use super::ClusterView;
@@ -43,7 +43,7 @@ pub(super) fn findings(view: &ClusterView) -> Vec<Finding> {
     [failing, stale, clock].into_iter().flatten().collect()
 }
 
-pub(super) fn section(view: &ClusterView) -> Markup {
+pub(super) fn section(view: &ClusterView) -> Html {
     let Some(status) = &view.backups else { return html! {} };
     html! {
         section aria-labelledby="backups" {

@@ -1,6 +1,6 @@
 //! The page's HTML: headings, lists and tables that read well aloud, in the colours that the reader's system has, light or dark.
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use quorate_cli::go_format::size;
 
 use super::finding::{Finding, Severity, format_time};
@@ -25,7 +25,7 @@ pub fn page(view: &ClusterView, refresh: Option<u32>) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 @if let Some(seconds) = refresh { meta http-equiv="refresh" content=(seconds); }
                 title { (verdict) " - Quorate" }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 header {
@@ -64,7 +64,7 @@ fn verdict(findings: &[Finding]) -> String {
     }
 }
 
-fn to_do(findings: &[Finding]) -> Markup {
+fn to_do(findings: &[Finding]) -> Html {
     html! {
         section aria-labelledby="to-do" {
             h2 id="to-do" { "Recommended actions" }
@@ -81,7 +81,7 @@ fn to_do(findings: &[Finding]) -> Markup {
 }
 
 /// Text whose commands stand between backquotes.
-fn commands(text: &str) -> Markup {
+fn commands(text: &str) -> Html {
     html! {
         @for (at, part) in text.split('`').enumerate() {
             @if at % 2 == 1 { code { (part) } } @else { (part) }
@@ -89,7 +89,7 @@ fn commands(text: &str) -> Markup {
     }
 }
 
-fn members(view: &ClusterView) -> Markup {
+fn members(view: &ClusterView) -> Html {
     html! {
         section aria-labelledby="members" {
             h2 id="members" { "Members" }
@@ -114,7 +114,7 @@ fn members(view: &ClusterView) -> Markup {
     }
 }
 
-fn row(view: &ClusterView, member: &MemberView) -> Markup {
+fn row(view: &ClusterView, member: &MemberView) -> Html {
     let role = match member {
         member if member.id == view.leader => "leader",
         MemberView { is_learner: true, .. } => "learner",
@@ -139,7 +139,7 @@ fn row(view: &ClusterView, member: &MemberView) -> Markup {
     }
 }
 
-fn slow_calls(view: &ClusterView) -> Markup {
+fn slow_calls(view: &ClusterView) -> Html {
     let calls = &view.slow_calls;
     html! {
         section aria-labelledby="slow" {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use quorate_cli::go_format::size;
 use quorate_insight::listing::shown;
 
@@ -81,7 +81,7 @@ pub(super) fn findings(view: &ClusterView) -> Vec<Finding> {
     found
 }
 
-pub(super) fn section(view: &ClusterView) -> Markup {
+pub(super) fn section(view: &ClusterView) -> Html {
     html! {
         section aria-labelledby="space" {
             h2 id="space" { "Growth and prefix quotas" }
