@@ -99,7 +99,8 @@ impl<'a> Line<'a> {
         let mut fulls: Vec<&FullBackup> = history.fulls.iter().collect();
         fulls.sort_by_key(|full| (full.manifest.revision, full.manifest.position(), full.manifest.time_ms));
         for &full in &fulls {
-            let joined = lines.iter_mut().map(|line| line.insert(full, ancestries)).filter(|is_in| *is_in).count();
+            let joins_whole = |line: &mut Self| line.insert(full, ancestries) && !line.lacks_file_after(full);
+            let joined = lines.iter_mut().map(joins_whole).filter(|is_in| *is_in).count();
             if joined == 0 && full.defect.is_none() {
                 lines.push(Self::new(history, None, vec![Point::Full(full)]));
             }
@@ -203,6 +204,16 @@ impl<'a> Line<'a> {
         self.fulls().rfind(|(index, full)| *index <= at && full.defect.is_none())
     }
 
+    /// Returns the index of the oldest usable full backup from which the files lead on without a loss.
+    pub fn first_exact_base(&self) -> Option<usize> {
+        self.fulls().find(|(_, full)| full.is_usable() && !self.lacks_file_after(full)).map(|(at, _)| at)
+    }
+
+    /// Returns true if a file between `full` and the line's first file may be lost.
+    pub fn lacks_file_after(&self, full: &FullBackup) -> bool {
+        self.chain.is_some_and(|chain| lacks_file_after(&chain.first, full))
+    }
+
     /// Returns the last point of `period` that is not later than `time_ms`.
     pub fn point_at(&self, period: &Period, time_ms: i64) -> usize {
         period.first + self.times[period.first + 1..=period.last].iter().take_while(|time| **time <= time_ms).count()
@@ -234,13 +245,10 @@ impl Catalog {
 }
 
 /// Returns true if the file before `first`, which starts a chain, is lost and may be newer than `full`. It has that backup's
-/// revision, so it changed no key, but it may have changed users, roles or leases. Retention keeps such files.
-pub(super) fn lacks_file_after(first: &Segment, full: &FullBackup) -> bool {
+/// revision, so it changed no key, but it may have changed users, roles or leases.
+fn lacks_file_after(first: &Segment, full: &FullBackup) -> bool {
     let position = full.manifest.position();
-    !matches!(first.previous, 0 | RESTART)
-        && first.after == full.manifest.revision
-        && position.is_known()
-        && first.position > position
+    first.has_previous() && first.after == full.manifest.revision && position.is_known() && first.position > position
 }
 
 /// Returns true if `chain` holds the writes that followed the full backup of `state`.

@@ -1,9 +1,9 @@
 //! Selects the files that restore a requested state, or explains why none do.
 
 use super::kinship::UNRECORDED_RETENTION_MS;
-use super::line::{Line, Period, Point, State, lacks_file_after};
+use super::line::{Line, Period, Point, State};
 use super::timeline::Timeline;
-use super::{Catalog, FullBackup, Manifest, RESTART, Segment, format_time};
+use super::{Catalog, Chain, FullBackup, Manifest, RESTART, Segment, format_time};
 
 /// The requested state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -137,19 +137,21 @@ impl Catalog {
         let next_full = line.fulls().find(|(at, _)| *at > reached);
         let next_auth_version = is_unrecorded.then(|| next_full.map_or(0, |(_, full)| full.manifest.auth_version));
         let (mut shortfalls, mut warnings) = (Vec::new(), Vec::new());
-        if line.chain.is_some_and(|chain| lacks_file_after(&chain.first, full)) && !segments.is_empty() {
-            let revision = full.manifest.revision;
-            shortfalls.push(format!(
-                "an incremental file at revision {revision} is missing: changes to users, roles and leases may be lost"
-            ));
-        }
+        let loaded = line.state(line.points[..=end].iter().rposition(|point| point.file().is_some()).unwrap_or(0).max(base));
+        let lost_at = match target {
+            _ if line.lacks_file_after(full) && !segments.is_empty() => Some(revision),
+            RestoreTarget::Revision(wanted) if wanted == loaded.revision && lacks_next_file(timeline, loaded) => Some(wanted),
+            _ => None,
+        };
+        shortfalls.extend(lost_at.map(|revision| {
+            format!("an incremental file at revision {revision} is missing: changes to users, roles and leases may be lost")
+        }));
         if !segments.is_empty() && (!full.manifest.position().is_known() || segments.iter().any(|file| !file.position.is_known())) {
             match has_signs_of_rollback(timeline, line) {
                 true => shortfalls.push(format!("{NO_ANCESTRY}, and they show a disk rollback: the state may mix two histories")),
                 false => warnings.push(format!("{NO_ANCESTRY}: a disk rollback during them may have gone unnoticed")),
             }
         }
-        let loaded = line.state(line.points[..=end].iter().rposition(|point| point.file().is_some()).unwrap_or(0).max(base));
         let wants_newest = target == RestoreTarget::Newest || ends_early_ms.is_some();
         if let Some(step_ms) =
             line.stepped_back_to_ms.filter(|step_ms| matches!(target, RestoreTarget::Time(wanted) if wanted > *step_ms))
@@ -202,6 +204,20 @@ impl Catalog {
             warnings,
         })
     }
+}
+
+/// Returns true if a lost file may hold a later state with the revision of `state`.
+fn lacks_next_file(timeline: &Timeline<'_>, state: State<'_>) -> bool {
+    timeline.lines.iter().any(|line| {
+        line.chain.is_some_and(|Chain { first, .. }| {
+            let next = Point::File(&first).state(line.history);
+            first.has_previous()
+                && first.after == state.revision
+                && state.position.is_known()
+                && next.position > state.position
+                && timeline.ancestries.precedes(state, next)
+        })
+    })
 }
 
 /// Returns true if the branch of `own` shares no state with `other`, and may have formed empty, as a member that lost its
@@ -320,7 +336,8 @@ fn agreed<'a>(timeline: &Timeline<'_>, routes: &[Route<'a>], what: &str) -> Resu
     let rank = |route: &&Route<'a>| {
         let (_, base) = route.line.base(route.reached)?;
         let state = route.line.state(route.reached);
-        Some((state.revision, state.position, state.time_ms, base.manifest.revision, route.line.end_ms()))
+        let is_whole = !route.line.lacks_file_after(base);
+        Some((state.revision, state.position, state.time_ms, is_whole, base.manifest.revision, route.line.end_ms()))
     };
     let Some(best) = routes.iter().filter(|route| rank(route).is_some()).max_by_key(rank) else { return Ok(None) };
     let is_shared = |one: &Route<'_>, other: &Route<'_>| timeline.ancestries.precedes(one.line.state(one.end), other.line.head);
@@ -349,7 +366,7 @@ fn at_time<'a>(timeline: &'a Timeline<'a>, time_ms: i64) -> Result<Route<'a>, Fa
 fn uncovered(timeline: &Timeline<'_>, time_ms: i64) -> Failure {
     let (mut edges, mut is_undated) = (Vec::new(), false);
     for line in &timeline.lines {
-        let Some((base, _)) = line.fulls().find(|(_, full)| full.is_usable()) else { continue };
+        let Some(base) = line.first_exact_base() else { continue };
         for period in line.periods.iter().filter(|period| period.last >= base) {
             let from_ms = period.from_ms.max(if base > period.first { line.times[base] } else { 0 });
             edges.extend([from_ms, period.until_ms].map(|edge| (edge, line.state(line.point_at(period, edge)).revision)));

@@ -154,7 +154,7 @@ impl<'a> Timeline<'a> {
     pub fn windows(&self, history: &History) -> Vec<RestoreWindow> {
         let mut spans = Vec::new();
         for line in self.lines.iter().filter(|line| std::ptr::eq(line.history, history)) {
-            let Some((base, _)) = line.fulls().find(|(_, full)| full.is_usable()) else { continue };
+            let Some(base) = line.first_exact_base() else { continue };
             for period in line.periods.iter().filter(|period| period.last >= base) {
                 let from_ms = period.from_ms.max(if base > period.first { line.times[base] } else { 0 });
                 let revision = |time_ms| line.state(line.point_at(period, time_ms)).revision;

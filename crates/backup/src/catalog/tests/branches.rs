@@ -54,6 +54,26 @@ fn lost_file_without_a_revision_is_a_shortfall_unless_the_backup_is_newer() {
 }
 
 #[test]
+fn lost_file_without_a_revision_affects_only_the_states_after_it() {
+    let backup = || Bucket::default().backup("n1", 2, (1000, 1001), &[at(2, 0xa, 2)]);
+    let after_loss = |bucket: Bucket| bucket.delta((2, 4, 1010), (2, 3), at(2, 0xa, 7)).delta((4, 5, 1020), (3, 4), at(2, 0xa, 8));
+    let with_file = after_loss(backup().delta((2, 2, 1003), (0, 1), at(2, 0xa, 3)));
+    with_file.check(DIR, Time(1002 * SECOND), "n1 [2] None []");
+    let without_file = after_loss(backup());
+    without_file.check(DIR, Time(1001 * SECOND), "n1 [] None []");
+    for (bucket, until) in [(with_file, 1003), (without_file, 1001)] {
+        for target in [Revision(2), Time(1005 * SECOND), Newest] {
+            bucket.check(DIR, target, "an incremental file at revision 2 is missing");
+        }
+        let ends: Vec<_> = bucket.catalog().windows(DIR).into_iter().map(|window| window.until).collect();
+        assert_eq!(ends, [format_time(until * SECOND)]);
+    }
+    let later_loss = start().delta((4, 6, 1020), (2, 3), at(2, 0xa, 8));
+    later_loss.check(DIR, Revision(3), "n1 [4] None []");
+    later_loss.check(DIR, Revision(4), "an incremental file at revision 4 is missing");
+}
+
+#[test]
 fn chain_survives_a_lost_record_and_a_leader_of_an_older_release() {
     start().delta((4, 6, 1020), (1, 2), at(3, 0xb, 7)).check(DIR, Newest, "n1 [4, 6] None []");
     let mixed = start().delta((4, 5, 1015), (1, 2), Position::default()).delta((5, 6, 1020), (2, 3), at(4, 0xc, 9));
