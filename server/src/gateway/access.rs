@@ -38,7 +38,7 @@ impl AllowList {
 
 impl Access {
     /// Puts these rules in front of `inner`.
-    pub(super) fn guard(self, inner: Router) -> Router {
+    pub fn guard(self, inner: Router) -> Router {
         let access = Arc::new(self);
         Router::new().fallback(move |request: Request| {
             let (access, inner) = (access.clone(), inner.clone());

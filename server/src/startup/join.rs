@@ -13,7 +13,7 @@ use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::net::{Listener, ListenerConfig, ListenerSet, NetThreads, ServerTls};
 use crate::peer::{Dial, vacant};
 use axum::http::StatusCode;
-use axum::routing::get;
+use axum::routing::{any_service, get};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use std::path::Path;
@@ -118,7 +118,7 @@ pub(super) async fn founding(
     let (clients, passed) = tokio::select! {
         passed = &mut passed => (None, passed),
         () = tokio::time::sleep(SILENT) => {
-            let answers = Answers::refusing(config, "not joined", None).with_store_error(store_error.clone());
+            let answers = Answers::refusing(config, "not joined", None).with_store_error(config, store_error.clone());
             let waiting = open_clients(clients, answers)?;
             announce::log_listening();
             (Some(waiting), passed.await)
@@ -196,12 +196,13 @@ impl Answers {
     }
 
     /// Shows why the backup store keeps the cluster from forming, where a member shows its backups' errors.
-    fn with_store_error(self, error: Arc<Mutex<Option<String>>>) -> Self {
+    fn with_store_error(self, config: &Config, error: Arc<Mutex<Option<String>>>) -> Self {
         let page = move || async move {
             let backup = serde_json::json!({"active": false, "error": *error.lock()});
             (StatusCode::SERVICE_UNAVAILABLE, Json(serde_json::json!({"backup": backup})))
         };
-        Self { http: self.http.route("/debug/quorate", get(page)), ..self }
+        let page = super::status_pages::access(config).guard(Router::new().fallback(get(page)));
+        Self { http: self.http.route("/debug/quorate", any_service(page)), ..self }
     }
 }
 

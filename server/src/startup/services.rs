@@ -9,7 +9,7 @@ use crate::api;
 use crate::auth::SignIn;
 use crate::backups::BackupState;
 use crate::config::{self, Config};
-use crate::gateway::{self, Access, JsonTranscoder, StatusSources};
+use crate::gateway::{self, JsonTranscoder, StatusSources};
 use crate::net::{Http2, UnaryCalls};
 use crate::space::Space;
 use crate::telemetry::Metrics;
@@ -107,7 +107,7 @@ impl Services {
             let keys = KeysApi::new(grpc.clone(), status_pages::position(node), config.max_request_bytes);
             keys.routes().merge(crate::v2::members::routes(status_pages::membership(node)))
         });
-        let access = Access { origins: status_pages::allow(&config.cors), hosts: status_pages::allow(&config.host_whitelist) };
+        let access = status_pages::access(config);
         Self {
             http: gateway::client_routes(&status, calls, Some(v2.unwrap_or_default().merge(more)), access),
             kv,

@@ -261,15 +261,16 @@ async fn cluster_forms_only_once_its_store_shows_no_backups() {
     let store = members[0].scratch_dir().join("store");
     // A link to itself cannot be listed.
     std::os::unix::fs::symlink(&store, &store).unwrap();
-    members[0].args(["--backup-url", text(&store)]).start();
+    let own_host = members[0].client.trim_start_matches("http://").split_once(':').unwrap().0.to_string();
+    members[0].args(["--backup-url", text(&store), "--host-whitelist", &own_host]).start();
     until(&members, async || members[0].log().contains("cannot tell whether").then_some(())).await;
-    let page = Command::new("curl")
-        .args(["--silent", "--noproxy", "*", &format!("{}/debug/quorate", members[0].client)])
-        .output()
-        .unwrap();
-    assert!(
-        serde_json::from_slice::<Value>(&page.stdout).unwrap()["backup"]["error"].as_str().unwrap().contains("cannot tell whether")
-    );
+    let page = |host: &str| {
+        let (header, url) = (format!("Host: {host}"), format!("{}/debug/quorate", members[0].client));
+        String::from_utf8(Command::new("curl").args(["--silent", "--noproxy", "*", "-H", &header, &url]).output().unwrap().stdout)
+            .unwrap()
+    };
+    until(&members, async || page(&own_host).contains(r#""error":"cannot tell whether"#).then_some(())).await;
+    assert!(page("other.example").contains("--host-whitelist"));
     assert!(!members[0].dir.join("member").exists());
     std::fs::remove_file(&store).unwrap();
     backed_up(&members).await;
