@@ -115,7 +115,7 @@ impl<'a> Line<'a> {
         lines
     }
 
-    /// Adds `full` and returns true, if the files pass through it or no key changed between the head and it.
+    /// Adds `full` and returns true, if the files pass through it, or no key changed and no file was lost since the head.
     fn insert(&mut self, full: &'a FullBackup, ancestries: &Ancestries) -> bool {
         let (history, state) = (self.history, Point::Full(full).state(self.history));
         // Nothing relates an object that has a position to one that has none, and a rollback may lie between them.
@@ -124,7 +124,10 @@ impl<'a> Line<'a> {
         if !self.points[from..].iter().any(is_comparable) {
             return false;
         }
-        if state.revision == self.head.revision && ancestries.precedes(self.head, state) {
+        if state.revision == self.head.revision
+            && ancestries.precedes(self.head, state)
+            && !history.lacks_file_after(self.head, ancestries)
+        {
             self.head = state;
         } else if !self.chain.is_some_and(|chain| passes_through(history, &chain, state, ancestries)) {
             return false;
@@ -211,7 +214,7 @@ impl<'a> Line<'a> {
 
     /// Returns true if a file between `full` and the line's first file may be lost.
     pub fn lacks_file_after(&self, full: &FullBackup) -> bool {
-        self.chain.is_some_and(|chain| lacks_file_after(&chain.first, full))
+        self.chain.is_some_and(|chain| follows_lost_file(&chain.first, Point::Full(full).state(self.history)))
     }
 
     /// Returns the last point of `period` that is not later than `time_ms`.
@@ -239,16 +242,27 @@ impl Catalog {
         let chain = Chain { first: *first, last: *last, length: 0 };
         // An upgrade or a downgrade needs a new backup.
         state.position.is_known() == tip.position.is_known()
-            && !lacks_file_after(first, full)
+            && !follows_lost_file(first, state)
             && (is_ahead || passes_through(history, &chain, state, &self.ancestries))
     }
 }
 
-/// Returns true if the file before `first`, which starts a chain, is lost and may be newer than `full`. It has that backup's
-/// revision, so it changed no key, but it may have changed users, roles or leases.
-fn lacks_file_after(first: &Segment, full: &FullBackup) -> bool {
-    let position = full.manifest.position();
-    first.has_previous() && first.after == full.manifest.revision && position.is_known() && first.position > position
+impl History {
+    /// Returns true if a lost file may hold a later state with the revision of `state`.
+    pub(super) fn lacks_file_after(&self, state: State<'_>, ancestries: &Ancestries) -> bool {
+        self.graph.chains().any(|Chain { first, .. }| {
+            follows_lost_file(&first, state) && ancestries.precedes(state, Point::File(&first).state(self))
+        })
+    }
+}
+
+/// Returns true if the file before `first`, which starts a chain, is lost and may be newer than `state`. It has the same
+/// revision, so it changed no key since then, but it may have changed users, roles or leases.
+fn follows_lost_file(first: &Segment, state: State<'_>) -> bool {
+    !matches!(first.previous, 0 | RESTART)
+        && first.after == state.revision
+        && state.position.is_known()
+        && first.position > state.position
 }
 
 /// Returns true if `chain` holds the writes that followed the full backup of `state`.

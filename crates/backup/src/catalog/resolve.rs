@@ -3,7 +3,7 @@
 use super::kinship::UNRECORDED_RETENTION_MS;
 use super::line::{Line, Period, Point, State};
 use super::timeline::Timeline;
-use super::{Catalog, Chain, FullBackup, Manifest, RESTART, Segment, format_time};
+use super::{Catalog, FullBackup, Manifest, RESTART, Segment, format_time};
 
 /// The requested state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -140,7 +140,10 @@ impl Catalog {
         let loaded = line.state(line.points[..=end].iter().rposition(|point| point.file().is_some()).unwrap_or(0).max(base));
         let lost_at = match target {
             _ if line.lacks_file_after(full) && !segments.is_empty() => Some(revision),
-            RestoreTarget::Revision(wanted) if wanted == loaded.revision && lacks_next_file(timeline, loaded) => Some(wanted),
+            // Retention deletes the oldest files first, so only an earlier file proves a loss.
+            RestoreTarget::Revision(wanted) if wanted == loaded.revision && line.chain.is_some() => {
+                line.history.lacks_file_after(loaded, timeline.ancestries).then_some(wanted)
+            }
             _ => None,
         };
         shortfalls.extend(lost_at.map(|revision| {
@@ -204,20 +207,6 @@ impl Catalog {
             warnings,
         })
     }
-}
-
-/// Returns true if a lost file may hold a later state with the revision of `state`.
-fn lacks_next_file(timeline: &Timeline<'_>, state: State<'_>) -> bool {
-    timeline.lines.iter().any(|line| {
-        line.chain.is_some_and(|Chain { first, .. }| {
-            let next = Point::File(&first).state(line.history);
-            first.has_previous()
-                && first.after == state.revision
-                && state.position.is_known()
-                && next.position > state.position
-                && timeline.ancestries.precedes(state, next)
-        })
-    })
 }
 
 /// Returns true if the branch of `own` shares no state with `other`, and may have formed empty, as a member that lost its

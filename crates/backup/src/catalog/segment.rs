@@ -40,11 +40,6 @@ impl Segment {
         Self { revision: file.revision, own, after: file.after, time_ms: file.time_ms, previous, position }
     }
 
-    /// Returns true if the name identifies a preceding file.
-    pub(super) fn has_previous(&self) -> bool {
-        !matches!(self.previous, 0 | RESTART)
-    }
-
     /// Parses a file name without its directory.
     pub fn parse(name: &str) -> Option<Self> {
         let mut parts = name.strip_suffix(".segment")?.splitn(6, '-');

@@ -59,10 +59,14 @@ fn lost_file_without_a_revision_affects_only_the_states_after_it() {
     let after_loss = |bucket: Bucket| bucket.delta((2, 4, 1010), (2, 3), at(2, 0xa, 7)).delta((4, 5, 1020), (3, 4), at(2, 0xa, 8));
     let with_file = after_loss(backup().delta((2, 2, 1003), (0, 1), at(2, 0xa, 3)));
     with_file.check(DIR, Time(1002 * SECOND), "n1 [2] None []");
+    with_file.check(DIR, Revision(2), "an incremental file at revision 2 is missing");
+    // Retention leaves this too.
     let without_file = after_loss(backup());
-    without_file.check(DIR, Time(1001 * SECOND), "n1 [] None []");
+    for target in [Revision(2), Time(1001 * SECOND)] {
+        without_file.check(DIR, target, "n1 [] None []");
+    }
     for (bucket, until) in [(with_file, 1003), (without_file, 1001)] {
-        for target in [Revision(2), Time(1005 * SECOND), Newest] {
+        for target in [Time(1005 * SECOND), Newest] {
             bucket.check(DIR, target, "an incremental file at revision 2 is missing");
         }
         let ends: Vec<_> = bucket.catalog().windows(DIR).into_iter().map(|window| window.until).collect();
@@ -71,6 +75,19 @@ fn lost_file_without_a_revision_affects_only_the_states_after_it() {
     let later_loss = start().delta((4, 6, 1020), (2, 3), at(2, 0xa, 8));
     later_loss.check(DIR, Revision(3), "n1 [4] None []");
     later_loss.check(DIR, Revision(4), "an incremental file at revision 4 is missing");
+}
+
+#[test]
+fn later_backup_of_the_same_revision_does_not_cover_a_lost_file() {
+    let backups =
+        || Bucket::default().backup("n1", 2, (1000, 1001), &[at(2, 0xa, 2)]).backup("n2", 2, (1008, 1009), &[at(2, 0xa, 6)]);
+    for bucket in [backups(), backups().delta((2, 2, 1002), (0, 1), at(2, 0xa, 3))] {
+        let bucket = bucket.delta((2, 2, 1008), (2, 3), at(2, 0xa, 6)).delta((2, 4, 1010), (3, 4), at(2, 0xa, 8));
+        bucket.check(DIR, Time(1005 * SECOND), "an incremental file at revision 2 is missing");
+        bucket.check(DIR, Newest, "n2 [4] None []");
+        let windows = bucket.catalog().windows(DIR);
+        assert_eq!((windows.len(), &windows[1].from), (2, &format_time(1008 * SECOND)));
+    }
 }
 
 #[test]
