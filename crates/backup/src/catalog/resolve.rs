@@ -140,9 +140,10 @@ impl Catalog {
         let loaded = line.state(line.points[..=end].iter().rposition(|point| point.file().is_some()).unwrap_or(0).max(base));
         let lost_at = match target {
             _ if line.lacks_file_after(full) && !segments.is_empty() => Some(revision),
-            // Retention deletes the oldest files first, so only an earlier file proves a loss.
-            RestoreTarget::Revision(wanted) if wanted == loaded.revision && line.chain.is_some() => {
-                line.history.lacks_file_after(loaded, timeline.ancestries).then_some(wanted)
+            RestoreTarget::Revision(wanted) if wanted == loaded.revision => {
+                // Retention deletes all files of a revision together, so a remaining one proves a loss.
+                let is_retained = line.history.graph.files().iter().any(|file| file.revision == wanted);
+                (is_retained && line.history.lacks_file_after(loaded, timeline.ancestries)).then_some(wanted)
             }
             _ => None,
         };

@@ -84,11 +84,15 @@ pub async fn verify(
             restored.revision, found.revision
         )));
     }
-    reject_shortfall(restored.plan.as_ref())?;
     verified.chain_revision = Some(restored.revision);
     // Only a plan for the newest state shows that the last files are lost.
     let tip = Source { object: catalog::folder(object).into(), revision: None, ..newest.clone() };
-    reject_shortfall(Planner::new(store, &tip, |_| false).await?.plan().await.ok().as_ref().map(|planned| &planned.plan))?;
+    let tip = Planner::new(store, &tip, |_| false).await?.plan().await.ok();
+    // The newest state does not depend on this chain if it starts from a later backup.
+    if !tip.as_ref().and_then(|tip| tip.manifest.as_ref()).is_some_and(is_unrelated) {
+        reject_shortfall(restored.plan.as_ref())?;
+    }
+    reject_shortfall(tip.as_ref().map(|tip| &tip.plan))?;
     let is_excluded = |manifest: &Manifest| manifest.revision >= expected.revision || is_unrelated(manifest);
     let here = Source { revision: Some(expected.revision), ..newest.clone() };
     // The first of a run of deltas has none before it, and the newest may not be in the store yet.

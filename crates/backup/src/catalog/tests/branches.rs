@@ -75,6 +75,7 @@ fn lost_file_without_a_revision_affects_only_the_states_after_it() {
     let later_loss = start().delta((4, 6, 1020), (2, 3), at(2, 0xa, 8));
     later_loss.check(DIR, Revision(3), "n1 [4] None []");
     later_loss.check(DIR, Revision(4), "an incremental file at revision 4 is missing");
+    later_loss.backup("n2", 4, (1012, 1013), &[at(2, 0xa, 5)]).check(DIR, Revision(4), "file at revision 4 is missing");
 }
 
 #[test]

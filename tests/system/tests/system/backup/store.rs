@@ -365,6 +365,33 @@ async fn revisions_that_no_agent_could_read_do_not_fail_a_verification() {
     assert_eq!(chain_of(&second, "second"), (Some(last), None));
 }
 
+#[tokio::test]
+async fn lost_file_of_a_role_fails_a_verification_until_a_later_backup_covers_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let (place, source) = (Place::folder(&dir.join("store")), Server::start(&dir.join("source")).await);
+    let first = backup(&place, &source, "first", &[]);
+    let follower = Follower::start(&place, FOLDER, &[&source.endpoint], &dir.join("agent.log"));
+    let covered_files = async || {
+        let now_ms = jiff::Timestamp::now().as_millisecond();
+        follower.until(|page| page["coveredMs"].as_i64() > Some(now_ms)).await;
+        place.objects().await.into_iter().filter(|name| name.ends_with(".segment")).collect::<Vec<_>>()
+    };
+    covered_files().await;
+    source.put("a", "1").await;
+    let before = covered_files().await;
+    source.client.role_add(pb::AuthRoleAddRequest { name: "lost".into() }).await.unwrap();
+    let lost = covered_files().await.into_iter().find(|name| !before.contains(name)).unwrap();
+    source.put("a", "2").await;
+    covered_files().await;
+    follower.stop();
+    place.remove(&lost).await;
+
+    assert!(verify(&place, &first, "first", &dir.join("scratch"), &["--chain"]).unwrap_err().contains("is missing"));
+    backup(&place, &source, "second", &[]);
+    verify(&place, &first, "first", &dir.join("scratch"), &["--chain"]).unwrap();
+}
+
 fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
