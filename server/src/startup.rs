@@ -8,6 +8,7 @@ mod contradictions;
 mod database_files;
 mod first_state;
 mod held_ports;
+mod http_access;
 mod import;
 pub mod initial_corruption_check;
 mod join;

@@ -201,7 +201,7 @@ impl Answers {
             let backup = serde_json::json!({"active": false, "error": *error.lock()});
             (StatusCode::SERVICE_UNAVAILABLE, Json(serde_json::json!({"backup": backup})))
         };
-        let page = super::status_pages::access(config).guard(Router::new().fallback(get(page)));
+        let page = super::http_access::rules(config).guard(Router::new().fallback(get(page)));
         Self { http: self.http.route("/debug/quorate", any_service(page)), ..self }
     }
 }

@@ -107,7 +107,7 @@ impl Services {
             let keys = KeysApi::new(grpc.clone(), status_pages::position(node), config.max_request_bytes);
             keys.routes().merge(crate::v2::members::routes(status_pages::membership(node)))
         });
-        let access = status_pages::access(config);
+        let access = super::http_access::rules(config);
         Self {
             http: gateway::client_routes(&status, calls, Some(v2.unwrap_or_default().merge(more)), access),
             kv,

@@ -14,17 +14,6 @@ use quorate_proto::entry;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-pub(super) fn access(config: &Config) -> gateway::Access {
-    gateway::Access { origins: allow(&config.cors), hosts: allow(&config.host_whitelist) }
-}
-
-fn allow(list: &config::AllowList) -> gateway::AllowList {
-    match list {
-        config::AllowList::All => gateway::AllowList::All,
-        config::AllowList::Only(words) => gateway::AllowList::Only(words.clone()),
-    }
-}
-
 /// What /health and its kin ask.
 struct HealthState(NodeHandle, Arc<SignIn>);
 
