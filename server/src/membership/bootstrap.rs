@@ -214,7 +214,7 @@ pub fn plan_of_ticket(ticket: &BootstrapConfig, config: &Config) -> Result<Boots
     };
     let mut own_urls = texts(&config.advertise_peer_urls);
     own_urls.sort();
-    let form = match ticket.members.get(&config.name).filter(|_| ticket.form && recovery.is_none()) {
+    let form = match ticket.members.get(&config.name).filter(|_| ticket.allows_new_cluster()) {
         None => None,
         Some(urls) if texts(urls) == own_urls => {
             let bootstrap = config::form(&config.name, ticket.members.clone(), &ticket.owner).map_err(|e| e.to_string())?;

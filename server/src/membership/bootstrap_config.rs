@@ -13,7 +13,7 @@
 
 use crate::config::{InitialCluster, Url, find_artifact, with_artifact};
 use crate::types::unmarked;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// What the file says.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct BootstrapConfig {
     pub form: bool,
     /// Forming the cluster needs every member to be empty, not only a majority.
     pub requires_all_members: bool,
+    /// A file that must exist for this member to form the cluster. A member with data deletes it.
+    pub new_cluster_permit: Option<PathBuf>,
     /// Peer URLs by name; each list sorted.
     pub members: InitialCluster,
     /// The newest recovery of the cluster, if there ever was one.
@@ -86,6 +88,8 @@ impl BootstrapConfig {
         let form = form.as_bool().ok_or("\"allowNewCluster\" must be true or false")?;
         let requires_all_members = page.get("requireAllMembers").map_or(Some(false), serde_json::Value::as_bool);
         let requires_all_members = requires_all_members.ok_or("\"requireAllMembers\" must be true or false")?;
+        let permit = page.get("newClusterPermit").map(|path| path.as_str().map(PathBuf::from).filter(|path| path.is_absolute()));
+        let new_cluster_permit = permit.map(|path| path.ok_or("\"newClusterPermit\" must be an absolute path")).transpose()?;
         let rows = page["members"].as_object().filter(|m| !m.is_empty()).ok_or("\"members\" must name at least one member")?;
         let mut members = InitialCluster::new();
         for (name, urls) in rows {
@@ -103,7 +107,13 @@ impl BootstrapConfig {
             }
             members.insert(name.clone(), urls);
         }
-        Ok(Self { owner: owner.to_string(), form, requires_all_members, members, recover: recovery(&page["recover"])? })
+        let recover = recovery(&page["recover"])?;
+        Ok(Self { owner: owner.to_string(), form, requires_all_members, new_cluster_permit, members, recover })
+    }
+
+    /// Returns true if this member may form the cluster.
+    pub fn allows_new_cluster(&self) -> bool {
+        self.form && self.recover.is_none() && self.new_cluster_permit.as_deref().is_none_or(Path::exists)
     }
 }
 
@@ -146,6 +156,7 @@ mod tests {
         for (bad, why) in [
             (r#"{"cluster":"u","form":false,"members":{"a":"http://a:1"},"recover":{"slot":"a"}}"#, "recover"),
             (r#"{"cluster":"u","form":false,"members":{"a":"http://a:1"},"recover":"a"}"#, "recover"),
+            (r#"{"cluster":"u","form":true,"newClusterPermit":"permit","members":{"a":"http://a:1"}}"#, "absolute path"),
             ("", "not JSON"),
             (r#"{"form":true,"members":{"a":"http://a:1"}}"#, "cluster"),
             (r#"{"cluster":"u","members":{"a":"http://a:1"}}"#, "allowNewCluster"),

@@ -135,6 +135,20 @@ pub(super) async fn founding(
     Ok(Some(JoinResult { founding, peers: Some(peers), clients }))
 }
 
+/// Durably deletes the bootstrap config's permit. The caller has opened the member's data, and serves
+/// nothing yet, so a crash before this point loses no write.
+pub(super) fn revoke_permit(config: &Config) -> Result<(), ExitError> {
+    let bootstrap = config.bootstrap_config.as_deref().and_then(|path| BootstrapConfig::read(path).ok());
+    let Some(permit) = bootstrap.and_then(|bootstrap| bootstrap.new_cluster_permit).filter(|permit| permit.exists()) else {
+        return Ok(());
+    };
+    let delete = || {
+        std::fs::remove_file(&permit)?;
+        permit.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())
+    };
+    delete().map_err(|error| ExitError::new(5, format!("cannot delete the permit {}: {error}", permit.display())))
+}
+
 /// Says what an empty disk is to become; asked again while a member waits.
 type Plan = Box<dyn FnMut() -> Result<BootstrapMembers, String> + Send>;
 

@@ -47,6 +47,7 @@ pub(super) async fn open(
         );
     }
     let mut opened = NodeBuilder::open(settings, joined.as_ref().map(|joined| &joined.founding), RealFiles::shared())?;
+    join::revoke_permit(config)?;
     if opened.machine().shared().is_removed(opened.identity().member) {
         return Err(ExitError::new(removal::EXIT_CODE, removal::notice(&config.data_dir)));
     }

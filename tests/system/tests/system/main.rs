@@ -46,6 +46,7 @@ mod discovery {
 }
 mod known_bugs;
 mod log_lines;
+mod new_cluster_permit;
 mod root_password;
 mod switch {
     mod check;
