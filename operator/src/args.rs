@@ -33,6 +33,8 @@ pub enum Command {
         #[command(subcommand)]
         work: Box<crate::agent::AgentCommand>,
     },
+    /// Provide a member's credentials, and let its cluster form once (the chart quorate runs this in its pods)
+    PrepareMember(crate::prepare_member::PrepareMember),
 }
 
 /// Settings of `run`.

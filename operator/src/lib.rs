@@ -15,6 +15,8 @@
 //!
 //! Only `cluster`, `backup`, `restore`, `access` and `conditions` write to Kubernetes, and only by `member_client` are members talked to; planning
 //! and building are pure.
+//!
+//! `prepare_member` is no part of the controllers. It runs in the pods of the chart `quorate`.
 
 pub mod access;
 pub mod address;
@@ -35,6 +37,7 @@ pub mod member_client;
 pub mod metrics;
 pub mod names;
 mod once;
+pub mod prepare_member;
 #[cfg(test)]
 mod reference_tests;
 pub mod restore;

@@ -30,6 +30,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Command::Agent { work } => quorate_backup::pod::run(quorate_operator::agent::work(&work)),
+        Command::PrepareMember(settings) => quorate_operator::prepare_member::run(&settings),
         Command::Backups { arguments } => {
             eprintln!("error: {}", quorate_operator::server_program::exec("backups", &arguments));
             ExitCode::FAILURE
