@@ -1,4 +1,5 @@
 # Values of the quorate chart. README.md describes them; values.schema.json rejects unknown ones.
+# Free-form strings are templates, except auth.rootPassword.
 # replicaCount, tls.peer.enabled and auth.enabled cannot change after the first installation.
 
 nameOverride: ""
@@ -6,8 +7,11 @@ fullnameOverride: ""
 
 replicaCount: 3               # 1, 3 or 5
 
-# Set this to false once the cluster runs. Empty volumes then never form a new, empty cluster.
+# The members form a cluster only once. With false, they never do.
 allowNewCluster: true
+
+# Lets any pod read and change the data: turns off the generated password and peer certificate.
+allowUnauthenticated: false
 
 image:
   registry: ""                # global.imageRegistry takes precedence
@@ -19,7 +23,7 @@ image:
 
 persistence:
   size: 8Gi                   # at least four times the quota, which is 2 GiB by default
-  storageClass: ""            # defaults to global.storageClass or global.defaultStorageClass
+  storageClass: ""            # global.storageClass takes precedence; defaults to global.defaultStorageClass
   labels: {}
   annotations: {}
 
@@ -30,12 +34,13 @@ tls:
     existingSecret: ""
     clientCertAuth: true      # require client certificates; false needs no ca.crt
   peer:
-    enabled: false
-    existingSecret: ""
+    # enabled: true           # defaults to false only with allowUnauthenticated and without a Secret
+    existingSecret: ""        # defaults to a generated certificate
+    migration: ""             # Permissive, then Strict: adds peer TLS to a running cluster
 
-# The cluster starts with authentication and the user root. Give a password or a Secret.
+# The cluster starts with authentication and the user root. Without a password or a Secret, it generates one.
 auth:
-  enabled: false
+  # enabled: true             # defaults to false only with client certificates or allowUnauthenticated, and without a password
   rootPassword: ""
   existingSecret: ""
   existingSecretKey: password
@@ -119,6 +124,9 @@ serviceAccount:
   create: true
   name: ""
   annotations: {}
+
+rbac:
+  create: true                # the Role of the init container
 
 podDisruptionBudget:
   enabled: true

@@ -123,6 +123,13 @@ removed_defaults_are_reusable() {
   rm -rf "$chart"
   return $status
 }
+# has_security AUTH PEER_TLS ARGUMENT...: the values select that authentication and peer TLS.
+has_security() { renders "tls.peer.enabled=$2,auth.enabled=$1" "${@:3}"; }
+renders_no_credential() { local rendered; rendered=$(taken quorate) && ! grep -x 'kind: Secret' <<<"$rendered"; }
+values_are_templates() {
+  local rendered
+  rendered=$(render quorate "$here/charts/quorate.templates.values.yaml") && ! grep -F .Release <<<"$rendered"
+}
 versions() { sed -n 's/^\(version\|appVersion\): //p' "$charts"/*/Chart.yaml | sort -u; }
 
 if [ "${1:-}" = --write ]; then
@@ -182,6 +189,19 @@ check "quorate: two renderings with a password are identical" password_renders_i
 check "quorate: a QuorateCluster with the release's name selects no member" operator_selects_no_member
 check "quorate: --reuse-values accepts removed defaults" removed_defaults_are_reusable
 check "quorate: OpenShift assigns the IDs" openshift_gets_no_ids
+check "quorate: both ports need credentials by default" has_security true true
+check "quorate: the generated credentials are not in the rendering" renders_no_credential
+check "quorate: one value opens the store" has_security false false --set allowUnauthenticated=true
+check "quorate: a password enables authentication in an open store" has_security true false --set allowUnauthenticated=true,auth.existingSecret=a
+check "quorate: client certificates replace the password" has_security false true --set tls.client.enabled=true,tls.client.existingSecret=a
+check "quorate: client TLS alone does not" has_security true true --set tls.client.enabled=true,tls.client.existingSecret=a,tls.client.clientCertAuth=false
+check "quorate: a migration to peer TLS keeps the fixed values" has_security true false --set tls.peer.migration=Strict
+check "quorate: free-form values are templates" values_are_templates
+check "quorate: the password is no template" renders "$(printf '{{ a' | base64)" --set-literal 'auth.rootPassword={{ a'
+check "quorate: global.storageClass wins, as with Bitnami" renders 'storageClassName: "a"' --set global.storageClass=a,persistence.storageClass=b
+check "quorate: global.defaultStorageClass loses" renders 'storageClassName: "b"' --set global.defaultStorageClass=a,persistence.storageClass=b
+check "quorate: Azure's workload identity gets its pod label" renders 'azure.workload.identity/use: "true"' \
+  --set-json 'serviceAccount.annotations={"azure.workload.identity/client-id": "a"}'
 check "quorate: a restore runs only member 0" renders 'replicas: 1' --set recovery.id=a,recovery.restore.enabled=true,backup.url=s3://b/p
 check "quorate: another member means another recovery" renders 'quorate.io/recovery: a/2' --set recovery.id=a,recovery.member=2
 while read -r text value; do
@@ -193,12 +213,16 @@ replicaCount replicaCount=0
 rbac auth.rbac.rootPassword=bitnami
 enabled persistence.enabled=false
 size persistence.size=0Gi
-auth.rootPassword auth.enabled=true
+allowUnauthenticated auth.enabled=false
+allowUnauthenticated tls.peer.enabled=false
+allowUnauthenticated tls.peer.migration=Permissive
+allowUnauthenticated auth.enabled=false,tls.client.enabled=true,tls.client.existingSecret=a,tls.client.clientCertAuth=false
+serviceAccount.name serviceAccount.create=false
 auth.rootPassword auth.enabled=true,auth.rootPassword=a,auth.existingSecret=b
-auth.enabled auth.rootPassword=a
-auth.enabled auth.existingSecret=a
+auth.enabled auth.enabled=false,auth.rootPassword=a,allowUnauthenticated=true
+auth.enabled auth.enabled=false,auth.existingSecret=a,allowUnauthenticated=true
 tls.client.existingSecret tls.client.enabled=true
-tls.peer.enabled tls.peer.existingSecret=a
+tls.peer.enabled tls.peer.enabled=false,tls.peer.existingSecret=a,allowUnauthenticated=true
 backup.url backup.credentialsSecret=a
 url backup.url=bucket/prefix
 ReadWriteMany backup.url=/backups2,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/backups

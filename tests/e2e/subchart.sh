@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# subchart.sh     tests charts/quorate as a dependency of parent/, in a one-node lab.
+# subchart.sh           tests charts/quorate as a dependency of parent/, in a one-node lab.
+# subchart.sh upgrade   upgrades a release of the chart in OLDER under load.
 #
 # The namespace enforces the Pod Security Standard `restricted`. Each check continues from the
 # state that the previous one left, so the first failure ends the run.
 #
 #   BIN        directory of quorate, quoratectl, quorate-operator and e2e (default target/debug)
+#   OLDER      an older release: its programs in bin/, its charts in charts/
 #   E2E_KEEP   1 leaves the lab running at the end; LAB_RUN=... tests/kubernetes/lab.sh down ends it
 # Needs root, containerd, runc and Go.
 set -uo pipefail
@@ -22,6 +24,10 @@ parent=$work/tests/e2e/parent
 RELEASE=shop NAME=shop-etcd SCHEME=https VALUES=(--values "$here/parent/secure.yaml")
 # The longest pause of the writes during a rolling upgrade, in milliseconds.
 MAX_GAP=10000
+# shellcheck source=tests/e2e/subchart_defaults.sh
+. "$here/subchart_defaults.sh"
+# shellcheck source=tests/e2e/subchart_upgrade.sh
+. "$here/subchart_upgrade.sh"
 
 # --- Kubernetes
 
@@ -63,17 +69,17 @@ evict() {
 # --- Clients, which run on the node
 
 url() { echo "$SCHEME://$NAME-$1.$NAME-headless.demo.svc.cluster.local:2379"; }
-# ctl_as USER ORDINAL ARGUMENT...: runs quoratectl against one member, with that user's certificate.
-ctl_as() {
+# as USER PROGRAM ARGUMENT...: runs a client, with that user's certificate if the members use TLS.
+as() {
   local tls=()
   [ "$SCHEME" = http ] || tls=(--cacert "$work/ca.crt" --cert "$work/$1.crt" --key "$work/$1.key")
-  lab node 1 exec "$BIN/quoratectl" --endpoints "$(url "$2")" "${tls[@]}" "${@:3}"
+  lab node 1 exec "$BIN/$2" "${@:3}" "${tls[@]}"
 }
+# ctl_as USER ORDINAL ARGUMENT...: runs quoratectl against one member.
+ctl_as() { as "$1" quoratectl --endpoints "$(url "$2")" "${@:3}"; }
 ctl() { ctl_as root "$@"; }
-e2e() {
-  lab node 1 exec "$BIN/e2e" "$@" --endpoints "$(url 0),$(url 1),$(url 2)" --history "$work/history" \
-    --cacert "$work/ca.crt" --cert "$work/root.crt" --key "$work/root.key"
-}
+e2e() { as root e2e "$@" --endpoints "$(url 0),$(url 1),$(url 2)" --history "$work/history"; }
+start_load() { e2e load --period 100 --stop "$work/stop" >"$work/load.log" 2>&1 & }
 writes() { grep -c '"end":"ok"' "$work/history"; }
 has_more_writes() { [ "$(writes)" -gt "$1" ]; }
 writes_continue() { eventually has_more_writes $(($(writes) + 20)); }
@@ -144,10 +150,11 @@ failed_installation_is_retried_and_never_open() {
 parent_reaches_store() {
   helm test "$RELEASE" --timeout 120s && is reached ctl 0 get service --print-value-only && is reached ctl 0 get members --print-value-only
 }
+# rolling_upgrade_keeps_serving HELM_ARGUMENT...
 rolling_upgrade_keeps_serving() {
   local before from result
   before=$(pod_uids) from=$(date +%s%3N)
-  deploy --set etcd.image.tag=next,etcd.allowNewCluster=false && rolled_out 3 && writes_continue || return
+  deploy "$@" && rolled_out 3 && writes_continue || return
   result=$(e2e judge --from "$from" --to "$(date +%s%3N)") || return
   echo "longest gap in ms, acknowledged, unknown, lost, violations: $result" | tee "$work/rollout"
   ! pod_uids | grep -Fx "$before" && [ "${result%%$'\t'*}" -le $MAX_GAP ]
@@ -159,7 +166,7 @@ all_pods_restart() {
   k delete pods -l "app.kubernetes.io/name=$NAME" --grace-period=1 && rolled_out 3 && writes_continue && history_is_intact
 }
 FIXED_VALUES=(etcd.replicaCount=1 etcd.replicaCount=5 'etcd.auth.enabled=false,etcd.auth.rootPassword='
-  'etcd.tls.peer.enabled=false,etcd.tls.peer.existingSecret=')
+  'etcd.tls.peer.enabled=false,etcd.tls.peer.existingSecret=,etcd.allowUnauthenticated=true')
 helm_rejects_fixed_values() {
   local value
   for value in "${FIXED_VALUES[@]}"; do refused 'with replicaCount=3,tls.peer.enabled=true,auth.enabled=true, and cannot change' deploy --set "$value" || return; done
@@ -180,10 +187,10 @@ member_rejects_volume_of_another_size() {
   apply --set etcd.replicaCount=1 && logs 0 'with replicaCount=3' && is 0 ready_pods && unapply
 }
 reinstallation_keeps_data() { deploy && rolled_out 3 && writes_continue && history_is_intact && rejects_guest 0 && parent_reaches_store; }
-# Member 2 is the only one with data, and it cannot start. allowNewCluster has its default, true.
+# Member 2 is the only one with data, and it cannot start.
 two_empty_members_form_no_cluster() {
   ctl 2 get last && uninstall && k delete pvc "data-$NAME-0" "data-$NAME-1" &&
-    apply --set etcd.replicaCount=5 && logs 2 'with replicaCount=3' && logs 0 'waiting to form a cluster' &&
+    apply --set etcd.replicaCount=5 && logs 2 'with replicaCount=3' && logs 0 'not joined' &&
     sleep 10 && is 0 ready_pods && unapply && k delete pvc "data-$NAME-"{0,1,3,4}
 }
 quorum_is_recovered() {
@@ -225,18 +232,6 @@ backup_is_restored_as_one_member() {
     rolled_out 1 && deploy "${values[@]}" && rolled_out 1 && eventually is kept ctl 0 get marker --print-value-only && uninstall
 }
 
-# --- Default values, applied as Argo CD does, with the longest release name
-
-one_member_serves() { apply --set etcd.replicaCount=1 && rolled_out 1 && eventually ctl 0 put marker kept; }
-added_members_form_no_cluster() {
-  unapply && apply && logs 0 'with replicaCount=1' && logs 1 'not joined' && logs 2 'not joined' && sleep 10 && is 0 ready_pods
-}
-old_size_serves_again() { unapply && apply --set etcd.replicaCount=1 && rolled_out 1 && eventually is kept ctl 0 get marker --print-value-only; }
-lost_volume_yields_no_empty_store() {
-  apply --set etcd.replicaCount=1,etcd.allowNewCluster=false && rolled_out 1 && lose_volume 0 && logs 0 'not joined' && is 0 ready_pods
-}
-five_members_serve() { unapply && delete_claims && apply --set etcd.replicaCount=5 && rolled_out 5 && eventually ctl 4 put marker five; }
-
 # step NAME COMMAND...: like `check`, but a failure ends the run.
 step() {
   check "$@"
@@ -251,18 +246,27 @@ finish() {
   [ ! -d "$work" ] || touch "$work/stop"
   if [ "${E2E_KEEP:-0}" = 1 ]; then echo "kept: LAB_RUN=$LAB_RUN"; else lab down; fi
 }
+conclude() {
+  verdict || exit 1
+  [ "${E2E_KEEP:-0}" = 1 ] || { lab down && rm -rf --one-file-system "$LAB_RUN"; }
+  exit
+}
 trap finish EXIT
 
 step "the lab is up" lab up
 step "the images are imported" import_images
 step "the parent chart has its dependency" build_parent
 step "a restricted namespace has the Secrets" create_namespace
+if [ "${1:-}" = upgrade ]; then
+  upgrade_from_older
+  conclude
+fi
 
 step "a failed installation is retried, and denies the first request" failed_installation_is_retried_and_never_open
 step "the parent's pod writes with the root password" parent_reaches_store
-e2e load --period 100 --stop "$work/stop" >"$work/load.log" 2>&1 &
+start_load
 step "the clients write" eventually has_more_writes 20
-step "a rolling upgrade loses no write" rolling_upgrade_keeps_serving
+step "a rolling upgrade loses no write" rolling_upgrade_keeps_serving --set etcd.image.tag=next
 sed 's/^/                  /' "$work/rollout"
 step "the budget allows one eviction at a time" budget_allows_one_eviction
 step "all pods restart at once" all_pods_restart
@@ -283,13 +287,5 @@ step "a backup is restored to a revision" backup_is_restored
 step "a backup is restored to a time, in another size" backup_is_restored_as_one_member
 step "its claims are deleted" delete_claims
 
-RELEASE=a-release-name-of-the-53-characters-that-helm-permits SCHEME=http VALUES=()
-NAME=$(render | k create --dry-run=client -o name -f - | sed -n 's|^statefulset.apps/||p')
-step "one member serves under a long release name" one_member_serves
-step "two added members form no cluster without its volume" added_members_form_no_cluster
-step "the old size serves the data again" old_size_serves_again
-step "with allowNewCluster=false, a lost volume yields no empty store" lost_volume_yields_no_empty_store
-step "five members serve" five_members_serve
-
-verdict || exit 1
-[ "${E2E_KEEP:-0}" = 1 ] || { lab down && rm -rf --one-file-system "$LAB_RUN"; }
+default_values
+conclude

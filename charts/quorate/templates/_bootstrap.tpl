@@ -3,7 +3,8 @@ Returns the values that cannot change after the first installation. Every volume
 as part of its bootstrap configuration's `cluster`, so its format must never change either.
 */}}
 {{- define "quorate.fixedValues" -}}
-replicaCount={{ int .Values.replicaCount }},tls.peer.enabled={{ .Values.tls.peer.enabled }},auth.enabled={{ .Values.auth.enabled }}
+{{- $hadPeerTLS := and .Values.tls.peer.enabled (not .Values.tls.peer.migration) -}}
+replicaCount={{ int .Values.replicaCount }},tls.peer.enabled={{ $hadPeerTLS }},auth.enabled={{ .Values.auth.enabled }}
 {{- end -}}
 
 {{/*
@@ -14,9 +15,14 @@ under the same ID, both would serve as separate clusters. Volumes store it, so i
 {{ with .Values.recovery.id }}{{ . }}/{{ int $.Values.recovery.member }}{{ end }}
 {{- end -}}
 
+{{/* Returns the path of the file that the init container gives to one volume, once. */}}
+{{- define "quorate.permit" -}}
+/var/lib/quorate/new-cluster
+{{- end -}}
+
 {{/*
 Returns the file for --bootstrap-config. A member exits if its volume was created for another
-`cluster`. With `requireAllMembers`, the empty members then cannot form a cluster without it.
+`cluster`. Only a member with the permit forms a cluster, and only while all members are empty.
 */}}
 {{- define "quorate.bootstrapConfig" -}}
 {{- $name := include "quorate.fullname" . -}}
@@ -27,6 +33,7 @@ Returns the file for --bootstrap-config. A member exits if its volume was create
 {{- end -}}
 {{- $cluster := printf "%s/%s with %s" .Release.Namespace $name (include "quorate.fixedValues" .) -}}
 {{- $config := dict "cluster" $cluster "members" $members "allowNewCluster" .Values.allowNewCluster "requireAllMembers" true -}}
+{{- $_ := set $config "newClusterPermit" (include "quorate.permit" .) -}}
 {{- with include "quorate.recovery" . -}}
 {{- $_ := set $config "recover" (dict "id" . "member" (printf "%s-%d" $name (int $.Values.recovery.member))) -}}
 {{- end -}}

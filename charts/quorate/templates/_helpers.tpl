@@ -79,6 +79,12 @@ annotations:
 {{ $image.repository }}{{ if $image.digest }}@{{ $image.digest }}{{ else }}:{{ default .Chart.AppVersion $image.tag }}{{ end }}
 {{- end -}}
 
+{{/* Returns the storage class with Bitnami's precedence: `-` for none, or nothing for the default class. */}}
+{{- define "quorate.storageClass" -}}
+{{ coalesce .Values.global.storageClass .Values.persistence.storageClass .Values.global.defaultStorageClass | default "" }}
+{{- end -}}
+
+{{/* Returns the name of the Secret with the root password. Parent charts may use this template. */}}
 {{- define "quorate.authSecret" -}}
 {{ default (printf "%s-auth" (include "quorate.fullname" .)) (tpl .Values.auth.existingSecret .) }}
 {{- end -}}

@@ -1,17 +1,62 @@
-{{/* Returns the container fields that the server and the restore share. */}}
-{{- define "quorate.container" -}}
+{{/* Returns the fields that all of the chart's containers share. The result ends in the list `env`. */}}
+{{- define "quorate.baseContainer" -}}
 image: {{ include "quorate.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-command: [/usr/bin/quorate]
+{{- with .Values.resources }}
+resources:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.securityContext }}
+securityContext:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+terminationMessagePolicy: FallbackToLogsOnError
 env:
   - name: POD_NAME
     valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
+{{- end -}}
+
+{{/* Returns the init container that provides the generated credentials and the permit to form the cluster. */}}
+{{- define "quorate.prepareContainer" -}}
+{{ include "quorate.baseContainer" . }}
+command: [/usr/bin/quorate-operator, prepare-member]
+args:
+  - --statefulset={{ include "quorate.fullname" . }}
+  - --pod=$(POD_NAME)
+  - --data-dir=/var/lib/quorate/data
+  {{- if and .Values.allowNewCluster (not .Values.recovery.id) }}
+  - --new-cluster-permit={{ include "quorate.permit" . }}
+  {{- end }}
+  {{- if .Values.auth.isGenerated }}
+  - --password-dir=/etc/quorate/auth
+  {{- end }}
+  {{- if .Values.tls.peer.isGenerated }}
+  - --peer-tls-dir=/etc/quorate/tls/peer
+  {{- end }}
+volumeMounts:
+  - {name: data, mountPath: /var/lib/quorate}
+  - {name: prepare-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+  {{- if .Values.auth.isGenerated }}
+  - {name: auth, mountPath: /etc/quorate/auth}
+  {{- end }}
+  {{- if .Values.tls.peer.isGenerated }}
+  - {name: peer-tls, mountPath: /etc/quorate/tls/peer}
+  {{- end }}
+{{- end -}}
+
+{{/* Returns the container fields that the server and the restore share. */}}
+{{- define "quorate.container" -}}
+command: [/usr/bin/quorate]
+{{ include "quorate.baseContainer" . }}
+  {{- if .Values.auth.isGenerated }}
+  - {name: ETCDCTL_ENDPOINTS, value: {{ include "quorate.rootSocket" . | quote }}}
+  {{- end }}
   {{- with .Values.extraEnv }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- with .Values.backup.credentialsSecret }}
 envFrom:
-  - secretRef: {name: {{ tpl . $ | quote }}}
+  - secretRef: {name: {{ quote . }}}
 {{- end }}
 volumeMounts:
   - {name: data, mountPath: /var/lib/quorate}
@@ -31,15 +76,14 @@ volumeMounts:
   {{- with .Values.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
-{{- with .Values.resources }}
-resources:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
-{{- with .Values.securityContext }}
-securityContext:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
-terminationMessagePolicy: FallbackToLogsOnError
+{{- end -}}
+
+{{/*
+Returns the socket through which `kubectl exec` acts as root. A generated password can be lost together
+with its namespace, and that must not lock the user out of a restored backup.
+*/}}
+{{- define "quorate.rootSocket" -}}
+unix:///tmp/quorate.sock
 {{- end -}}
 
 {{/*
@@ -55,8 +99,8 @@ the volume, so the server rejects such a volume instead of starting empty alongs
 {{- define "quorate.serverArgs" -}}
 {{ include "quorate.memberArgs" . }}
 - --bootstrap-config=/etc/quorate/bootstrap/config.json
-- --listen-peer-urls={{ include "quorate.peerScheme" . }}://0.0.0.0:2380
-- --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379
+- --listen-peer-urls={{ include "quorate.peerScheme" . }}://0.0.0.0:2380{{ if eq (toString .Values.tls.peer.migration) "Permissive" }},http://0.0.0.0:2380{{ end }}
+- --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379{{ if .Values.auth.isGenerated }},{{ include "quorate.rootSocket" . }}{{ end }}
 - --advertise-client-urls={{ include "quorate.clientScheme" . }}://$(POD_NAME).{{ include "quorate.domain" . }}:2379
 - --listen-metrics-urls=http://0.0.0.0:2381
 {{- if .Values.tls.client.enabled }}
@@ -77,6 +121,9 @@ the volume, so the server rejects such a volume instead of starting empty alongs
 {{- end }}
 {{- if .Values.auth.enabled }}
 - --root-password-file=/etc/quorate/auth/password
+{{- end }}
+{{- if .Values.auth.isGenerated }}
+- --unix-clients-as-root=true
 {{- end }}
 {{- with .Values.backup }}
 {{- if .url }}
@@ -114,13 +161,24 @@ the volume, so the server rejects such a volume instead of starting empty alongs
     items:
       - path: config.json
         fieldRef: {apiVersion: v1, fieldPath: "metadata.annotations['quorate.io/bootstrap-config']"}
+- name: prepare-token
+  projected:
+    sources:
+      - serviceAccountToken: {path: token, expirationSeconds: 3600}
+      - configMap: {name: kube-root-ca.crt}
+      - downwardAPI:
+          items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]
 {{- range $port, $tls := .Values.tls }}
-{{- if $tls.enabled }}
+{{- if $tls.isGenerated }}
+- {name: {{ $port }}-tls, emptyDir: {medium: Memory}}
+{{- else if $tls.enabled }}
 - name: {{ $port }}-tls
-  secret: {secretName: {{ tpl $tls.existingSecret $ | quote }}}
+  secret: {secretName: {{ quote $tls.existingSecret }}}
 {{- end }}
 {{- end }}
-{{- if .Values.auth.enabled }}
+{{- if .Values.auth.isGenerated }}
+- {name: auth, emptyDir: {medium: Memory}}
+{{- else if .Values.auth.enabled }}
 - name: auth
   secret:
     secretName: {{ include "quorate.authSecret" . | quote }}
@@ -130,7 +188,7 @@ the volume, so the server rejects such a volume instead of starting empty alongs
 {{- end }}
 {{- with .Values.backup.encryptionSecret }}
 - name: backup-keys
-  secret: {secretName: {{ tpl . $ | quote }}}
+  secret: {secretName: {{ quote . }}}
 {{- end }}
 {{- with .Values.extraVolumes }}
 {{ toYaml . }}

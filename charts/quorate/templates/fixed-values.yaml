@@ -1,3 +1,4 @@
+{{- with set (omit . "Values") "Values" (include "quorate.values" . | mustFromJson) }}
 {{- /*
 No pod reads this ConfigMap. If `kubectl apply` or Argo CD changes a fixed value, its name explains
 the rejection; the API server's error for the StatefulSet names no value.
@@ -9,3 +10,4 @@ metadata:
 immutable: true
 data:
   values: {{ include "quorate.fixedValues" . | quote }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- with set (omit . "Values") "Values" (include "quorate.values" . | mustFromJson) }}
 {{- /*
 A drain must be able to move a single member, so it gets no budget. The limit does not depend on
 replicaCount, so a rejected change of the size cannot raise it.
@@ -12,4 +13,5 @@ spec:
   selector:
     matchLabels:
       {{- include "quorate.selector" . | nindent 6 }}
+{{- end }}
 {{- end }}

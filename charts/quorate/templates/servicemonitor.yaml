@@ -1,3 +1,4 @@
+{{- with set (omit . "Values") "Values" (include "quorate.values" . | mustFromJson) }}
 {{- if .Values.serviceMonitor.enabled -}}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -13,4 +14,5 @@ spec:
       interval: {{ .Values.serviceMonitor.interval }}
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ include "quorate.fullname" . | quote }}}
+{{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- with set (omit . "Values") "Values" (include "quorate.values" . | mustFromJson) }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -23,3 +24,4 @@ spec:
     - {name: client, port: 2379, targetPort: client, protocol: TCP}
     - {name: peer, port: 2380, targetPort: peer, protocol: TCP}
     - {name: metrics, port: 2381, targetPort: metrics, protocol: TCP}
+{{- end }}

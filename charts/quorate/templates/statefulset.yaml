@@ -1,3 +1,4 @@
+{{- with set (omit . "Values") "Values" (include "quorate.values" . | mustFromJson) }}
 {{- include "quorate.checkValues" . }}
 {{- include "quorate.checkClaims" . }}
 {{- include "quorate.checkInstallation" . }}
@@ -18,7 +19,9 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "quorate.selector" . | fromYaml) (default dict .Values.podLabels) (default dict .Values.commonLabels) | toYaml | nindent 8 }}
+        {{- /* Azure's webhook gives an identity only to pods with this label. */}}
+        {{- $identity := hasKey (default dict .Values.serviceAccount.annotations) "azure.workload.identity/client-id" | ternary (dict "azure.workload.identity/use" "true") dict }}
+        {{- merge (include "quorate.selector" . | fromYaml) (default dict .Values.podLabels) (default dict .Values.commonLabels) $identity | toYaml | nindent 8 }}
       annotations:
         {{- $own := dict "quorate.io/bootstrap-config" (include "quorate.bootstrapConfig" .) }}
         {{- $defaults := dict
@@ -48,18 +51,18 @@ spec:
       {{- with include "quorate.placement" . | trim }}
       {{- . | nindent 6 }}
       {{- end }}
-      {{- if or .Values.initContainers $isRestoring }}
       initContainers:
         {{- with .Values.initContainers }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+        - name: prepare
+          {{- include "quorate.prepareContainer" . | nindent 10 }}
         {{- if $isRestoring }}
         - name: restore
           {{- include "quorate.container" . | nindent 10 }}
           args:
             {{- include "quorate.restoreArgs" . | nindent 12 }}
         {{- end }}
-      {{- end }}
       containers:
         - name: quorate
           {{- include "quorate.container" . | nindent 10 }}
@@ -88,8 +91,9 @@ spec:
           {{- merge $own (default dict .Values.persistence.annotations) | toYaml | nindent 10 }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with coalesce .Values.persistence.storageClass (.Values.global).storageClass (.Values.global).defaultStorageClass }}
+        {{- with include "quorate.storageClass" . }}
         storageClassName: {{ ternary "" . (eq . "-") | quote }}
         {{- end }}
         resources:
           requests: {storage: {{ .Values.persistence.size | quote }}}
+{{- end }}

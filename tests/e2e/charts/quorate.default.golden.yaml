@@ -46,7 +46,56 @@ metadata:
     helm.sh/chart: quorate-0.4.0
 immutable: true
 data:
-  values: "replicaCount=3,tls.peer.enabled=false,auth.enabled=false"
+  values: "replicaCount=3,tls.peer.enabled=true,auth.enabled=true"
+---
+# Source: quorate/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "trial-quorate"
+  namespace: "ops"
+  labels:
+    app.kubernetes.io/instance: trial
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: trial-quorate
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [trial-quorate-formed]
+    verbs: [get, create, patch]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames:
+      - data-trial-quorate-0
+      - data-trial-quorate-1
+      - data-trial-quorate-2
+    verbs: [get, patch]
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [trial-quorate-auth]
+    verbs: [get, create, patch]
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [trial-quorate-peer-tls]
+    verbs: [get, create, patch]
+---
+# Source: quorate/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "trial-quorate"
+  namespace: "ops"
+  labels:
+    app.kubernetes.io/instance: trial
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: trial-quorate
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "trial-quorate"}
+subjects:
+  - {kind: ServiceAccount, name: "trial-quorate", namespace: "ops"}
 ---
 # Source: quorate/templates/services.yaml
 apiVersion: v1
@@ -121,7 +170,7 @@ spec:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
         kubectl.kubernetes.io/default-container: quorate
         quorate.io/bootstrap-config: '{"allowNewCluster":true,"cluster":"ops/trial-quorate
-          with replicaCount=3,tls.peer.enabled=false,auth.enabled=false","members":{"trial-quorate-0":"http://trial-quorate-0.trial-quorate-headless.ops.svc:2380","trial-quorate-1":"http://trial-quorate-1.trial-quorate-headless.ops.svc:2380","trial-quorate-2":"http://trial-quorate-2.trial-quorate-headless.ops.svc:2380"},"requireAllMembers":true}'
+          with replicaCount=3,tls.peer.enabled=true,auth.enabled=true","members":{"trial-quorate-0":"https://trial-quorate-0.trial-quorate-headless.ops.svc:2380","trial-quorate-1":"https://trial-quorate-1.trial-quorate-headless.ops.svc:2380","trial-quorate-2":"https://trial-quorate-2.trial-quorate-headless.ops.svc:2380"},"newClusterPermit":"/var/lib/quorate/new-cluster","requireAllMembers":true}'
     spec:
       serviceAccountName: "trial-quorate"
       automountServiceAccountToken: false
@@ -153,18 +202,10 @@ spec:
         maxSkew: 1
         topologyKey: topology.kubernetes.io/zone
         whenUnsatisfiable: ScheduleAnyway
-      containers:
-        - name: quorate
+      initContainers:
+        - name: prepare
           image: "quorate/quorate:0.4.0"
           imagePullPolicy: IfNotPresent
-          command: [/usr/bin/quorate]
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/quorate}
-            - {name: tmp, mountPath: /tmp}
-            - {name: bootstrap, mountPath: /etc/quorate/bootstrap, readOnly: true}
           resources:
             requests:
               cpu: 100m
@@ -176,15 +217,64 @@ spec:
               - ALL
             readOnlyRootFilesystem: true
           terminationMessagePolicy: FallbackToLogsOnError
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
+          command: [/usr/bin/quorate-operator, prepare-member]
+          args:
+            - --statefulset=trial-quorate
+            - --pod=$(POD_NAME)
+            - --data-dir=/var/lib/quorate/data
+            - --new-cluster-permit=/var/lib/quorate/new-cluster
+            - --password-dir=/etc/quorate/auth
+            - --peer-tls-dir=/etc/quorate/tls/peer
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            - {name: prepare-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            - {name: auth, mountPath: /etc/quorate/auth}
+            - {name: peer-tls, mountPath: /etc/quorate/tls/peer}
+      containers:
+        - name: quorate
+          command: [/usr/bin/quorate]
+          image: "quorate/quorate:0.4.0"
+          imagePullPolicy: IfNotPresent
+          resources:
+            requests:
+              cpu: 100m
+              memory: 256Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
+            - {name: ETCDCTL_ENDPOINTS, value: "unix:///tmp/quorate.sock"}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            - {name: tmp, mountPath: /tmp}
+            - {name: bootstrap, mountPath: /etc/quorate/bootstrap, readOnly: true}
+            - {name: peer-tls, mountPath: /etc/quorate/tls/peer, readOnly: true}
+            - {name: auth, mountPath: /etc/quorate/auth, readOnly: true}
           args:
             - --name=$(POD_NAME)
             - --data-dir=/var/lib/quorate/data
-            - --initial-advertise-peer-urls=http://$(POD_NAME).trial-quorate-headless.ops.svc:2380
+            - --initial-advertise-peer-urls=https://$(POD_NAME).trial-quorate-headless.ops.svc:2380
             - --bootstrap-config=/etc/quorate/bootstrap/config.json
-            - --listen-peer-urls=http://0.0.0.0:2380
-            - --listen-client-urls=http://0.0.0.0:2379
+            - --listen-peer-urls=https://0.0.0.0:2380
+            - --listen-client-urls=http://0.0.0.0:2379,unix:///tmp/quorate.sock
             - --advertise-client-urls=http://$(POD_NAME).trial-quorate-headless.ops.svc:2379
             - --listen-metrics-urls=http://0.0.0.0:2381
+            - --peer-cert-file=/etc/quorate/tls/peer/tls.crt
+            - --peer-key-file=/etc/quorate/tls/peer/tls.key
+            - --peer-trusted-ca-file=/etc/quorate/tls/peer/ca.crt
+            - --peer-client-cert-auth=true
+            - --peer-cert-allowed-hostname=trial-quorate-0.trial-quorate-headless.ops.svc
+            - --root-password-file=/etc/quorate/auth/password
+            - --unix-clients-as-root=true
           ports:
             - {name: client, containerPort: 2379, protocol: TCP}
             - {name: peer, containerPort: 2380, protocol: TCP}
@@ -217,13 +307,22 @@ spec:
             items:
               - path: config.json
                 fieldRef: {apiVersion: v1, fieldPath: "metadata.annotations['quorate.io/bootstrap-config']"}
+        - name: prepare-token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3600}
+              - configMap: {name: kube-root-ca.crt}
+              - downwardAPI:
+                  items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]
+        - {name: peer-tls, emptyDir: {medium: Memory}}
+        - {name: auth, emptyDir: {medium: Memory}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
         name: data
         annotations:
-          quorate.io/fixed-values: replicaCount=3,tls.peer.enabled=false,auth.enabled=false
+          quorate.io/fixed-values: replicaCount=3,tls.peer.enabled=true,auth.enabled=true
       spec:
         accessModes: [ReadWriteOnce]
         resources:

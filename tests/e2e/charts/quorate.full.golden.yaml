@@ -58,6 +58,55 @@ immutable: true
 data:
   values: "replicaCount=5,tls.peer.enabled=true,auth.enabled=true"
 ---
+# Source: quorate/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "trial-etcd"
+  namespace: "ops"
+  labels:
+    app.kubernetes.io/instance: trial
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: trial-etcd
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
+    team: platform
+  annotations:
+    owner: '{{ text }}'
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [trial-etcd-formed]
+    verbs: [get, create, patch]
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    resourceNames:
+      - data-trial-etcd-0
+      - data-trial-etcd-1
+      - data-trial-etcd-2
+      - data-trial-etcd-3
+      - data-trial-etcd-4
+    verbs: [get, patch]
+---
+# Source: quorate/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "trial-etcd"
+  namespace: "ops"
+  labels:
+    app.kubernetes.io/instance: trial
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: trial-etcd
+    app.kubernetes.io/version: 0.4.0
+    helm.sh/chart: quorate-0.4.0
+    team: platform
+  annotations:
+    owner: '{{ text }}'
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "trial-etcd"}
+subjects:
+  - {kind: ServiceAccount, name: "trial-etcd", namespace: "ops"}
+---
 # Source: quorate/templates/services.yaml
 apiVersion: v1
 kind: Service
@@ -144,7 +193,7 @@ spec:
         kubectl.kubernetes.io/default-container: quorate
         owner: '{{ text }}'
         quorate.io/bootstrap-config: '{"allowNewCluster":false,"cluster":"ops/trial-etcd with
-          replicaCount=5,tls.peer.enabled=true,auth.enabled=true","members":{"trial-etcd-0":"https://trial-etcd-0.trial-etcd-headless.ops.svc:2380","trial-etcd-1":"https://trial-etcd-1.trial-etcd-headless.ops.svc:2380","trial-etcd-2":"https://trial-etcd-2.trial-etcd-headless.ops.svc:2380","trial-etcd-3":"https://trial-etcd-3.trial-etcd-headless.ops.svc:2380","trial-etcd-4":"https://trial-etcd-4.trial-etcd-headless.ops.svc:2380"},"recover":{"id":"first/2","member":"trial-etcd-2"},"requireAllMembers":true}'
+          replicaCount=5,tls.peer.enabled=true,auth.enabled=true","members":{"trial-etcd-0":"https://trial-etcd-0.trial-etcd-headless.ops.svc:2380","trial-etcd-1":"https://trial-etcd-1.trial-etcd-headless.ops.svc:2380","trial-etcd-2":"https://trial-etcd-2.trial-etcd-headless.ops.svc:2380","trial-etcd-3":"https://trial-etcd-3.trial-etcd-headless.ops.svc:2380","trial-etcd-4":"https://trial-etcd-4.trial-etcd-headless.ops.svc:2380"},"newClusterPermit":"/var/lib/quorate/new-cluster","recover":{"id":"first/2","member":"trial-etcd-2"},"requireAllMembers":true}'
     spec:
       serviceAccountName: "trial-etcd"
       automountServiceAccountToken: false
@@ -187,11 +236,52 @@ spec:
         maxSkew: 1
         topologyKey: topology.kubernetes.io/zone
         whenUnsatisfiable: ScheduleAnyway
-      containers:
-        - name: quorate
+      initContainers:
+        - name: prepare
           image: "mirror.example.com/quorate/quorate:0.4.0"
           imagePullPolicy: IfNotPresent
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 100m
+              memory: 256Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
+          command: [/usr/bin/quorate-operator, prepare-member]
+          args:
+            - --statefulset=trial-etcd
+            - --pod=$(POD_NAME)
+            - --data-dir=/var/lib/quorate/data
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            - {name: prepare-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+      containers:
+        - name: quorate
           command: [/usr/bin/quorate]
+          image: "mirror.example.com/quorate/quorate:0.4.0"
+          imagePullPolicy: IfNotPresent
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 100m
+              memory: 256Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
@@ -209,19 +299,6 @@ spec:
             - {name: backup-keys, mountPath: /etc/quorate/backup-keys, readOnly: true}
             - mountPath: /backups
               name: backups
-          resources:
-            limits:
-              memory: 1Gi
-            requests:
-              cpu: 100m
-              memory: 256Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-              - ALL
-            readOnlyRootFilesystem: true
-          terminationMessagePolicy: FallbackToLogsOnError
           args:
             - --name=$(POD_NAME)
             - --data-dir=/var/lib/quorate/data
@@ -276,6 +353,13 @@ spec:
             items:
               - path: config.json
                 fieldRef: {apiVersion: v1, fieldPath: "metadata.annotations['quorate.io/bootstrap-config']"}
+        - name: prepare-token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3600}
+              - configMap: {name: kube-root-ca.crt}
+              - downwardAPI:
+                  items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]
         - name: client-tls
           secret: {secretName: "trial-server"}
         - name: peer-tls

@@ -31,7 +31,7 @@ nodeSelector: {pool: storage}
 tolerations: [{key: storage, operator: Exists}]
 priorityClassName: critical
 commonLabels: {team: platform, app.kubernetes.io/name: ignored}
-commonAnnotations: {owner: "{{ text }}"}
+commonAnnotations: {owner: '{{ "{{" }} text }}'}
 podLabels: {app.kubernetes.io/instance: ignored}
 podAnnotations: {quorate.io/bootstrap-config: ignored}
 service: {type: LoadBalancer, labels: {exposed: "true"}, annotations: {internal: "true"}}
