@@ -14,14 +14,12 @@ use tokio::sync::{Notify, watch};
 
 use self::binding::Applicant;
 pub use self::binding::Binding;
-use crate::catalog::{self, Catalog, FullBackup, Identity, Manifest};
+use crate::catalog::{self, CONTINUOUS, Catalog, FullBackup, Identity, Manifest};
 use crate::incremental::Guard;
 use crate::retention::{Candidate, Keep};
 use crate::store::Store;
 use crate::{Error, Report, StoreFlags, bucket, client, full_backup, incremental, now_ms};
 
-/// The `schedule` in the manifests, and the end of the backups' names. Retention deletes no other full backup.
-const SCHEDULE: &str = "continuous";
 /// The seconds between two incremental files.
 const INTERVAL_SECONDS: u64 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -105,8 +103,7 @@ impl Settings {
     /// A backup stays while it is among the newest by sequence, so a clock that jumps ahead expires at most one. The
     /// newest backup of each branch always stays, because it may be the last copy of a cluster that was replaced.
     fn expired(&self, catalog: &Catalog, directory: &str, now_ms: i64) -> (Vec<String>, i64) {
-        let is_own =
-            |full: &&FullBackup| catalog::folder(&full.name) == directory && full.name.ends_with(&format!("-{SCHEDULE}.snapshot"));
+        let is_own = |full: &&FullBackup| catalog::folder(&full.name) == directory && full.is_continuous();
         let mut fulls: Vec<&FullBackup> = catalog.fulls().filter(is_own).collect();
         fulls.sort_by_key(|full| std::cmp::Reverse((full.manifest.sequence, full.manifest.seen_ms())));
         let (retention_ms, interval_ms) = (millis(self.retention), millis(self.full_interval).max(1));
@@ -268,9 +265,9 @@ impl Location<'_> {
     async fn take_full_backup(&self) -> Result<(), Error> {
         self.check().await?;
         let time = Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
-        let object = format!("{}{time}-{:08x}-{SCHEDULE}.snapshot", self.directory, rand::random::<u32>());
+        let object = format!("{}{time}-{:08x}-{CONTINUOUS}.snapshot", self.directory, rand::random::<u32>());
         let retention_ms = Some(millis(self.settings.retention));
-        let labels = Manifest { schedule: Some(SCHEDULE.into()), retention_ms, ..Manifest::default() };
+        let labels = Manifest { schedule: Some(CONTINUOUS.into()), retention_ms, ..Manifest::default() };
         let manifest = full_backup::backup(&self.store, &object, &[self.endpoint.into()], None, labels).await?;
         tracing::info!(object, revision = manifest.revision, bytes = manifest.size, "took a full backup");
         Ok(())
@@ -293,7 +290,7 @@ impl Location<'_> {
         };
         catalog.retain_expirable(directory, &identity);
         let (expired, since_ms) = self.settings.expired(&catalog, directory, now_ms());
-        full_backup::tidy(store, directory, &expired, Some(SCHEDULE), true, Some(since_ms), Some(&identity)).await;
+        full_backup::tidy(store, directory, &expired, Some(CONTINUOUS), true, Some(since_ms), Some(&identity)).await;
     }
 }
 

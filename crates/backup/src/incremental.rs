@@ -41,6 +41,8 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 /// The interval between two coverage records, and how long writing one may delay the uploads.
 const COVERAGE_INTERVAL: Duration = Duration::from_secs(30);
 const COVERAGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// An agent whose record is older than this counts as ended, so a restored cluster may take over its location.
+pub(crate) const MAX_RECORD_AGE: Duration = Duration::from_secs(40);
 /// The longest that opening a stream may take.
 const OPENING: Duration = Duration::from_secs(15);
 /// The `previous` that gives [`catalog::RESTART`].
@@ -119,6 +121,7 @@ pub async fn keep(
         is_leaving: settings.is_leaving.clone(),
         tips,
         inventories,
+        refresh,
         recorded: None,
         epoch: 0,
         new_epoch: None,
@@ -190,6 +193,8 @@ struct IncrementalWriter<'a> {
     is_leaving: Option<watch::Receiver<bool>>,
     tips: watch::Sender<Option<Tip>>,
     inventories: mpsc::Receiver<Inventory>,
+    /// Requests an inventory. After an outage, that shows whether another cluster has taken over the location.
+    refresh: &'a Notify,
     /// The last coverage record that was written.
     recorded: Option<Coverage>,
     /// The ID of the stream's epoch.
@@ -497,7 +502,12 @@ impl IncrementalWriter<'_> {
             self.store.put_json(&name, &record).await
         };
         match tokio::time::timeout(COVERAGE_TIMEOUT, write).await {
-            Ok(Ok(())) => self.recorded = record,
+            Ok(Ok(())) => {
+                let before = std::mem::replace(&mut self.recorded, record);
+                if before.is_some_and(|before| Duration::from_millis(covered_ms.abs_diff(before.covered_ms)) >= MAX_RECORD_AGE) {
+                    self.refresh.notify_one();
+                }
+            }
             // A write-once bucket rejects every record after the first.
             Ok(Err(error)) if error.is_rejection() => tracing::debug!(object = name, %error, "cannot replace the coverage record"),
             Ok(Err(error)) => tracing::warn!(object = name, %error, "cannot write the coverage record"),
@@ -517,7 +527,7 @@ impl IncrementalWriter<'_> {
         drop(body);
         let place = catalog::segment_directory(self.folder, &format!("{cluster:016x}"));
         let content = super::compression::compress_file(content).map_err(io("zstd"))?;
-        let mut pause = BACKOFF.0;
+        let (mut pause, began) = (BACKOFF.0, Instant::now());
         while let Err(error) = self.upload(&place, &file, &content).await {
             tracing::warn!(object = format!("{place}{file}"), %error, "cannot write an incremental file");
             self.tell(|report| report.error = Some(error.to_string()));
@@ -528,6 +538,9 @@ impl IncrementalWriter<'_> {
             pause = (pause * 2).min(BACKOFF.1);
         }
         self.tips.send_replace(Some(Tip { cluster, since: last.since, file, key_since_ms: last.key_since_ms }));
+        if began.elapsed() + COVERAGE_INTERVAL >= MAX_RECORD_AGE {
+            self.refresh.notify_one();
+        }
         (self.last, self.distrusts) = (Some(ChainEnd { file, hash: hash.to_vec(), ..last }), false);
         self.cover(covered_ms);
         self.tell(|report| {

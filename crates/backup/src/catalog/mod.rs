@@ -43,6 +43,8 @@ pub use summary::Summary;
 
 /// Limits the directories that an error message names.
 const MAX_CANDIDATES: usize = 10;
+/// The `schedule` of the full backups of `--backup-url`, and the end of their names.
+pub const CONTINUOUS: &str = "continuous";
 
 /// What is known of a full backup; also the last words of the agent that took it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -146,6 +148,11 @@ impl FullBackup {
     pub fn is_usable(&self) -> bool {
         !self.is_missing && self.defect.is_none()
     }
+
+    /// Returns true if `--backup-url` took it, which stores an incremental file first.
+    pub fn is_continuous(&self) -> bool {
+        self.name.ends_with(&format!("-{CONTINUOUS}.snapshot"))
+    }
 }
 
 /// The incremental agent's record of its progress. It proves that a cluster was idle after its last file.
@@ -227,8 +234,9 @@ impl Catalog {
             // A cluster that adopted the volumes continues with the same ID in another directory.
             directories(&|history| own.iter().any(|own| own.cluster_id == history.cluster_id))
         } else {
-            directories(&|history| {
-                if own.is_empty() { parent(&history.directory) == location } else { history.directory == location }
+            // A cluster may have moved between `--backup-url` and the operator, which writes to `UID/` below it.
+            directories(&|History { directory, .. }| {
+                directory == location || (parent(directory) == location && (own.is_empty() || is_uid(directory)))
             })
         };
         self.unexplained.retain(|object| {
@@ -242,6 +250,11 @@ impl Catalog {
         }
         self.histories.retain(|history| kept.contains(&history.directory));
         Ok(())
+    }
+
+    /// Returns true if a directory directly below `directory` has a full backup. A restore of `directory` may select it.
+    pub fn has_fulls_below(&self, directory: &str) -> bool {
+        self.fulls().map(|full| folder(&full.name)).any(|own| own != directory && parent(own) == directory)
     }
 
     /// Keeps the full backups that match.
@@ -278,8 +291,11 @@ fn is_in_cluster_directory(name: &str) -> bool {
 /// Returns the prefix that holds all backups of the cluster at `location`, including those in its other `UID/` directories.
 pub fn scope(location: &str) -> &str {
     let directory = folder(location);
-    let is_uid = directory[parent(directory).len()..].split('-').map(str::len).eq([8, 4, 4, 4, 13]);
-    if is_uid && directory.matches('/').count() >= 3 { parent(directory) } else { directory }
+    if is_uid(directory) && directory.matches('/').count() >= 3 { parent(directory) } else { directory }
+}
+
+fn is_uid(directory: &str) -> bool {
+    directory[parent(directory).len()..].split('-').map(str::len).eq([8, 4, 4, 4, 13])
 }
 
 /// Returns `location` as a directory: without empty parts, and with a slash at its end.

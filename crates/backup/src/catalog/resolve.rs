@@ -157,6 +157,10 @@ impl Catalog {
             }
         }
         let wants_newest = target == RestoreTarget::Newest || ends_early_ms.is_some();
+        if wants_newest && full.is_continuous() && line.history.graph.files().is_empty() {
+            shortfalls
+                .push(format!("all incremental files of {} are missing or have expired, and may hold a newer state", full.name));
+        }
         if let Some(step_ms) =
             line.stepped_back_to_ms.filter(|step_ms| matches!(target, RestoreTarget::Time(wanted) if wanted > *step_ms))
         {

@@ -5,12 +5,10 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::{Catalog, Identity, Position, folder};
-use crate::incremental::Guard;
+use crate::incremental::{Guard, MAX_RECORD_AGE};
 use crate::store::Store;
 use crate::{Error, now_ms};
 
-/// A running agent renews its coverage record more often than this.
-const SILENCE: Duration = Duration::from_secs(40);
 /// An original's last activity that is this old needs no observation. No clock is expected to be that wrong.
 const ABANDONED: Duration = Duration::from_secs(600);
 /// A cluster whose original is active for this long beside it is a copy.
@@ -140,7 +138,7 @@ impl Original {
         let age = Duration::from_millis(now_ms.saturating_sub(active_ms).try_into().unwrap_or(0));
         if self.changed > OVERLAP {
             Activity::Continues
-        } else if elapsed - self.changed >= SILENCE || age >= ABANDONED {
+        } else if elapsed - self.changed >= MAX_RECORD_AGE || age >= ABANDONED {
             Activity::Ended
         } else {
             Activity::Recent
@@ -154,11 +152,13 @@ fn has_unexplained(catalog: &Catalog, directory: &str) -> bool {
     catalog.unexplained.iter().any(|object| object.may_hold_data && is_inside(&object.name))
 }
 
-/// Returns true if `directory` may hold a full backup of any cluster. Incremental files alone restore nothing.
+/// Returns true if a restore of `directory` may find a full backup. Incremental files alone restore nothing.
 pub(super) async fn has_backups(store: &Store, directory: &str) -> Result<bool, Error> {
     let catalog = store.catalog(directory).await?;
     let mut histories = catalog.histories.iter().filter(|history| history.directory == directory);
-    Ok(histories.any(|history| !history.fulls.is_empty()) || has_unexplained(&catalog, directory))
+    Ok(histories.any(|history| !history.fulls.is_empty())
+        || catalog.has_fulls_below(directory)
+        || has_unexplained(&catalog, directory))
 }
 
 /// Returns the cluster's current identity.
@@ -185,7 +185,9 @@ impl Applicant<'_> {
         let identity = identify().await?;
         let (is_original, original_active_ms) =
             (catalog.is_original(directory, &identity, self.retention_ms), catalog.active_ms(directory));
-        let has_others = catalog.retain_kin(directory, &identity) || has_unexplained(&catalog, directory);
+        // Backups in this directory would hide those below it from a restore.
+        let has_fulls_below = catalog.has_fulls_below(directory);
+        let has_others = catalog.retain_kin(directory, &identity) || has_fulls_below || has_unexplained(&catalog, directory);
         let own = catalog.histories.iter().filter(|history| history.cluster_id == identity.cluster_id);
         let newest = own.flat_map(|history| history.positions()).map(|position| position.index).max();
         let bound = binding.filter(|binding| binding.marker().is_some());

@@ -9,6 +9,7 @@ use tokio::sync::{Notify, mpsc, watch};
 
 use super::Settings;
 use crate::catalog::{FullBackup, History, Segment, segment_directory};
+use crate::full_backup::read_header;
 use crate::store::Store;
 use crate::{Error, now_ms};
 
@@ -39,8 +40,8 @@ pub(super) struct Inventory {
     /// The revision at which the chain starts. `None` if its last file is missing.
     pub since: Option<i64>,
     pub started_ms: i64,
-    /// When the newest full backup that the chain continues was taken. It counts only if the current key
-    /// decrypts it and the files after it.
+    /// When the newest full backup that the chain continues was taken. It counts only if its header is intact,
+    /// and the current key decrypts it and the files after it.
     pub full_backup_ms: Option<i64>,
     /// See [`crate::catalog::Catalog::restore_obstacle`].
     pub obstacle: Option<String>,
@@ -59,15 +60,25 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
     let first = history.graph.ancestors(tip.file).last();
     let is_base =
         |full: &&FullBackup| full.is_usable() && first.is_some_and(|first| catalog.will_continue(history, full, first, &tip.file));
-    let bases = history.fulls.iter().filter(is_base).map(|full| &full.manifest);
-    let newest = bases.max_by_key(|manifest| (manifest.revision, manifest.position(), manifest.sequence));
-    let newest = newest.filter(|manifest| manifest.key == store.key_id() && manifest.seen_ms() >= tip.key_since_ms);
-    let obstacle = newest.and_then(|_| catalog.restore_obstacle(tip.file.position));
+    let bases = history.fulls.iter().filter(is_base);
+    let newest = bases.max_by_key(|FullBackup { manifest, .. }| (manifest.revision, manifest.position(), manifest.sequence));
+    let newest = newest.filter(|full| full.manifest.key == store.key_id() && full.manifest.seen_ms() >= tip.key_since_ms);
+    let (newest, obstacle) = match newest {
+        None => (None, None),
+        Some(full) => match read_header(store, &full.name).await {
+            Ok(_) => (newest, catalog.restore_obstacle(tip.file.position)),
+            Err(error) if error.refutes() => {
+                tracing::warn!(object = full.name, %error, "the newest full backup is damaged");
+                (None, None)
+            }
+            Err(error) => (newest, Some(format!("cannot read {}: {error}", full.name))),
+        },
+    };
     Ok(Inventory {
         tip,
         since: first.map(|first| first.after),
         started_ms,
-        full_backup_ms: newest.map(|full| full.seen_ms()),
+        full_backup_ms: newest.map(|full| full.manifest.seen_ms()),
         obstacle,
     })
 }

@@ -17,6 +17,7 @@ fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: wat
         is_leaving: None,
         tips: watch::channel(None).0,
         inventories: mpsc::channel(1).1,
+        refresh: Box::leak(Box::default()),
         recorded: None,
         epoch: 0,
         new_epoch: None,
@@ -47,7 +48,7 @@ async fn append(keeper: &mut IncrementalWriter<'_>, revision: i64) -> Segment {
 async fn add_full_backup(store: &Store, state: MemberState) {
     let (revision, ancestry, cluster_id) = (state.revision, state.ancestry, "0000000000000005".into());
     let manifest = catalog::Manifest { revision, cluster_id, ancestry, time_ms: 1000, ..catalog::Manifest::default() };
-    store.put("f/full.snapshot", Vec::new()).await.unwrap();
+    store.put("f/full.snapshot", [&b"QUORSNAP"[..], &[0; 100]].concat()).await.unwrap();
     store.put_manifest("f/full.snapshot", &manifest).await.unwrap();
 }
 
@@ -178,5 +179,28 @@ async fn only_a_fault_that_affects_a_restore_is_an_obstacle() {
     for (name, is_obstacle) in [("f/other/etcd.snapshot", false), ("f/etcd.snapshot", true)] {
         store.put(name, b"unknown".to_vec()).await.unwrap();
         assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().obstacle.is_some(), is_obstacle, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn backup_without_a_header_is_no_base() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    append(&mut keeper, 6).await;
+    add_full_backup(&store, member(5, &[(0xa, 5)])).await;
+    store.put("f/full.snapshot", Vec::new()).await.unwrap();
+    let tip = keeper.tips.borrow().unwrap();
+    assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms, None);
+}
+
+#[tokio::test]
+async fn record_after_a_silence_requests_an_inventory() {
+    let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
+    let mut keeper = keeper(&store, "f/", &page, stopped);
+    append(&mut keeper, 6).await;
+    for (covered_ms, is_requested) in [(1000, false), (31_000, false), (91_000, true)] {
+        keeper.cover(covered_ms);
+        keeper.record_coverage().await;
+        assert_eq!(keeper.refresh.notified().now_or_never().is_some(), is_requested, "{covered_ms}");
     }
 }

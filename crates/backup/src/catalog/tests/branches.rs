@@ -187,3 +187,19 @@ fn backup_from_the_future_does_not_stop_pruning() {
     let bucket = bucket.backup("n3", 6, (1020, 1021), &[at(2, 0xa, 6)]).backup("n4", 6, (1020, 1031), &[at(2, 0xa, 6)]);
     assert_eq!(expired(&mut bucket.catalog(), "n", Some(1025 * SECOND)), [4]);
 }
+
+#[test]
+fn members_own_backup_without_any_incremental_file_is_a_shortfall() {
+    let alone = |name| Bucket::default().backup(name, 2, (1000, 1001), &[at(2, 0xa, 2)]);
+    alone("n1").check(DIR, Newest, "n1 [] None []");
+    alone("1-continuous").check(DIR, Newest, "are missing or have expired");
+    alone("1-continuous").check(DIR, Time(1000 * SECOND), "continuous [] None []");
+    alone("1-continuous").delta((2, 2, 1000), (0, 1), at(2, 0xa, 2)).check(DIR, Newest, "continuous [] None []");
+}
+
+#[test]
+fn backups_in_a_directory_do_not_hide_the_operators_newer_ones_below_it() {
+    let newer = || Bucket::default().backup("n2", 90, (2000, 2001), &[at(2, 0xb, 5)]);
+    newer().with_copy(&start(), "ns/kv/").check("ns/kv/", Newest, "n2 [] None []");
+    Bucket::default().with_copy(&start(), "ns/kv/").with_copy(&newer(), "ns/kv/drill/").check("ns/kv/", Newest, "n1 [4] None []");
+}

@@ -59,6 +59,18 @@ async fn marker_alone_or_an_unmarked_backup_keeps_another_cluster_out() {
 }
 
 #[tokio::test]
+async fn backups_in_a_directory_below_keep_a_new_cluster_out() {
+    let (store, owner, mut binding) = (memory(), cluster(&[0xa], 5), None);
+    back_up(&store, "uid/a.snapshot", &owner, HOUR_MS).await;
+    assert!(has_backups(&store, "").await.unwrap());
+    assert!(admit(&store, &restored_from(&owner, 0xb), &mut binding).await.unwrap_err().contains("another cluster"));
+
+    let neighbour = cluster(&[0xc], 5);
+    back_up(&store, "c.snapshot", &neighbour, HOUR_MS).await;
+    admit(&store, &neighbour, &mut binding).await.unwrap();
+}
+
+#[tokio::test]
 async fn ancestry_or_a_restore_proves_the_owner_of_an_existing_location() {
     let (store, original) = (memory(), cluster(&[0xa, 0xb], 5));
     back_up(&store, "a.snapshot", &original, HOUR_MS).await;
