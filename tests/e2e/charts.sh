@@ -191,6 +191,7 @@ check "quorate: --reuse-values accepts removed defaults" removed_defaults_are_re
 check "quorate: OpenShift assigns the IDs" openshift_gets_no_ids
 check "quorate: both ports need credentials by default" has_security true true
 check "quorate: the generated credentials are not in the rendering" renders_no_credential
+check "quorate: a given password does not overwrite the generated one" renders 'name: "trial-quorate-auth"' --set auth.rootPassword=a
 check "quorate: one value opens the store" has_security false false --set allowUnauthenticated=true
 check "quorate: a password enables authentication in an open store" has_security true false --set allowUnauthenticated=true,auth.existingSecret=a
 check "quorate: client certificates replace the password" has_security false true --set tls.client.enabled=true,tls.client.existingSecret=a
@@ -217,6 +218,8 @@ allowUnauthenticated auth.enabled=false
 allowUnauthenticated tls.peer.enabled=false
 allowUnauthenticated tls.peer.migration=Permissive
 allowUnauthenticated auth.enabled=false,tls.client.enabled=true,tls.client.existingSecret=a,tls.client.clientCertAuth=false
+allowUnauthenticated extraArgs={--listen-client-http-urls=http://0.0.0.0:2382}
+allowUnauthenticated extraEnv[0].name=ETCD_PEER_TRUSTED_CA_FILE
 serviceAccount.name serviceAccount.create=false
 auth.rootPassword auth.enabled=true,auth.rootPassword=a,auth.existingSecret=b
 auth.enabled auth.enabled=false,auth.rootPassword=a,allowUnauthenticated=true

@@ -1,10 +1,10 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # The checks of subchart.sh with default values, applied as Argo CD does, under the longest release name.
 
-in_pod() { k exec "$NAME-$1" -- quoratectl "${@:2}"; }
-generated_password() { k get secret "$NAME-auth" -o 'jsonpath={.data.password}' | base64 -d; }
+in_pod() { k exec -i "$NAME-$1" -- quoratectl "${@:2}"; }
+generated_password() { k get secret "$NAME-root-password" -o 'jsonpath={.data.password}' | base64 -d; }
 # Prints the identity and the version of each object that the pods created.
-generated_objects() { k get "secret/$NAME-"{auth,peer-tls} "configmap/$NAME-formed" -o 'jsonpath={..uid} {..resourceVersion}'; }
+generated_objects() { k get "secret/$NAME-"{root-password,peer-tls} "configmap/$NAME-formed" -o 'jsonpath={..uid} {..resourceVersion}'; }
 has_marker() { eventually is "$2" ctl "$1" --user "root:$(generated_password)" get marker --print-value-only; }
 # The member accepts the connection, but sends no HTTP response.
 peer_port_is_closed() {
@@ -31,9 +31,12 @@ anonymous_clients_are_rejected() {
 }
 can() { k auth can-i "--as=system:serviceaccount:demo:$NAME" "$@"; }
 account_is_limited() {
-  can get "secret/$NAME-auth" && ! can get secret/backup-key && ! can create secrets && ! can delete "configmap/$NAME-formed"
+  can get "secret/$NAME-root-password" && ! can get secret/backup-key && ! can create secrets && ! can delete "configmap/$NAME-formed"
 }
 claim_is_protected() { is Prune=false,Delete=false k get pvc "data-$NAME-0" -o 'jsonpath={.metadata.annotations.argocd\.argoproj\.io/sync-options}'; }
+lost_password_is_replaced() {
+  in_pod 0 user passwd root --interactive=false <<<other && generated_password | in_pod 0 user passwd root --interactive=false && has_marker 0 kept
+}
 added_members_form_no_cluster() {
   unapply && apply && logs 0 'with replicaCount=1' && logs 1 'not joined' && logs 2 'not joined' && sleep 10 && is 0 ready_pods
 }
@@ -62,6 +65,7 @@ default_values() {
   step "neither port serves a client without credentials" anonymous_clients_are_rejected
   step "the pods' account reaches only their own objects" account_is_limited
   step "the claim is protected from pruning" claim_is_protected
+  step "a member's pod can set the password without knowing it" lost_password_is_replaced
   step "two added members form no cluster without its volume" added_members_form_no_cluster
   step "the old size serves again, with the same credentials" old_size_serves_again
   step "an emptied volume yields no empty store" emptied_volume_yields_no_empty_store

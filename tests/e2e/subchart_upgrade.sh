@@ -9,11 +9,13 @@ older_release_serves() {
     cp -r "$here/parent" "$older" && mkdir "$older/charts" && cp -r "$OLDER/charts/quorate" "$older/charts" &&
     helm install "$RELEASE" "$older" --set etcd.image.tag=older && rolled_out 3 && eventually ctl 0 endpoint health
 }
+# Helm does not adopt the objects that the rejected `kubectl apply` has created.
 upgrade_needs_its_step() {
   local before
   before=$(generation)
   refused allowUnauthenticated=true deploy && refused allowUnauthenticated=true deploy --reuse-values &&
-    refused 'cannot-change" is invalid' apply && is "$before" generation
+    refused 'cannot-change" is invalid' apply && is "$before" generation &&
+    k delete role,rolebinding "$NAME-prepare"
 }
 peer_urls_change() {
   local i

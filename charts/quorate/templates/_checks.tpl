@@ -8,6 +8,13 @@
 {{- if or (not $tls.peer.enabled) (eq (toString $tls.peer.migration) "Permissive") -}}
 {{- $open = append $open "the peer port does not require TLS" -}}
 {{- end -}}
+{{- $settings := default list .Values.extraArgs -}}
+{{- range .Values.extraEnv }}{{ $settings = append $settings (.name | replace "_" "-" | lower) }}{{ end -}}
+{{- range $settings -}}
+{{- with regexFind "^(--|etcd-|quorate-)(listen-client-http-urls|(peer-)?(client-cert-auth|trusted-ca-file))(=|$)" . -}}
+{{- $open = append $open (printf "%s overrides the chart's protection of a port" (trimSuffix "=" .)) -}}
+{{- end -}}
+{{- end -}}
 {{- join ", and " $open -}}
 {{- end -}}
 

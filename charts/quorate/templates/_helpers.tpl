@@ -84,7 +84,11 @@ annotations:
 {{ coalesce .Values.global.storageClass .Values.persistence.storageClass .Values.global.defaultStorageClass | default "" }}
 {{- end -}}
 
-{{/* Returns the name of the Secret with the root password. Parent charts may use this template. */}}
+{{/*
+Returns the name of the Secret with the root password. Parent charts may use this template.
+A generated password has its own Secret, so auth.rootPassword never overwrites it.
+*/}}
 {{- define "quorate.authSecret" -}}
-{{ default (printf "%s-auth" (include "quorate.fullname" .)) (tpl .Values.auth.existingSecret .) }}
+{{- $suffix := ternary "root-password" "auth" (empty .Values.auth.rootPassword) -}}
+{{ default (printf "%s-%s" (include "quorate.fullname" .) $suffix) (tpl .Values.auth.existingSecret .) }}
 {{- end -}}

@@ -5,7 +5,7 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  {{- include "quorate.metadata" (dict "root" .) | nindent 2 }}
+  {{- include "quorate.metadata" (dict "root" . "name" (printf "%s-prepare" $name)) | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -18,7 +18,7 @@ rules:
       - data-{{ $name }}-{{ . }}
       {{- end }}
     verbs: [get, patch]
-  {{- range $secret, $isGenerated := dict "auth" .Values.auth.isGenerated "peer-tls" .Values.tls.peer.isGenerated }}
+  {{- range $secret, $isGenerated := dict "root-password" .Values.auth.isGenerated "peer-tls" .Values.tls.peer.isGenerated }}
   {{- if $isGenerated }}
   - apiGroups: [""]
     resources: [secrets]
@@ -30,8 +30,8 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  {{- include "quorate.metadata" (dict "root" .) | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ quote $name }}}
+  {{- include "quorate.metadata" (dict "root" . "name" (printf "%s-prepare" $name)) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-prepare}
 subjects:
   - {kind: ServiceAccount, name: {{ include "quorate.serviceAccount" . | quote }}, namespace: {{ .Release.Namespace | quote }}}
 {{- end }}

@@ -15,10 +15,26 @@ use serde_json::{Value, json};
 use super::objects::Objects;
 
 const PASSWORD_LENGTH: usize = 32;
+const PASSWORD_FILES: [&str; 1] = ["password"];
+const PEER_FILES: [&str; 3] = ["tls.crt", "tls.key", "ca.crt"];
+
+/// Returns true if an earlier start of this pod has written the password.
+pub fn has_password(dir: &Path) -> bool {
+    has_files(dir, &PASSWORD_FILES)
+}
+
+/// Returns true if an earlier start of this pod has written the peer certificate.
+pub fn has_peer_certificate(dir: &Path) -> bool {
+    has_files(dir, &PEER_FILES)
+}
+
+fn has_files(dir: &Path, names: &[&str]) -> bool {
+    names.iter().all(|name| dir.join(name).metadata().is_ok_and(|file| file.len() > 0))
+}
 
 /// Writes the file `password`. Only a new cluster gets a new password, because existing data has its own.
 pub async fn write_password(objects: &Objects, dir: &Path, is_new_cluster: bool) -> Result<(), String> {
-    let name = objects.name("auth");
+    let name = objects.name("root-password");
     let secret = if is_new_cluster {
         let password = Alphanumeric.sample_string(&mut rand::rng(), PASSWORD_LENGTH);
         objects.get_or_create(&name, json!({"data": {"password": encode(password)}})).await?
@@ -31,7 +47,7 @@ pub async fn write_password(objects: &Objects, dir: &Path, is_new_cluster: bool)
             )
         })?
     };
-    write_files(&name, &secret, dir, &["password"])
+    write_files(&name, &secret, dir, &PASSWORD_FILES)
 }
 
 /// Writes the files `tls.crt`, `tls.key` and `ca.crt`, which all members share.
@@ -40,7 +56,7 @@ pub async fn write_peer_certificate(objects: &Objects, dir: &Path) -> Result<(),
     let hosts = format!("*.{}.{}.svc", objects.name("headless"), objects.namespace());
     let data = generate_certificate(hosts).map_err(|error| format!("cannot generate the peer certificate: {error}"))?;
     let secret = objects.get_or_create(&name, json!({"data": data})).await?;
-    write_files(&name, &secret, dir, &["tls.crt", "tls.key", "ca.crt"])
+    write_files(&name, &secret, dir, &PEER_FILES)
 }
 
 /// Returns the data of a TLS Secret. The certificates do not expire, because nothing renews them.

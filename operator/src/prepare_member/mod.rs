@@ -60,12 +60,15 @@ async fn prepare(settings: &PrepareMember, client: Client) -> Result<(), String>
     let member_dir = settings.data_dir.join("member");
     let has_data = member_dir.try_exists().map_err(|error| format!("cannot read {}: {error}", member_dir.display()))?;
     let permit = settings.new_cluster_permit.as_deref().filter(|_| !has_data);
-    if let Some(dir) = &settings.password_dir {
+    if let Some(dir) = settings.password_dir.as_deref().filter(|dir| !credentials::has_password(dir)) {
         // Member 0 creates the password before the record, so the record is read first.
-        let is_new_cluster = permit.is_some() && !formation::is_recorded(&objects).await?;
+        let is_new_cluster = match permit {
+            Some(permit) => permit.exists() || !formation::is_recorded(&objects).await?,
+            None => false,
+        };
         credentials::write_password(&objects, dir, is_new_cluster).await?;
     }
-    if let Some(dir) = &settings.peer_tls_dir {
+    if let Some(dir) = settings.peer_tls_dir.as_deref().filter(|dir| !credentials::has_peer_certificate(dir)) {
         credentials::write_peer_certificate(&objects, dir).await?;
     }
     if let Some(permit) = permit.filter(|_| settings.pod == objects.name("0")) {

@@ -6,7 +6,7 @@ use super::*;
 use crate::cluster::fake::Fake;
 
 const RECORD: &str = "/api/v1/namespaces/default/configmaps/kv-formed";
-const PASSWORD: &str = "/api/v1/namespaces/default/secrets/kv-auth";
+const PASSWORD: &str = "/api/v1/namespaces/default/secrets/kv-root-password";
 const CLAIM: &str = "/api/v1/namespaces/default/persistentvolumeclaims/data-kv-0";
 
 /// A pod with an empty volume and the chart's default values.
@@ -109,13 +109,30 @@ async fn existing_cluster_never_gets_a_new_password() {
     let api = Fake::default();
     Pod::new(0).start(&api).await.unwrap();
     api.remove(PASSWORD);
-    assert!(Pod::new(1).start(&api).await.unwrap_err().contains("kv-auth is missing"), "the cluster is recorded");
+    assert!(Pod::new(1).start(&api).await.unwrap_err().contains("kv-root-password is missing"), "the cluster is recorded");
     api.remove(RECORD);
-    assert!(Pod::new(1).with_data().start(&api).await.unwrap_err().contains("kv-auth is missing"));
+    assert!(Pod::new(1).with_data().start(&api).await.unwrap_err().contains("kv-root-password is missing"));
     let mut restoring = Pod::new(0);
     restoring.settings.new_cluster_permit = None;
-    assert!(restoring.start(&api).await.unwrap_err().contains("kv-auth is missing"));
+    assert!(restoring.start(&api).await.unwrap_err().contains("kv-root-password is missing"));
     assert_eq!(api.get(PASSWORD), None);
+}
+
+#[tokio::test]
+async fn volume_with_an_unused_permit_may_still_generate_the_password() {
+    let (api, mut pod) = (Fake::default(), Pod::new(0).without_credentials());
+    pod.start(&api).await.unwrap();
+    pod.settings.password_dir = Some(pod.dir.path().into());
+    assert_eq!(pod.start(&api).await, Ok(true));
+    assert!(api.get(PASSWORD).is_some());
+}
+
+#[tokio::test]
+async fn restarted_pod_with_data_needs_no_api_server() {
+    let (api, pod) = (Fake::default(), Pod::new(1));
+    pod.start(&api).await.unwrap();
+    api.fail_reads("/");
+    assert_eq!(pod.with_data().start(&api).await, Ok(false));
 }
 
 #[tokio::test]

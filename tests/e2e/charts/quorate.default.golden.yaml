@@ -52,7 +52,7 @@ data:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: "trial-quorate"
+  name: "trial-quorate-prepare"
   namespace: "ops"
   labels:
     app.kubernetes.io/instance: trial
@@ -74,18 +74,18 @@ rules:
     verbs: [get, patch]
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [trial-quorate-auth]
+    resourceNames: [trial-quorate-peer-tls]
     verbs: [get, create, patch]
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [trial-quorate-peer-tls]
+    resourceNames: [trial-quorate-root-password]
     verbs: [get, create, patch]
 ---
 # Source: quorate/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: "trial-quorate"
+  name: "trial-quorate-prepare"
   namespace: "ops"
   labels:
     app.kubernetes.io/instance: trial
@@ -93,7 +93,7 @@ metadata:
     app.kubernetes.io/name: trial-quorate
     app.kubernetes.io/version: 0.4.0
     helm.sh/chart: quorate-0.4.0
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "trial-quorate"}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: trial-quorate-prepare}
 subjects:
   - {kind: ServiceAccount, name: "trial-quorate", namespace: "ops"}
 ---

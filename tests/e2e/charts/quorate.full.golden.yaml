@@ -62,7 +62,7 @@ data:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: "trial-etcd"
+  name: "trial-etcd-prepare"
   namespace: "ops"
   labels:
     app.kubernetes.io/instance: trial
@@ -92,7 +92,7 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: "trial-etcd"
+  name: "trial-etcd-prepare"
   namespace: "ops"
   labels:
     app.kubernetes.io/instance: trial
@@ -103,7 +103,7 @@ metadata:
     team: platform
   annotations:
     owner: '{{ text }}'
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "trial-etcd"}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: trial-etcd-prepare}
 subjects:
   - {kind: ServiceAccount, name: "trial-etcd", namespace: "ops"}
 ---

@@ -33,7 +33,7 @@ data:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: "trial-quorate"
+  name: "trial-quorate-prepare"
   namespace: "ops"
   labels:
     app.kubernetes.io/instance: trial
@@ -56,7 +56,7 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: "trial-quorate"
+  name: "trial-quorate-prepare"
   namespace: "ops"
   labels:
     app.kubernetes.io/instance: trial
@@ -64,7 +64,7 @@ metadata:
     app.kubernetes.io/name: trial-quorate
     app.kubernetes.io/version: 0.4.0
     helm.sh/chart: quorate-0.4.0
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "trial-quorate"}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: trial-quorate-prepare}
 subjects:
   - {kind: ServiceAccount, name: "trial-quorate", namespace: "ops"}
 ---
