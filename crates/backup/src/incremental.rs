@@ -122,6 +122,7 @@ pub async fn keep(
         tips,
         inventories,
         refresh,
+        stored: Instant::now(),
         recorded: None,
         epoch: 0,
         new_epoch: None,
@@ -193,8 +194,10 @@ struct IncrementalWriter<'a> {
     is_leaving: Option<watch::Receiver<bool>>,
     tips: watch::Sender<Option<Tip>>,
     inventories: mpsc::Receiver<Inventory>,
-    /// Requests an inventory. After an outage, that shows whether another cluster has taken over the location.
+    /// Requests an inventory.
     refresh: &'a Notify,
+    /// When the store last accepted a file or a coverage record.
+    stored: Instant,
     /// The last coverage record that was written.
     recorded: Option<Coverage>,
     /// The ID of the stream's epoch.
@@ -214,6 +217,13 @@ impl IncrementalWriter<'_> {
         match self.guard {
             Some(guard) => guard.check(self.store).await,
             None => Ok(()),
+        }
+    }
+
+    /// Requests an inventory if a restored cluster may have taken over the location since the last stored object.
+    fn end_silence(&mut self) {
+        if std::mem::replace(&mut self.stored, Instant::now()).elapsed() >= MAX_RECORD_AGE && self.guard.is_some() {
+            self.refresh.notify_one();
         }
     }
 
@@ -503,10 +513,8 @@ impl IncrementalWriter<'_> {
         };
         match tokio::time::timeout(COVERAGE_TIMEOUT, write).await {
             Ok(Ok(())) => {
-                let before = std::mem::replace(&mut self.recorded, record);
-                if before.is_some_and(|before| Duration::from_millis(covered_ms.abs_diff(before.covered_ms)) >= MAX_RECORD_AGE) {
-                    self.refresh.notify_one();
-                }
+                self.recorded = record;
+                self.end_silence();
             }
             // A write-once bucket rejects every record after the first.
             Ok(Err(error)) if error.is_rejection() => tracing::debug!(object = name, %error, "cannot replace the coverage record"),
@@ -527,7 +535,7 @@ impl IncrementalWriter<'_> {
         drop(body);
         let place = catalog::segment_directory(self.folder, &format!("{cluster:016x}"));
         let content = super::compression::compress_file(content).map_err(io("zstd"))?;
-        let (mut pause, began) = (BACKOFF.0, Instant::now());
+        let mut pause = BACKOFF.0;
         while let Err(error) = self.upload(&place, &file, &content).await {
             tracing::warn!(object = format!("{place}{file}"), %error, "cannot write an incremental file");
             self.tell(|report| report.error = Some(error.to_string()));
@@ -538,8 +546,9 @@ impl IncrementalWriter<'_> {
             pause = (pause * 2).min(BACKOFF.1);
         }
         self.tips.send_replace(Some(Tip { cluster, since: last.since, file, key_since_ms: last.key_since_ms }));
-        if began.elapsed() + COVERAGE_INTERVAL >= MAX_RECORD_AGE {
-            self.refresh.notify_one();
+        // An idle agent is always silent on a write-once bucket, so only a retried upload or a record ends a long silence.
+        if pause > BACKOFF.0 || self.stored.elapsed() < MAX_RECORD_AGE {
+            self.end_silence();
         }
         (self.last, self.distrusts) = (Some(ChainEnd { file, hash: hash.to_vec(), ..last }), false);
         self.cover(covered_ms);

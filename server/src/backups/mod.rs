@@ -51,8 +51,9 @@ pub async fn objection_to_forming(settings: &BackupSettings) -> Result<Option<St
         has_backups.map_err(|error| format!("cannot tell whether {url} holds backups: {}", redact(&error.to_string())))?;
     Ok(has_backups.then(|| {
         format!(
-            "this member has no data, but {url} holds backups, so no empty cluster is formed. Restore them with `quorate backups \
-             restore '{url}'{keys} --data-dir DIR`. To start empty instead, set --backup-url to an unused prefix"
+            "this member has no data, but {url} holds backups, so no empty cluster is formed. `quorate backups list` shows \
+             their directory. If they are this cluster's, restore them with `quorate backups restore '{url}'{keys} --data-dir \
+             DIR`. To start empty instead, set --backup-url to an unused prefix"
         )
     }))
 }

@@ -69,7 +69,7 @@ impl History {
     }
 
     /// Returns the last time at which an agent is known to have worked on this history.
-    fn active_ms(&self) -> i64 {
+    pub(super) fn active_ms(&self) -> i64 {
         let files = self.graph.chains().map(|chain| chain.last.time_ms);
         let fulls = self.fulls.iter().map(|full| full.manifest.seen_ms());
         files.chain(fulls).chain(self.coverage.as_ref().map(|record| record.covered_ms)).max().unwrap_or(0)

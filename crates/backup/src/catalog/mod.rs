@@ -234,15 +234,21 @@ impl Catalog {
             // A cluster that adopted the volumes continues with the same ID in another directory.
             directories(&|history| own.iter().any(|own| own.cluster_id == history.cluster_id))
         } else {
-            // A cluster may have moved between `--backup-url` and the operator, which writes to `UID/` below it.
-            directories(&|History { directory, .. }| {
-                directory == location || (parent(directory) == location && (own.is_empty() || is_uid(directory)))
+            directories(&|history| {
+                if own.is_empty() { parent(&history.directory) == location } else { history.directory == location }
             })
         };
+        // The cluster may have moved from `--backup-url` to the operator, which writes to `UID/` below it.
+        let own_end_ms = own.iter().map(|history| history.active_ms()).max().unwrap_or(i64::MAX);
+        let later = directories(&|history| {
+            is_uid(&history.directory) && parent(&history.directory) == location && history.active_ms() > own_end_ms
+        });
         self.unexplained.retain(|object| {
             object.name.starts_with(folder(location)) && own.is_empty()
                 || kept.iter().any(|kept| object.name.strip_prefix(kept).is_some_and(is_in_cluster_directory))
         });
+        let why = "has later backups, which are restored only if you name that directory";
+        self.unexplained.extend(later.into_iter().map(|name| Unexplained { name, why: why.into(), may_hold_data: true }));
         self.withheld.retain(|object| kept.is_empty() || kept.iter().any(|kept| object.is_in(kept)));
         if kept.is_empty() && !self.histories.is_empty() {
             let candidates: Vec<_> = directories(&|_| true).into_iter().take(MAX_CANDIDATES).collect();

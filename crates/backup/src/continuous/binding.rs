@@ -220,7 +220,10 @@ impl Applicant<'_> {
     }
 
     fn taken(&self) -> Error {
-        Error::Refused(format!("{} holds the backups of another cluster, so nothing is written there: {OTHER_PREFIX}", self.url))
+        Error::Refused(format!(
+            "{} holds the backups of another cluster, or a directory of them, so nothing is written there: {OTHER_PREFIX}",
+            self.url
+        ))
     }
 
     fn copy(&self) -> Error {

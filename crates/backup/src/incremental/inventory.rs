@@ -40,7 +40,7 @@ pub(super) struct Inventory {
     /// The revision at which the chain starts. `None` if its last file is missing.
     pub since: Option<i64>,
     pub started_ms: i64,
-    /// When the newest full backup that the chain continues was taken. It counts only if its header is intact,
+    /// When the newest full backup that the chain continues was taken. It counts only if its header is readable,
     /// and the current key decrypts it and the files after it.
     pub full_backup_ms: Option<i64>,
     /// See [`crate::catalog::Catalog::restore_obstacle`].
@@ -62,18 +62,14 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
         |full: &&FullBackup| full.is_usable() && first.is_some_and(|first| catalog.will_continue(history, full, first, &tip.file));
     let bases = history.fulls.iter().filter(is_base);
     let newest = bases.max_by_key(|FullBackup { manifest, .. }| (manifest.revision, manifest.position(), manifest.sequence));
-    let newest = newest.filter(|full| full.manifest.key == store.key_id() && full.manifest.seen_ms() >= tip.key_since_ms);
-    let (newest, obstacle) = match newest {
-        None => (None, None),
-        Some(full) => match read_header(store, &full.name).await {
-            Ok(_) => (newest, catalog.restore_obstacle(tip.file.position)),
-            Err(error) if error.refutes() => {
-                tracing::warn!(object = full.name, %error, "the newest full backup is damaged");
-                (None, None)
-            }
-            Err(error) => (newest, Some(format!("cannot read {}: {error}", full.name))),
-        },
-    };
+    let mut newest = newest.filter(|full| full.manifest.key == store.key_id() && full.manifest.seen_ms() >= tip.key_since_ms);
+    if let Some(full) = newest
+        && let Err(error) = read_header(store, &full.name).await
+    {
+        tracing::warn!(object = full.name, %error, "cannot read the newest full backup, so a new one is needed");
+        newest = None;
+    }
+    let obstacle = newest.and_then(|_| catalog.restore_obstacle(tip.file.position));
     Ok(Inventory {
         tip,
         since: first.map(|first| first.after),

@@ -18,6 +18,7 @@ fn keeper<'a>(store: &'a Store, folder: &'a str, page: &'a ChangePage, stop: wat
         tips: watch::channel(None).0,
         inventories: mpsc::channel(1).1,
         refresh: Box::leak(Box::default()),
+        stored: Instant::now(),
         recorded: None,
         epoch: 0,
         new_epoch: None,
@@ -194,12 +195,17 @@ async fn backup_without_a_header_is_no_base() {
 }
 
 #[tokio::test]
-async fn record_after_a_silence_requests_an_inventory() {
+async fn record_after_a_silence_requests_an_inventory_of_a_bound_location() {
     let (store, page, (_stop, stopped)) = (memory(), ChangePage::default(), watch::channel(false));
+    let guard = Guard::new("marker".into());
+    store.put("marker", Vec::new()).await.unwrap();
     let mut keeper = keeper(&store, "f/", &page, stopped);
     append(&mut keeper, 6).await;
-    for (covered_ms, is_requested) in [(1000, false), (31_000, false), (91_000, true)] {
-        keeper.cover(covered_ms);
+    for (covered_ms, guard, silence, is_requested) in
+        [(1, Some(&guard), 5, false), (2, Some(&guard), 41, true), (3, None, 41, false)]
+    {
+        (keeper.guard, keeper.stored) = (guard, Instant::now() - Duration::from_secs(silence));
+        keeper.cover(covered_ms * 10_000);
         keeper.record_coverage().await;
         assert_eq!(keeper.refresh.notified().now_or_never().is_some(), is_requested, "{covered_ms}");
     }

@@ -200,6 +200,7 @@ fn members_own_backup_without_any_incremental_file_is_a_shortfall() {
 #[test]
 fn backups_in_a_directory_do_not_hide_the_operators_newer_ones_below_it() {
     let newer = || Bucket::default().backup("n2", 90, (2000, 2001), &[at(2, 0xb, 5)]);
-    newer().with_copy(&start(), "ns/kv/").check("ns/kv/", Newest, "n2 [] None []");
+    newer().with_copy(&start(), "ns/kv/").check("ns/kv/", Newest, &format!("n1 [4] None [\"{DIR} has later backups"));
+    start().with_copy(&newer(), "ns/kv/").check("ns/kv/", Newest, "n2 [] None []");
     Bucket::default().with_copy(&start(), "ns/kv/").with_copy(&newer(), "ns/kv/drill/").check("ns/kv/", Newest, "n1 [4] None []");
 }
