@@ -28,6 +28,7 @@ pub struct Metrics {
     covered: Family<Label, Gauge<f64, AtomicU64>>,
     due: Family<Label, Gauge<f64, AtomicU64>>,
     conditions: Family<Label, Gauge<i64>>,
+    ca_rotations: Family<Label, Gauge<i64>>,
     critical_domains: Family<Label, Gauge<i64>>,
     /// The series in `critical_domains`, by namespace and cluster. A family cannot list them.
     critical_series: Mutex<HashMap<(String, String), Vec<Label>>>,
@@ -63,6 +64,9 @@ impl Default for Metrics {
         registry.register("backup_due_timestamp_seconds", wants, Family::clone(&due));
         let conditions = Family::default();
         registry.register("cluster_condition", "1 if the cluster's condition is True, otherwise 0", Family::clone(&conditions));
+        let ca_rotations = Family::default();
+        let help = "Unix time at which the members switch to an announced CA, in seconds";
+        registry.register("cluster_ca_rotation_timestamp_seconds", help, Family::clone(&ca_rotations));
         let critical_domains = Family::default();
         let help = "1 for each node or zone whose loss would cost the cluster's quorum";
         registry.register("cluster_critical_domain", help, Family::clone(&critical_domains));
@@ -84,6 +88,7 @@ impl Default for Metrics {
             covered,
             due,
             conditions,
+            ca_rotations,
             critical_domains,
             critical_series: Mutex::default(),
         }
@@ -133,6 +138,11 @@ impl Metrics {
             vec![("namespace", namespace.into()), ("cluster", cluster.into()), (domain.kind.as_str(), domain.name.clone())]
         });
         self.replace_critical_series((namespace.into(), cluster.into()), series.collect());
+        let label = vec![("namespace", namespace.into()), ("cluster", cluster.into())];
+        match status.tls.as_ref().and_then(|tls| tls.rotation_deadline.as_ref()) {
+            Some(deadline) => drop(self.ca_rotations.get_or_create(&label).set(deadline.0.as_second())),
+            None => drop(self.ca_rotations.remove(&label)),
+        }
         for kind in CONDITIONS {
             let label = of_cluster(namespace, cluster, kind);
             match status.conditions.iter().find(|condition| condition.type_ == kind) {

@@ -107,8 +107,8 @@ names! {
         /// Remedy: None.
         AllHealthy,
         /// A CA rotation has started. Each `ca.crt` contains the current and the next CA.
-        /// Remedy: Restart clients that read the CA only at startup; see [Rotate the
-        /// CA](../security.md#rotate-the-ca).
+        /// Remedy: Before the time in the message, restart clients that read the CA only at startup; see
+        /// [Rotate the CA](../security.md#rotate-the-ca).
         Announcing,
         /// The operator is enabling or disabling authentication, or deleting revoked users and roles.
         /// Remedy: Wait. If this persists, check `Stalled`.

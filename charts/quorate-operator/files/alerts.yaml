@@ -191,6 +191,12 @@ groups:
         annotations:
           summary: "The certificates of {{ $labels.namespace }}/{{ $labels.cluster }} are not being issued or renewed"
           description: Members cannot connect to each other after their certificates expire. Check the CertificatesReady condition of the QuorateCluster. The operator does not renew the certificates of a paused cluster.
+      - alert: QuorateCARotationPending
+        expr: max by (namespace, cluster) (quorate_operator_cluster_ca_rotation_timestamp_seconds)
+        labels: {severity: warning}
+        annotations:
+          summary: "Restart the clients of {{ $labels.namespace }}/{{ $labels.cluster }} before {{ $value | humanizeTimestamp }}"
+          description: The members then switch to a new CA, which locks out clients that read the CA only at startup, such as kube-apiserver. The CertificatesReady condition of the QuorateCluster says how to complete the rotation.
       - alert: QuorateCertificateExpires
         # Uses the remaining fraction of the lifetime, which can range from a day to years.
         expr: >-

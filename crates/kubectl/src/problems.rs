@@ -31,6 +31,7 @@ fn is_problem(condition: &Condition) -> bool {
         (Some(Reason::Hibernated | Reason::Forming | Reason::Waking | Reason::SpecPaused | Reason::SingleMember), _) => false,
         // Degraded or Available reports the cause.
         (Some(Reason::TooFewHealthyVoters | Reason::QuorumNotObserved), _) => false,
+        (Some(Reason::Announcing), _) => true,
         (_, "Degraded") => condition.status == "True",
         (_, "Stalled") => condition.status != "False",
         (_, "Progressing" | "Paused") => false,
@@ -84,5 +85,11 @@ mod tests {
             problems(&conditions, None),
             "  ! Ready=False (Refused): a Service is rejected\n  ! also: a disk is full\n  ! FaultTolerant=False (QuorumOnOneNode): node n1\n"
         );
+    }
+
+    #[test]
+    fn ca_rotation_is_listed_although_its_condition_is_true() {
+        let text = problems(&[["CertificatesReady", "True", "Announcing", "restart the clients"]], None);
+        assert_eq!(text, "  ! CertificatesReady=True (Announcing): restart the clients\n");
     }
 }

@@ -7,9 +7,10 @@
 //!   Announcing  trusted: current, next           leaves by: current
 //!   Retiring    trusted: current, previous       leaves by: current (the former next)
 //! ```
-//! The announcement lasts long, for clients that must be restarted to trust the next authority; a request that begins with `now`
-//! cuts it short, also while it runs, and so does an authority that ends. A leaf is valid for at most a third of its authority's time,
-//! so that nothing keeps a former authority trusted until the present one is due.
+//! The announcement lasts until shortly before the current CA expires, because some clients read
+//! their CAs only at startup. Cross-signing cannot serve them: the CAs allow no intermediate. A
+//! request that begins with `now` ends the current step early. A leaf is valid for at most a third
+//! of its CA's lifetime, so a retirement ends before the new CA is due for rotation.
 //!
 //! If the current CA's key is lost, an announcement starts. Its certificates are kept meanwhile, and the
 //! next CA signs only those that are missing or about to expire.
@@ -38,10 +39,7 @@ const DAY: Seconds = 86_400;
 const SKEW: Seconds = 300;
 /// How long kubelets may take to show pods the new content of a Secret, with much to spare.
 const SPREAD: Seconds = 600;
-/// How long the next authority is announced before it signs, unless it is hurried: some clients, kube-apiserver among them, read
-/// what they trust only when they start.
-const ANNOUNCE: Seconds = 30 * DAY;
-/// What a request begins with that does not wait for such clients.
+/// The prefix of a request that does not wait for clients.
 const HURRY: &str = "now";
 
 /// A Secret's data.
@@ -175,33 +173,32 @@ impl Authority {
 
     /// The authority as it should be by now. `asked` changes when somebody wants another authority.
     pub fn advance(known: Option<Self>, cluster: &ValidatedCluster, asked: &str, now: Seconds) -> Result<Self, Error> {
-        let days = Seconds::from(cluster.spec.tls.authority_days);
-        let make = || authority(&cluster.name, days, now);
+        let lifetime = lifetime(cluster);
+        let make = |until| authority(&cluster.name, now, until);
         let Some(mut known) = known else {
-            return Ok(Self { current: make()?, next: None, previous: None, since: now, asked: asked.into() });
+            return Ok(Self { current: make(now + lifetime)?, next: None, previous: None, since: now, asked: asked.into() });
         };
         let waited = now - known.since;
-        // A request to hurry is taken as answered only when the next authority signs.
-        let hurry = known.asked != asked && asked.starts_with(HURRY);
-        let announce = if hurry { SPREAD } else { announcement(cluster) };
-        let ends = known.not_after();
-        // Nobody trusts what an authority that ended has signed; waiting would only make that last.
-        let over = now >= ends || (waited >= SPREAD && now + SPREAD >= ends);
+        // A request to hurry counts as served only when it has ended a step.
+        let hurry = known.is_hurried_by(asked);
+        // Clients may load the next CA long before it signs, and their copy must last as long as it does.
+        let announced_until = known.not_after().max(now) + lifetime;
         let held = SPREAD + DAY * Seconds::from(cluster.spec.tls.certificate_days);
         let forgotten = Bundle::read(known.previous.as_deref().unwrap_or_default().as_bytes()).of_today(now) == Bundle::default();
         match known.rotation() {
-            _ if known.has_lost_key() && known.next.is_none() => (known.next, known.since) = (Some(make()?), now),
+            _ if known.has_lost_key() && known.next.is_none() => (known.next, known.since) = (Some(make(announced_until)?), now),
             Rotation::Steady if known.asked != asked || due(&known.current.certificate, now) => {
-                known.next = Some(make()?);
+                known.next = Some(make(announced_until)?);
                 known.since = now;
                 if !hurry {
                     known.asked = asked.into();
                 }
             }
-            Rotation::Announcing if waited >= announce || over => {
-                known.switch(now);
+            Rotation::Announcing if known.announcement_end(asked).is_some_and(|end| now >= end) => {
+                known.switch(lifetime, now)?;
                 known.asked = asked.into();
             }
+            Rotation::Retiring if hurry && waited >= SPREAD => (known.previous, known.since, known.asked) = (None, now, asked.into()),
             // By then nothing is valid that the previous one signed. The present one must not end over that.
             Rotation::Retiring if waited >= held || forgotten || (waited >= SPREAD && due(&known.current.certificate, now)) => {
                 known.previous = None;
@@ -212,24 +209,40 @@ impl Authority {
         Ok(known)
     }
 
-    /// Makes the next CA the current one.
-    fn switch(&mut self, now: Seconds) {
+    fn is_hurried_by(&self, asked: &str) -> bool {
+        self.asked != asked && asked.starts_with(HURRY)
+    }
+
+    /// Returns when the next CA starts to sign, if one is announced. `asked` is the user's request.
+    fn announcement_end(&self, asked: &str) -> Option<Seconds> {
+        let (from, until) = bounds(&self.next.as_ref()?.certificate)?;
+        let (earliest, expiry) = (self.since + SPREAD, self.not_after());
+        // The margin lets an outage of the operator pass before any certificate expires.
+        let latest = (expiry - margin(expiry - self.since).max(SPREAD)).min(renewal_time(from, until));
+        Some(if self.is_hurried_by(asked) { earliest } else { latest.max(earliest) }.min(expiry))
+    }
+
+    /// Makes the next CA the current one, and limits its validity to `lifetime` from now.
+    fn switch(&mut self, lifetime: Seconds, now: Seconds) -> Result<(), Error> {
         if let Some(next) = self.next.take() {
-            let replaced = std::mem::replace(&mut self.current, next).certificate;
+            let name = common_name(next.certificate.as_bytes()).unwrap_or_default();
+            let until = not_after(&next.certificate).min(now + lifetime);
+            let reissued = self_sign(&name, &KeyPair::from_pem(&next.key)?, now, until)?;
+            let replaced = std::mem::replace(&mut self.current, reissued).certificate;
             self.previous = Some(replaced + self.previous.as_deref().unwrap_or_default());
             self.since = now;
         }
+        Ok(())
     }
 
     /// Ends an announcement if the Secret `server` already holds a certificate of the next CA, because
     /// clients then gain nothing from it.
-    #[must_use]
-    pub fn skip_useless_wait(mut self, server: &Data, now: Seconds) -> Self {
+    pub fn skip_useless_wait(mut self, cluster: &ValidatedCluster, server: &Data, now: Seconds) -> Result<Self, Error> {
         let is_of_next = self.next.as_ref().is_some_and(|next| usable_pair(server, &next.certificate).is_some());
         if self.has_lost_key() && is_of_next && now - self.since >= SPREAD {
-            self.switch(now);
+            self.switch(lifetime(cluster), now)?;
         }
-        self
+        Ok(self)
     }
 
     /// Starts the waiting period of the current step again.
@@ -242,10 +255,12 @@ impl Authority {
         self.current.key.is_empty()
     }
 
-    /// Returns when the next CA replaces the certificate in the Secret `server`, after the key was lost.
-    pub fn switches_at(&self, cluster: &ValidatedCluster, server: &Data) -> Seconds {
+    /// Returns when the next CA replaces the certificate in the Secret `server`, if one is announced.
+    pub fn switches_at(&self, asked: &str, server: &Data) -> Option<Seconds> {
+        let end = self.announcement_end(asked)?;
         let kept = self.inherited(server).and_then(|(certificate, _)| bounds(certificate));
-        (self.since + announcement(cluster)).min(kept.map_or(self.since, |(from, until)| until - margin(until - from)))
+        let replaced = kept.map_or(self.since, |(from, until)| until - margin(until - from));
+        Some(if self.has_lost_key() { end.min(replaced) } else { end })
     }
 
     /// Returns true if the Secret `data` holds a key and its certificate from one of the trusted CAs.
@@ -365,9 +380,8 @@ impl Authority {
     }
 }
 
-/// Returns for how long the next CA is announced, unless the user hurries.
-fn announcement(cluster: &ValidatedCluster) -> Seconds {
-    ANNOUNCE.min(Seconds::from(cluster.spec.tls.authority_days) * DAY / 6)
+fn lifetime(cluster: &ValidatedCluster) -> Seconds {
+    Seconds::from(cluster.spec.tls.authority_days) * DAY
 }
 
 /// Returns the certificate and key in the Secret `data` if they match, and one of `authorities` signed the certificate.
@@ -379,16 +393,19 @@ fn usable_pair<'a>(data: &'a Data, authorities: &str) -> Option<(&'a str, &'a st
     (is_match && Bundle::read(authorities.as_bytes()).vouches(certificate.as_bytes()).is_some()).then_some((certificate, key))
 }
 
-fn authority(name: &str, days: Seconds, now: Seconds) -> Result<Pair, Error> {
+fn authority(cluster: &str, now: Seconds, until: Seconds) -> Result<Pair, Error> {
+    // The time tells two authorities of a cluster apart, also for software that looks issuers up by name.
+    self_sign(&format!("{cluster}-ca-{now}"), &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?, now, until)
+}
+
+fn self_sign(name: &str, key: &KeyPair, now: Seconds, until: Seconds) -> Result<Pair, Error> {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::OrganizationName, "quorate");
-    // The time tells two authorities of a cluster apart, also for software that looks issuers up by name.
-    params.distinguished_name.push(DnType::CommonName, format!("{name}-ca-{now}"));
+    params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-    set_bounds(&mut params, now - SKEW, now + days * DAY);
-    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
-    Ok(Pair { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
+    set_bounds(&mut params, now - SKEW, until);
+    Ok(Pair { certificate: params.self_signed(key)?.pem(), key: key.serialize_pem() })
 }
 
 fn set_bounds(params: &mut CertificateParams, from: Seconds, until: Seconds) {
@@ -437,7 +454,11 @@ fn margin(lifetime: Seconds) -> Seconds {
 
 /// Two thirds of its time are over.
 pub fn due(pem: &str, now: Seconds) -> bool {
-    bounds(pem).is_none_or(|(from, until)| now >= from + (until - from) / 3 * 2)
+    bounds(pem).is_none_or(|(from, until)| now >= renewal_time(from, until))
+}
+
+fn renewal_time(from: Seconds, until: Seconds) -> Seconds {
+    from + (until - from) / 3 * 2
 }
 
 #[cfg(test)]
@@ -505,7 +526,9 @@ mod tests {
         use Rotation::{Announcing, Retiring, Steady};
         assert_eq!(steps.iter().map(Authority::rotation).collect::<Vec<_>>(), [Steady, Announcing, Retiring, Steady]);
         assert_ne!(steps[0].current, steps[3].current);
-        let trusts = |bundle: &str, signer: &Authority| bundle.contains(&signer.current.certificate);
+        let trusts = |bundle: &str, signer: &Authority| {
+            Bundle::read(bundle.as_bytes()).vouches(&leaf_of(signer, None, signer.since)["tls.crt"]).is_some()
+        };
         for pair in steps[..3].windows(2) {
             assert!(trusts(&pair[0].bundle(), &pair[1]) && trusts(&pair[1].bundle(), &pair[0]));
         }
@@ -516,16 +539,38 @@ mod tests {
         }
     }
 
-    /// Who does not ask to hurry gives clients a month to be restarted; whoever then does cuts that short.
     #[test]
-    fn announcements_are_long() {
+    fn client_that_never_restarts_is_served_until_the_last_week_of_its_ca() {
+        for (asked, started) in [("please", NOW + 1), ("", NOW + 2500 * DAY)] {
+            let steady = advance(None, "", NOW);
+            let announced = advance(Some(steady.clone()), asked, started);
+            let deadline = steady.not_after() - 7 * DAY;
+            assert_eq!(announced.switches_at(asked, &Data::new()), Some(deadline));
+            // Returns until when a client with the bundle of `loaded` accepts the certificate that `signer` issues at `now`.
+            let accepted_until = |loaded: &Authority, signer: &Authority, now| {
+                let bundle = Bundle::read(loaded.bundle().as_bytes());
+                bundle.vouches(&leaf_of(signer, None, now)["tls.crt"]).map(|vouched| vouched.authority.until())
+            };
+            let last = advance(Some(announced.clone()), asked, deadline - 1);
+            assert_eq!(accepted_until(&steady, &last, deadline - 1), Some(steady.not_after()));
+            let switched = advance(Some(last), asked, deadline);
+            assert_eq!((switched.rotation(), switched.not_after()), (Rotation::Retiring, deadline + 3650 * DAY));
+            assert!(accepted_until(&announced, &switched, deadline) >= Some(switched.not_after()), "one restart is enough");
+        }
+    }
+
+    #[test]
+    fn each_request_to_hurry_ends_one_step() {
         let steady = advance(None, "", NOW);
-        let announced = advance(Some(steady), "please", NOW);
-        let later = advance(Some(announced.clone()), "please", NOW + ANNOUNCE - 1);
-        assert_eq!(later.rotation(), Rotation::Announcing);
-        assert_eq!(advance(Some(later.clone()), "please", NOW + ANNOUNCE).rotation(), Rotation::Retiring);
-        assert_eq!(advance(Some(later), "now", NOW + ANNOUNCE - 1).rotation(), Rotation::Retiring);
-        assert_eq!(advance(Some(announced), "now", NOW + SPREAD - 1).rotation(), Rotation::Announcing);
+        let announced = advance(Some(steady.clone()), "please", NOW + 1);
+        assert_eq!(announced.switches_at("now-1", &Data::new()), Some(NOW + 1 + SPREAD));
+        assert_eq!(advance(Some(announced.clone()), "now-1", NOW + SPREAD).rotation(), Rotation::Announcing);
+        let switched = advance(Some(announced), "now-1", NOW + DAY);
+        assert_eq!(advance(Some(switched.clone()), "now-1", NOW + 2 * DAY).rotation(), Rotation::Retiring);
+        assert_eq!(advance(Some(switched.clone()), "now-2", NOW + DAY + 1).rotation(), Rotation::Retiring);
+        let ended = advance(Some(switched), "now-2", NOW + 2 * DAY);
+        assert!(!ended.bundle().contains(&steady.current.certificate), "a leaked CA is no longer trusted");
+        assert_eq!(advance(Some(ended), "now-2", NOW + 3 * DAY).rotation(), Rotation::Steady);
     }
 
     /// Years of any authority and leaf that the definition allows: the authority that signs never ends before the next one does, and
@@ -540,10 +585,13 @@ mod tests {
             let cluster = validate(&spec, Some("q:1")).unwrap();
             let step = (Seconds::from(authority_days) * DAY / 60).clamp(600, 5 * DAY);
             let (mut known, mut now, mut held) = (None, NOW, Vec::<(String, Seconds)>::new());
+            let mut asked = String::new();
             for round in 0..400 {
-                // Somebody hurries now and then.
-                let asked = format!("now-{}", round / 37);
-                let authority = Authority::advance(known, &cluster, if authority_days == 90 { &asked } else { "" }, now).unwrap();
+                // The user sometimes hurries an announcement, but never a retirement.
+                if authority_days == 90 && round % 37 == 0 && known.as_ref().is_some_and(|known: &Authority| known.previous.is_none()) {
+                    asked = format!("now-{round}");
+                }
+                let authority = Authority::advance(known, &cluster, &asked, now).unwrap();
                 let what = format!("{authority_days} {certificate_days} round {round}: {:?}", authority.rotation());
                 assert!(authority.not_after() > now, "the authority ended: {what}");
                 let (leaf, until) = authority.leaf(&leaves(&cluster)[0], Seconds::from(certificate_days), None, now).unwrap();

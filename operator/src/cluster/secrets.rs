@@ -35,8 +35,8 @@ mod tests;
 pub use self_signed::LOST;
 pub use standing::{CertificateStatus, Flaw};
 
-/// Annotation of the QuorateCluster: another value asks for a new authority; one that begins with `now` does not wait for clients
-/// that trust it only after a restart.
+/// An annotation of the QuorateCluster. A new value starts a CA rotation. One that begins with `now`
+/// also ends its current step without waiting for clients.
 pub const ROTATE: &str = "quorate.io/rotate-authority";
 const SINCE: &str = "quorate.io/rotation-since";
 
@@ -319,8 +319,8 @@ async fn existing(
         overdue |= certificates::due(&certificate, now);
     }
     let server = data_of(api.get_opt(&cluster.secrets().0).await?.as_ref());
-    let flaw = self_signed::flaw(cluster, &authority, stored.as_ref(), &server);
-    Ok((identity, Some(self_signed::status(&authority, not_after, overdue, flaw))))
+    let (flaw, switch_at) = (self_signed::flaw(cluster, &authority, stored.as_ref()), authority.switches_at(authority.asked(), &server));
+    Ok((identity, Some(self_signed::status(&authority, not_after, switch_at, overdue, flaw))))
 }
 
 /// Creates `wanted`, or replaces `stored` if its data differs or it lacks a label or annotation.

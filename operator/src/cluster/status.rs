@@ -542,6 +542,7 @@ pub fn news(old: &ClusterStatus, new: &ClusterStatus) -> Vec<(bool, String, Stri
         news.extend(reasons.map(|reason| (!ended.done, reason.to_string(), ended.message.clone())));
     }
     news.extend(import::news(old, new));
+    news.extend(certificates::news(old, new));
     news.extend(fault_tolerance::news(old, new));
     let full = |status: &ClusterStatus| status.alarms.iter().any(|alarm| alarm == "NOSPACE");
     if full(old) && !full(new) {

@@ -426,4 +426,8 @@ pub struct TlsStatus {
     pub rotation: String,
     /// Start time of the current `rotation` stage.
     pub rotation_since: Time,
+    /// When members start to present a certificate of the next CA. Clients that have not loaded
+    /// `ca.crt` since `rotationSince` cannot connect after that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation_deadline: Option<Time>,
 }

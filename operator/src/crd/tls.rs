@@ -35,8 +35,8 @@ pub struct TlsSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerReference>,
     /// For mode CertManager: a ConfigMap with additional CAs that members, clients and the operator
-    /// trust, such as a trust-manager bundle. Adding an issuer's next CA in advance shortens the
-    /// wait during its rotation. Default: none.
+    /// trust, such as a trust-manager bundle. Adding an issuer's next CA in advance gives clients
+    /// more time to load it. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_bundle_ref: Option<BundleReference>,
     /// Additional names and addresses (SANs) of the server certificate. For modes SelfSigned and
@@ -50,8 +50,8 @@ pub struct TlsSpec {
     #[serde(default = "leaf_days")]
     #[schemars(range(min = 1, max = 3650))]
     pub certificate_days: i32,
-    /// Lifetime of the CA in days, for mode SelfSigned. The operator rotates the CA after two
-    /// thirds of it. Default: 3650.
+    /// Lifetime of the CA in days, for mode SelfSigned. The operator announces the next CA after
+    /// two thirds of it. Default: 3650.
     #[serde(default = "authority_days")]
     #[schemars(range(min = 2, max = 36500))]
     pub authority_days: i32,

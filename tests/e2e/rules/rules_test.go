@@ -202,6 +202,10 @@ var examples = map[string][]example{
 		{"ready", members + condition("CertificatesReady", "1x60"), 30, 0},
 		{"not renewed", members + condition("CertificatesReady", "0x60"), 30, 1},
 	},
+	"QuorateCARotationPending": {
+		{"no rotation", members + condition("CertificatesReady", "1x60"), 30, 0},
+		{"announced", members + `  quorate_operator_cluster_ca_rotation_timestamp_seconds{namespace="demo",cluster="kv"} 900000x60`, 30, 1},
+	},
 	"QuorateCertificateExpires": {
 		{"renewed in time", members + certificate("0x20 72000x40", "108000x20 180000x40"), 60, 0},
 		{"made for a day and a half, which is nearly over", members + certificate("0x2000", "108000x2000"), 1700, 1},

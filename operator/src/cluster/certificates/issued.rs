@@ -4,15 +4,11 @@
 //! An issuer that gets a new authority tells nobody but those whose certificates it signs from then on. In: both Secrets of each
 //! certificate. Out: what those in use shall hold. Invariants:
 //! - all trust every authority that any of them was ever told, until it ends;
-//! - a certificate of another authority than its predecessor's is shown only when all have trusted that authority for long enough,
-//!   unless the predecessor ends.
-
-use std::collections::BTreeSet;
-
-use x509_parser::pem::parse_x509_pem;
+//! - a certificate of another CA replaces its predecessor only after all pods have loaded that CA;
+//! - clients see the server certificate of the old CA until it is about to expire.
 
 use super::bundle::{Bundle, Vouched};
-use super::{ANNOUNCE, Data, SPREAD, soon};
+use super::{Data, SPREAD, margin};
 use crate::cluster::view::Seconds;
 
 /// One certificate.
@@ -35,6 +31,8 @@ pub struct InUse {
     pub since: Seconds,
     /// One that was issued waits until clients trust its authority.
     pub waits: bool,
+    /// When clients start to see the waiting server certificate.
+    pub switch_at: Option<Seconds>,
 }
 
 /// Decides it. `more` are authorities that somebody names besides; `since` is what was last decided.
@@ -48,7 +46,7 @@ pub fn hand_over(certificates: &[Handed<'_>], more: &Bundle, since: Option<Secon
     let bundle = told.fold(Bundle::default(), Bundle::with).with(more.clone()).of_today(now);
     let widened = certificates.iter().any(|one| !trusted(one.used).covers(&bundle));
     let since = since.filter(|_| !widened).unwrap_or(now);
-    let mut in_use = InUse { secrets: Vec::new(), since, waits: false };
+    let mut in_use = InUse { secrets: Vec::new(), since, waits: false, switch_at: None };
     for (at, one) in certificates.iter().enumerate() {
         let issued = one.issued.and_then(pair);
         let used = one.used.and_then(pair);
@@ -59,14 +57,15 @@ pub fn hand_over(certificates: &[Handed<'_>], more: &Bundle, since: Option<Secon
             (Some(issued), Some(used)) if issued == used => used,
             (Some(issued), Some(used)) => {
                 let before = bundle.vouches(used.0);
-                let wait = if one.to_clients && names(used.0).is_superset(&names(issued.0)) { ANNOUNCE } else { SPREAD };
                 let known = bundle.vouches(issued.0).map(|vouched| vouched.authority)
                     == before.as_ref().map(|vouched| vouched.authority.clone());
-                let over = before.is_none_or(|before| ends_soon(&before, now));
-                match known || over || now - since >= wait {
+                let latest = before.as_ref().map_or(now, replacement_time);
+                let switch_at = if one.to_clients { latest } else { latest.min(since + SPREAD) };
+                match known || now >= switch_at {
                     true => issued,
                     false => {
                         in_use.waits = true;
+                        in_use.switch_at = in_use.switch_at.or(one.to_clients.then_some(switch_at));
                         used
                     }
                 }
@@ -84,20 +83,9 @@ fn pair(data: &Data) -> Option<(&[u8], &[u8])> {
     entry("ca.crt").and(entry("tls.crt").zip(entry("tls.key")))
 }
 
-/// Its successor must reach everybody before it ends.
-fn ends_soon(vouched: &Vouched, now: Seconds) -> bool {
-    now + SPREAD >= vouched.until || soon(vouched.ends - vouched.from, vouched.until, now)
-}
-
-/// For whom a certificate is valid.
-fn names(certificate: &[u8]) -> BTreeSet<String> {
-    let read = || {
-        let (_, pem) = parse_x509_pem(certificate).ok()?;
-        let certificate = pem.parse_x509().ok()?;
-        let names = certificate.subject_alternative_name().ok()??;
-        Some(names.value.general_names.iter().map(ToString::to_string).collect())
-    };
-    read().unwrap_or_default()
+/// Returns the latest time to replace a certificate, so that all pods load its successor before it expires.
+fn replacement_time(vouched: &Vouched) -> Seconds {
+    vouched.until - margin(vouched.ends - vouched.from).max(SPREAD)
 }
 
 #[cfg(test)]
@@ -121,13 +109,14 @@ mod tests {
         used: Vec<Data>,
         since: Option<Seconds>,
         waits: bool,
+        switch_at: Option<Seconds>,
     }
 
     impl Store {
         fn round(&mut self, issued: &[Data], now: Seconds) {
             let one = |at: usize| Handed { to_clients: at == 0, used: self.used.get(at), issued: issued.get(at) };
             let next = hand_over(&(0..4).map(one).collect::<Vec<_>>(), &self.more, self.since, now).unwrap();
-            (self.used, self.since, self.waits) = (next.secrets, Some(next.since), next.waits);
+            (self.used, self.since, self.waits, self.switch_at) = (next.secrets, Some(next.since), next.waits, next.switch_at);
         }
 
         /// Everybody's certificate is worth something to everybody, by files of now and by those of `before`.
@@ -171,10 +160,8 @@ mod tests {
         assert_eq!(Bundle::read(&store.used[0]["ca.crt"]), Bundle::read(new.pem.as_bytes()), "what ended is not trusted for ever");
     }
 
-    /// One certificate made anew by the same authority comes into use at once; one for another name, by another authority, as soon as
-    /// all have read whom to trust.
     #[test]
-    fn what_need_not_wait() {
+    fn server_certificate_of_a_new_ca_waits_until_the_old_one_nearly_expires() {
         let (old, new) = (Signer::new(NOW - DAY, NOW + 300 * DAY), Signer::new(NOW - DAY, NOW + 300 * DAY));
         let mut issued: Vec<Data> = (0..4).map(|_| data(&old, &["a"], NOW)).collect();
         let mut store = Store::default();
@@ -183,23 +170,24 @@ mod tests {
         store.round(&issued, NOW + 1);
         assert_eq!(store.used[0]["tls.crt"], issued[0]["tls.crt"]);
         issued[0] = data(&new, &["a", "b"], NOW + 2);
-        store.round(&issued, NOW + 2);
-        assert!(store.waits && store.used[0]["tls.crt"] != issued[0]["tls.crt"]);
-        store.round(&issued, NOW + 2 + SPREAD);
-        assert!(!store.waits && store.used[0]["tls.crt"] == issued[0]["tls.crt"]);
+        for now in [NOW + 2, NOW + 2 + SPREAD, NOW + 83 * DAY - 1] {
+            store.round(&issued, now);
+            assert!(store.switch_at == Some(NOW + 83 * DAY) && store.used[0]["tls.crt"] != issued[0]["tls.crt"]);
+        }
+        store.round(&issued, NOW + 83 * DAY);
+        assert!(!store.waits && store.switch_at.is_none() && store.used[0]["tls.crt"] == issued[0]["tls.crt"]);
     }
 
-    /// An authority that is announced by a bundle of the user's, weeks before it signs, comes into use as soon as it does.
     #[test]
-    fn announced_ahead() {
+    fn peer_certificate_of_a_ca_from_the_bundle_is_used_at_once() {
         let (old, new) = (Signer::new(NOW - DAY, NOW + 300 * DAY), Signer::new(NOW - DAY, NOW + 300 * DAY));
         let mut issued: Vec<Data> = (0..4).map(|_| data(&old, &["a"], NOW)).collect();
         let mut store = Store { more: Bundle::read(new.pem.as_bytes()), ..Store::default() };
         store.round(&issued, NOW);
         assert!(Bundle::read(&store.used[2]["ca.crt"]).covers(&store.more));
-        issued[0] = data(&new, &["a"], NOW + 31 * DAY);
+        issued[1] = data(&new, &["a"], NOW + 31 * DAY);
         store.round(&issued, NOW + 31 * DAY);
-        assert!(!store.waits && store.used[0]["tls.crt"] == issued[0]["tls.crt"]);
+        assert!(!store.waits && store.used[1]["tls.crt"] == issued[1]["tls.crt"]);
     }
 
     /// What 2790dfe left behind after an authority was renewed: cert-manager's own Secrets, of which one trusts the new authority alone

@@ -72,7 +72,7 @@ pub(super) async fn ensure(
     let mut standing = given(&shown.collect::<Vec<_>>(), true, now);
     if let Some(CertificateStatus::Given { handed, flaw, .. }) = &mut standing {
         *flaw = flaw.take().or(lacks);
-        *handed = Some((if in_use.waits { Rotation::Announcing } else { Rotation::Steady }, in_use.since));
+        *handed = Some((if in_use.waits { Rotation::Announcing } else { Rotation::Steady }, in_use.since, in_use.switch_at));
     }
     let operator = cluster.named("operator-tls");
     let (identity, _) = identities.into_iter().find(|(_, name)| *name == operator).expect("the operator has a certificate");
@@ -147,7 +147,7 @@ mod tests {
         let (identity, standing) = ensure(&client, (&applied, &cluster), &mut Failures::default(), NOW).await.unwrap();
         assert_eq!(identity.certificate, before[3].data.as_ref().unwrap()["tls.crt"].0);
         assert!(
-            matches!(standing, Some(CertificateStatus::Given { flaw: None, handed: Some((Rotation::Steady, NOW)), .. })),
+            matches!(standing, Some(CertificateStatus::Given { flaw: None, handed: Some((Rotation::Steady, NOW, None)), .. })),
             "{standing:?}"
         );
         for (name, before) in names.into_iter().zip(&before) {
@@ -163,7 +163,7 @@ mod tests {
         put(&fake, &cluster, "kv-peer-tls-issued", &new);
         let (_, standing) = ensure(&client, (&applied, &cluster), &mut Failures::default(), NOW + 60).await.unwrap();
         assert!(
-            matches!(standing, Some(CertificateStatus::Given { handed: Some((Rotation::Announcing, NOW)), .. })),
+            matches!(standing, Some(CertificateStatus::Given { handed: Some((Rotation::Announcing, NOW, None)), .. })),
             "{standing:?}"
         );
         let pair = |name: &str| get(&fake, name).data.unwrap()["tls.key"].clone();

@@ -62,7 +62,10 @@ pub(super) async fn ensure(
         [server, peer].into_iter().filter(|one| announcing.is_some_and(|ca| !ca.is_trusted_by(&one.data))).collect();
     let mut authority = match announcing.filter(|_| !lagging.is_empty()) {
         Some(held) => held.clone(),
-        None => Authority::advance(known.clone().map(|known| known.skip_useless_wait(&server.data, now)), cluster, &asked, now)?,
+        None => {
+            let known = known.clone().map(|known| known.skip_useless_wait(cluster, &server.data, now)).transpose()?;
+            Authority::advance(known, cluster, &asked, now)?
+        }
     };
 
     // A cluster that comes from mode Secret never had these Secrets.
@@ -111,17 +114,17 @@ pub(super) async fn ensure(
         failures.tolerate(&name, write(client, ca.as_ref(), to_secret(&authority, ca.as_ref())).await)?;
     }
 
-    let flaw = flaw(cluster, &authority, ca.as_ref(), &server.data);
-    Ok((complete(&cluster.named(operator.leaf.ending), &identity)?, Some(status(&authority, not_after, false, flaw))))
+    let (flaw, switch_at) = (flaw(cluster, &authority, ca.as_ref()), authority.switches_at(&asked, &server.data));
+    Ok((complete(&cluster.named(operator.leaf.ending), &identity)?, Some(status(&authority, not_after, switch_at, false, flaw))))
 }
 
 /// Returns the most urgent problem of `authority`, which is stored in the Secret `ca`.
-pub(super) fn flaw(cluster: &ValidatedCluster, authority: &Authority, ca: Option<&Secret>, server: &Data) -> Option<Flaw> {
+pub(super) fn flaw(cluster: &ValidatedCluster, authority: &Authority, ca: Option<&Secret>) -> Option<Flaw> {
     let (secret, lost) = (cluster.named("ca"), losses(ca));
     if !lost.is_empty() {
         Some(Flaw::Lost { secret, trust: lost.contains(TRUST), revocations: lost.contains(REVOCATIONS) })
     } else if authority.has_lost_key() {
-        Some(Flaw::KeyLost { secret, switch_at: authority.switches_at(cluster, server) })
+        Some(Flaw::KeyLost { secret })
     } else {
         ca?.metadata.deletion_timestamp.as_ref().map(|_| Flaw::Deleting { secret })
     }
@@ -138,7 +141,7 @@ pub(super) fn read_authority(name: &str, stored: Option<&Secret>, now: Seconds) 
     Ok(Authority::read(name, Some(&data_of(stored)), note(SINCE).parse().unwrap_or(now), &note(ROTATE))?)
 }
 
-pub(super) fn status(authority: &Authority, not_after: Seconds, overdue: bool, flaw: Option<Flaw>) -> CertificateStatus {
+pub(super) fn status(authority: &Authority, not_after: Seconds, switch_at: Option<Seconds>, overdue: bool, flaw: Option<Flaw>) -> CertificateStatus {
     let (authority_not_after, rotation) = (authority.not_after(), authority.rotation());
-    CertificateStatus::Made { not_after, authority_not_after, rotation, since: authority.since(), overdue, flaw }
+    CertificateStatus::Made { not_after, authority_not_after, rotation, since: authority.since(), switch_at, overdue, flaw }
 }

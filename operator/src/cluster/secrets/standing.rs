@@ -18,6 +18,8 @@ pub enum CertificateStatus {
         rotation: Rotation,
         /// When that step began.
         since: Seconds,
+        /// When members start to present a certificate of the announced CA.
+        switch_at: Option<Seconds>,
         /// Something should have been renewed by now: the cluster is paused.
         overdue: bool,
         /// The most urgent problem.
@@ -31,9 +33,9 @@ pub enum CertificateStatus {
         not_after: Seconds,
         /// When the first of their authorities ends.
         authority_not_after: Seconds,
-        /// Where the operator hands them over: whether one waits until everybody trusts its authority, and since when all trust the
-        /// same.
-        handed: Option<(Rotation, Seconds)>,
+        /// If the operator hands them over: the step of the rotation, since when all Secrets trust the
+        /// same CAs, and when members start to present a certificate of a new CA.
+        handed: Option<(Rotation, Seconds, Option<Seconds>)>,
     },
 }
 
@@ -51,8 +53,6 @@ pub enum Flaw {
     KeyLost {
         /// The CA's Secret.
         secret: String,
-        /// When members start to present certificates of the next CA.
-        switch_at: Seconds,
     },
     /// Deleted Secrets held state that could not be recovered.
     Lost {

@@ -36,6 +36,10 @@ fn rotation(state: &SecretState) -> Option<Rotation> {
     if let Some(CertificateStatus::Made { rotation, .. }) = state.standing { Some(rotation) } else { None }
 }
 
+fn switch_at(state: &SecretState) -> Option<Seconds> {
+    if let Some(CertificateStatus::Made { switch_at, .. }) = state.standing { switch_at } else { None }
+}
+
 impl Installed {
     async fn new() -> Self {
         let fake = Fake::default();
@@ -99,9 +103,9 @@ async fn deleted_or_emptied_ca_starts_a_rotation_with_the_full_overlap() {
         let old = cluster.data("client-tls");
         patch.map_or_else(|| cluster.fake.remove(&path("ca")), |patch| cluster.edit("ca", patch));
         let state = cluster.after(DAY).await;
-        assert_eq!(flaw(&state), Some(&Flaw::KeyLost { secret: "kv-ca".into(), switch_at: START + 31 * DAY }));
+        assert_eq!((flaw(&state), switch_at(&state)), (Some(&Flaw::KeyLost { secret: "kv-ca".into() }), Some(START + 83 * DAY)));
         let (restarted, writes) = (cluster.data("client-tls"), cluster.fake.writes().len());
-        assert_eq!(rotation(&cluster.after(30 * DAY - 1).await), Some(Rotation::Announcing));
+        assert_eq!(rotation(&cluster.after(82 * DAY - 1).await), Some(Rotation::Announcing));
         assert!(cluster.connects(&old) && cluster.fake.writes().len() == writes);
         let state = cluster.after(1).await;
         assert_eq!((rotation(&state), flaw(&state)), (Some(Rotation::Retiring), None));
@@ -116,7 +120,7 @@ async fn certificates_of_a_lost_ca_are_replaced_before_they_expire() {
     let old = cluster.data("client-tls");
     cluster.fake.remove(&path("ca"));
     let state = cluster.after(59 * DAY).await;
-    assert_eq!(flaw(&state), Some(&Flaw::KeyLost { secret: "kv-ca".into(), switch_at: START + 83 * DAY }));
+    assert_eq!((flaw(&state), switch_at(&state)), (Some(&Flaw::KeyLost { secret: "kv-ca".into() }), Some(START + 83 * DAY)));
     cluster.after(24 * DAY - 1).await;
     assert!(cluster.connects(&old));
     cluster.after(1).await;

@@ -1,19 +1,19 @@
 //! The condition CertificatesReady, and the validity that the status tells.
 
 use super::{ConditionUpdate, StatusInput, finding, time};
-use crate::cluster::secrets::{CertificateStatus, Flaw, LOST};
+use crate::cluster::secrets::{CertificateStatus, Flaw, LOST, ROTATE};
 use crate::crd::cluster::TlsMode;
-use crate::crd::status::TlsStatus;
+use crate::crd::status::{ClusterStatus, TlsStatus};
 use crate::names::Reason;
 
 /// How certificates stand that the operator makes or hands over.
 pub(super) fn validity(standing: Option<&CertificateStatus>) -> Option<TlsStatus> {
-    let (not_after, authority_not_after, rotation, since) = match standing? {
-        CertificateStatus::Made { not_after, authority_not_after, rotation, since, .. } => {
-            (not_after, authority_not_after, rotation, since)
+    let (not_after, authority_not_after, rotation, since, switch_at) = match standing? {
+        CertificateStatus::Made { not_after, authority_not_after, rotation, since, switch_at, .. } => {
+            (not_after, authority_not_after, rotation, since, switch_at)
         }
-        CertificateStatus::Given { not_after, authority_not_after, handed: Some((rotation, since)), .. } => {
-            (not_after, authority_not_after, rotation, since)
+        CertificateStatus::Given { not_after, authority_not_after, handed: Some((rotation, since, switch_at)), .. } => {
+            (not_after, authority_not_after, rotation, since, switch_at)
         }
         CertificateStatus::Given { .. } => return None,
     };
@@ -22,11 +22,39 @@ pub(super) fn validity(standing: Option<&CertificateStatus>) -> Option<TlsStatus
         authority_not_after: time(*authority_not_after),
         rotation: rotation.as_str().into(),
         rotation_since: time(*since),
+        rotation_deadline: switch_at.map(time),
     })
 }
 
-/// The condition.
+/// Returns the condition CertificatesReady. During a CA rotation, it gives the action and the deadline.
 pub(super) fn ready(seen: &StatusInput<'_>) -> ConditionUpdate {
+    let condition = health(seen);
+    let Some((since, deadline)) = validity(seen.standing).and_then(|tls| Some((tls.rotation_since.0, tls.rotation_deadline?.0))) else {
+        return condition;
+    };
+    let completion = match seen.cluster.spec.tls.mode {
+        TlsMode::CertManager => format!("delete secret {}", seen.cluster.secrets().0),
+        _ => format!("set the annotation {ROTATE} to a new value that begins with now"),
+    };
+    let action = format!(
+        "members switch to a new CA at {deadline}. Before then, restart the clients that have not loaded ca.crt since {since}, such \
+        as kube-apiserver. To switch earlier, then {completion}"
+    );
+    match condition.status {
+        Some(true) => finding(condition.kind, true, Reason::Announcing, action),
+        _ => ConditionUpdate { message: format!("{}. Also, {action}", condition.message), ..condition },
+    }
+}
+
+/// Returns the warning event for a new or changed deadline of a CA rotation.
+pub(super) fn news(old: &ClusterStatus, new: &ClusterStatus) -> Option<(bool, String, String)> {
+    let deadline = |status: &ClusterStatus| status.tls.as_ref()?.rotation_deadline.clone();
+    deadline(new).filter(|_| deadline(new) != deadline(old))?;
+    let condition = new.conditions.iter().find(|condition| condition.type_ == "CertificatesReady")?;
+    Some((true, Reason::Announcing.as_str().into(), condition.message.clone()))
+}
+
+fn health(seen: &StatusInput<'_>) -> ConditionUpdate {
     let found = |status, reason: Reason, message: String| finding("CertificatesReady", status, reason, message);
     match (seen.cluster.spec.tls.mode, seen.standing) {
         (TlsMode::Disabled, _) => found(true, Reason::Disabled, "the cluster uses no certificates".into()),
@@ -66,13 +94,8 @@ fn words(flaw: &Flaw, now: i64) -> (Reason, String) {
             );
             (Reason::AuthorityLost, message)
         }
-        Flaw::KeyLost { secret, switch_at } => {
-            let message = format!(
-                "the CA's key in secret {secret} was lost, so a rotation to a new CA has started. Existing certificates stay in use: \
-                    before {}, restart clients that read ca.crt only at startup",
-                time(*switch_at).0
-            );
-            (Reason::AuthorityLost, message)
+        Flaw::KeyLost { secret } => {
+            (Reason::AuthorityLost, format!("the CA's key in secret {secret} was lost, so a rotation to a new CA has started"))
         }
         Flaw::Lost { secret, trust, revocations } => {
             let trust = trust.then_some(

@@ -177,6 +177,7 @@ fn a_pause_does_not_hide_the_end_of_certificates() {
     let mut paused = observed();
     paused.wish.paused = true;
     let standing = |overdue| CertificateStatus::Made {
+        switch_at: None,
         not_after: paused.now + 86_400,
         authority_not_after: paused.now + 864_000,
         rotation: Rotation::Steady,
@@ -306,5 +307,27 @@ fn cluster_is_not_ready_until_authentication_is_known_to_be_enabled() {
         view.data.auth = auth;
         let seen = StatusInput { cluster, observed: &view, survey, plan, standing: None, trouble: Vec::new(), start_failure: None };
         assert_eq!(condition(&report(&ClusterStatus::default(), Some(1), &seen), "Ready"), ready);
+    }
+}
+
+#[test]
+fn ca_rotation_gives_its_action_and_deadline_in_the_condition_an_event_and_a_metric() {
+    let (now, survey) = (observed().now, ClusterProbe::default());
+    let (not_after, authority_not_after, rotation, switch_at) = (now + 900, now + 900, Rotation::Announcing, Some(now + 600));
+    let made = |flaw| CertificateStatus::Made { not_after, authority_not_after, rotation, since: now, switch_at, overdue: false, flaw };
+    let issued = CertificateStatus::Given { not_after, authority_not_after, flaw: None, handed: Some((rotation, now, switch_at)) };
+    let steady = told(&ClusterStatus::default(), &observed(), &survey, None);
+    let lost = made(Some(Flaw::KeyLost { secret: "kv-ca".into() }));
+    for (standing, expected) in [(made(None), is("True", "Announcing")), (issued, is("True", "Announcing")), (lost, is("False", "AuthorityLost"))] {
+        let status = told(&steady, &observed(), &survey, Some(&standing));
+        assert_eq!(condition(&status, "CertificatesReady"), expected);
+        let (is_warning, _, note) = news(&steady, &status).into_iter().find(|(_, reason, _)| reason == "Announcing").unwrap();
+        assert!(is_warning && note.contains("at 2027-01-15T08:10:00Z. Before then, restart the clients"), "{note}");
+        assert!(news(&status, &told(&status, &observed(), &survey, Some(&standing))).is_empty());
+        let metrics = crate::metrics::Metrics::default();
+        metrics.cluster("ns", "kv", &status);
+        assert!(metrics.text().contains(r#"ca_rotation_timestamp_seconds{namespace="ns",cluster="kv"} 1800000600"#));
+        metrics.cluster("ns", "kv", &steady);
+        assert!(!metrics.text().contains("ca_rotation_timestamp_seconds{"));
     }
 }
