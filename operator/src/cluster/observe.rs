@@ -340,6 +340,7 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         let mut volume = volume_view(claim, cluster);
         volume.ours |= status.volumes.iter().any(|known| known.uid == volume.uid);
         volume.is_retained = objects.retained.contains(slot);
+        volume.is_disposable = status.disposable_claims.contains(&volume.uid);
         if let Some(contents) = objects.abandoned.get(slot).filter(|_| !volume.ours && !adopts) {
             let is_leaving = abandoned_claims::is_leaving(cluster, claim);
             // A restore creates the first claim itself, possibly from a volume snapshot.

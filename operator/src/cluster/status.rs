@@ -109,6 +109,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
         status.members = members.iter().map(|member| member_status(seen, member, &old.members)).collect();
         status.members.sort_by(|a, b| (a.slot, &a.id).cmp(&(b.slot, &b.id)));
         record_volumes(&mut status, observed, members);
+        status.disposable_claims = plan::last_copy::disposable_claims(observed, members, &plan.step);
     } else {
         let unheard = observed.serves_unheard().is_some();
         for member in &mut status.members {

@@ -258,6 +258,8 @@ pub struct Volume {
     pub is_retained: bool,
     /// An earlier installation left the claim without any cluster's data, and this cluster cannot reuse it.
     pub is_abandoned: bool,
+    /// The operator removed the claim's member itself, or saw the claim empty.
+    pub is_disposable: bool,
 }
 
 /// A member of the store.

@@ -51,6 +51,10 @@ pub struct ClusterStatus {
     /// The volume that each member has written to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeStatus>,
+    /// UIDs of the claims that the operator may delete with their data: it removed their members
+    /// itself, or saw them empty. It keeps the PersistentVolume of any other claim.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disposable_claims: Vec<String>,
     /// Number of healthy voters, and the number required for a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<QuorumStatus>,

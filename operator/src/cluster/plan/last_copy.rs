@@ -1,12 +1,26 @@
-//! Protects data whose volume claim is being deleted.
+//! Protects data that may be a last copy: that of removed members, and that on deleted claims.
 //!
-//! Kubernetes keeps such a claim only until its pod stops. If the claim or its PersistentVolume is
+//! Kubernetes keeps a deleted claim only until its pod stops. If the claim or its PersistentVolume is
 //! removed by force, only the running pod still has the data. Stopping the pod is therefore harmless
 //! only while a quorum of voters has healthy copies on other claims.
 
 use super::super::task::{TaskPurpose, TaskStage};
 use super::super::view::{ClusterView, Member, Ordinal, Volume};
 use super::Step;
+
+/// Returns the UIDs of the claims whose data may be deleted after `step`, for the journal.
+pub fn disposable_claims(observed: &ClusterView, members: &[Member], step: &Step) -> Vec<String> {
+    let claims = observed.slots.iter().filter_map(|(slot, place)| {
+        let volume = place.volume.as_ref()?;
+        let is_disposable = match members.iter().find(|member| member.slot == Some(*slot)) {
+            Some(member) => *step == Step::Remove { member: member.id },
+            None if *step == (Step::AddLearner { slot: *slot }) => false,
+            None => volume.is_disposable || place.pod.as_ref().is_some_and(|pod| pod.at_gate),
+        };
+        is_disposable.then(|| volume.uid.clone())
+    });
+    claims.collect()
+}
 
 /// Returns the slots in which only the pod keeps a member's data from being deleted.
 pub fn doomed_slots(observed: &ClusterView) -> impl Iterator<Item = Ordinal> {

@@ -18,7 +18,8 @@
 //! - a pod is forgotten only when its slot has no member;
 //! - a volume is deleted only when no member of the list wrote on it; old volumes of a task go only when the new store serves, or
 //!   are kept;
-//! - a repair keeps the volume of a member that refused its data, and removes no running member whose data differs;
+//! - the volume of a member is kept if it refused its data, or if the operator did not remove it;
+//! - a repair removes no running member whose data differs;
 //! - members leave permanently only when the spec has fewer, when they have lost their data or have no space to catch up, or, while all
 //!   are well and a spare member has a volume of the new storage class, to join again with one.
 

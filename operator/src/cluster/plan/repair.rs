@@ -1,7 +1,7 @@
 //! Members that are incomplete: learners under way, members without their data, pods without a member, volumes without use.
 
 use super::super::step_id::StepId;
-use super::super::view::{ClusterView, Kind, Member, Ordinal, Pod, Seconds};
+use super::super::view::{ClusterView, Kind, Member, Ordinal, Pod, Seconds, Volume};
 use super::{Decision, PlanInput, Step};
 use crate::names::Reason;
 
@@ -151,22 +151,8 @@ pub(super) fn empty_slot(view: &PlanInput<'_>) -> Option<Decision> {
             );
             return Some(Decision::blocked(kind, Some(slot), Reason::RepairIsManual, message));
         }
-        // An administrator may have removed the member, so its volume may not be retained yet.
-        if !volume.terminating && observed.has_refused_data(slot) {
-            let step = Step::RetireVolume { slot, uid: volume.uid.clone(), keep: true };
-            let text =
-                format!("delete volume claim {slot}, whose member was removed, and keep its PersistentVolume {}", volume.name);
-            return Some(Decision::act(kind, Some(slot), StepId::DeleteVolume, step, text));
-        }
         if !volume.terminating {
-            let step = Step::DeleteVolume { slot, uid: volume.uid.clone() };
-            return Some(Decision::act(
-                kind,
-                Some(slot),
-                StepId::DeleteVolume,
-                step,
-                format!("delete volume claim {slot}: its member was removed"),
-            ));
+            return Some(delete_claim(observed, kind, slot, volume));
         }
     }
     if let Some(pod) = stranded {
@@ -236,14 +222,17 @@ pub(super) fn unused_volume(view: &PlanInput<'_>) -> Option<Decision> {
         (free && volume.ours && !volume.terminating && !owned(view, &volume.uid)).then_some((*slot, volume))
     });
     let (slot, volume) = unused?;
-    let step = Step::DeleteVolume { slot, uid: volume.uid.clone() };
-    Some(Decision::act(
-        Kind::ScaleIn,
-        Some(slot),
-        StepId::DeleteVolume,
-        step,
-        format!("delete volume claim {slot}, whose member was removed"),
-    ))
+    Some(delete_claim(observed, Kind::ScaleIn, slot, volume))
+}
+
+/// Deletes the claim of a slot without a member. Keeps its PersistentVolume if that may hold the only copy of some writes.
+pub(super) fn delete_claim(observed: &ClusterView, kind: Kind, slot: Ordinal, volume: &Volume) -> Decision {
+    let (uid, text) = (volume.uid.clone(), format!("delete volume claim {slot}, whose member was removed"));
+    let (step, text) = match volume.unused || (volume.is_disposable && !observed.has_refused_data(slot)) {
+        true => (Step::DeleteVolume { slot, uid }, text),
+        false => (Step::RetireVolume { slot, uid, keep: true }, format!("{text}, and keep its PersistentVolume {}", volume.name)),
+    };
+    Decision::act(kind, Some(slot), StepId::DeleteVolume, step, text)
 }
 
 /// A member of the list wrote on this volume.

@@ -206,14 +206,7 @@ fn grow(view: &PlanInput<'_>) -> Decision {
                 return Decision::blocked(kind, Some(slot), Reason::LeftoverVolume, message);
             }
             if !repair::owned(view, &volume.uid) {
-                let step = Step::DeleteVolume { slot, uid: volume.uid.clone() };
-                return Decision::act(
-                    kind,
-                    Some(slot),
-                    StepId::DeleteVolume,
-                    step,
-                    format!("delete volume claim {slot}, whose member was removed"),
-                );
+                return repair::delete_claim(observed, kind, slot, volume);
             }
         }
     }

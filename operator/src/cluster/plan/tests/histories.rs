@@ -76,3 +76,15 @@ fn learner_that_refuses_its_data_keeps_its_volume() {
     (pod.ready, pod.is_server_ready, pod.running, pod.exit_code, pod.restarts) = (false, false, false, Some(exit::DATA), 1);
     assert_eq!(twice(&mut observed).step, Step::RemoveAndKeepVolume { member, slot });
 }
+
+#[test]
+fn volume_is_kept_only_if_an_administrator_removed_its_member() {
+    for (replicas, by_hand) in [(5, 4), (3, 4), (3, 1)] {
+        let mut model = settled(5);
+        let disk = model.volumes[&by_hand].disk;
+        model.remove_by_hand(by_hand);
+        model.wish.replicas = replicas;
+        steps(&mut model);
+        assert!(model.aside.values().eq([&disk]), "{replicas} {by_hand}: {:?}", model.aside);
+    }
+}

@@ -126,6 +126,10 @@ pub(super) struct Model {
     pub(super) aside: BTreeMap<u64, Disk>,
     /// The contents of the volumes that repairs have kept.
     pub(super) retained: Vec<Disk>,
+    /// The journal's `disposableClaims`.
+    pub(super) disposable: Vec<String>,
+    /// The members that an administrator removed. Their volumes may hold the only copy of some writes.
+    pub(super) removed_by_hand: Vec<u64>,
     /// Rounds until the first volume is filled; None: the job fails.
     pub(super) fills_in: Option<u64>,
     pub(super) upkeep: MaintenancePlan,
@@ -175,6 +179,8 @@ impl Model {
             former: None,
             aside: BTreeMap::new(),
             retained: Vec::new(),
+            disposable: Vec::new(),
+            removed_by_hand: Vec::new(),
             fills_in: Some(0),
             upkeep: MaintenancePlan::default(),
             revision: 5000,
@@ -440,6 +446,7 @@ impl Model {
                 stale: volume.class == MISSING_CLASS && self.class != MISSING_CLASS,
                 is_retained: self.platform.retained.contains(&volume.name),
                 is_abandoned: false,
+                is_disposable: self.disposable.contains(&volume.uid.to_string()),
             });
         }
         let member = |member: &ModelMember| Member {
@@ -492,6 +499,7 @@ impl Model {
     /// What the status remembers of a look.
     pub(super) fn remember(&mut self, observed: &ClusterView, plan: &Plan) {
         let Some(members) = observed.members.as_ref().filter(|_| !plan.may_go_back(observed)) else { return };
+        self.disposable = last_copy::disposable_claims(observed, members, &plan.step);
         self.last_size = members.iter().filter_map(|member| member.slot).max().map_or(self.last_size, |slot| slot + 1);
         let there = |written: &VolumeOwner| observed.volume(written.slot).is_some_and(|volume| volume.uid == written.volume);
         self.written.retain(|written| members.iter().any(|member| member.id == written.member) || there(written));
@@ -605,6 +613,8 @@ impl Model {
                     };
                     let owned = owner.is_some_and(|id| self.members.iter().any(|member| member.id == id));
                     self.require(!owned, "no volume of a member is deleted");
+                    let is_last_copy = owner.is_some_and(|id| self.removed_by_hand.contains(&id));
+                    self.require(!is_last_copy, "the volume of a member that an administrator removed is kept");
                     self.volumes.get_mut(slot).unwrap().terminating = true;
                 }
             }

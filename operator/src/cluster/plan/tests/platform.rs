@@ -1,5 +1,5 @@
 //! A hostile platform: it deletes and holds generated objects, rejects writes, leaves pods
-//! unschedulable, makes sidecars unready, and drains nodes.
+//! unschedulable, makes sidecars unready, and drains nodes. An administrator removes members.
 //!
 //! The platform itself never destroys the data of a quorum, so every loss is the operator's fault.
 
@@ -167,7 +167,7 @@ impl Model {
 
     fn harass(&mut self) {
         let slot = self.dice.below(5) as Ordinal;
-        let action = self.dice.below(28);
+        let action = self.dice.below(31);
         let platform = &mut self.platform;
         match action {
             0 => toggle(&mut platform.held_pods, slot),
@@ -198,10 +198,21 @@ impl Model {
             23 => self.deaf = 1 + self.dice.below(60),
             24 => self.class = self.dice.below(2),
             25 => self.prune(if slot < 3 { slot..slot + 1 } else { 0..7 }),
+            26 => self.remove_by_hand(slot),
             _ if self.has_enough_copies(&[slot]) => self.pods.get_mut(&slot).into_iter().for_each(|pod| pod.terminating = true),
             _ => (),
         }
         self.note(format!("action {action} on {slot}: wish {}, template {}", self.wish.replicas, self.template));
+    }
+
+    /// Removes a member as `quoratectl member remove` would, while the others are healthy.
+    pub(super) fn remove_by_hand(&mut self, slot: Ordinal) {
+        let is_sound = |member: &ModelMember| !member.learner && self.healthy(member) && !self.volumes[&member.slot].terminating;
+        // The operator also means to remove the member of this step, whoever is first.
+        let is_leaving = self.volumes.get(&slot).is_some_and(|volume| self.disposable.contains(&volume.uid.to_string()));
+        if self.members.len() >= 3 && self.members.iter().all(is_sound) && !is_leaving {
+            self.removed_by_hand.extend(self.members.extract_if(.., |member| member.slot == slot).map(|member| member.id));
+        }
     }
 
     /// Deletes the claims of running pods, as a GitOps tool would.
