@@ -223,8 +223,10 @@ impl ObservedObjects {
     /// Returns the StatefulSet as it can be applied now: an existing one keeps its claim template, which is immutable.
     pub fn applicable_set(&self, cluster: &ValidatedCluster, replicas: u32) -> (serde_json::Value, String) {
         let (mut set, hash) = build::stateful_set(cluster, replicas, &self.claim_size(cluster));
-        if let Some(existing) = self.set.as_ref().filter(|_| !self.has_claim_template(cluster)) {
+        if let Some(existing) = self.set.as_ref().filter(|_| self.claim_template().is_some()) {
             set["spec"]["volumeClaimTemplates"] = json!(existing.spec)["volumeClaimTemplates"].take();
+        }
+        if let Some(existing) = self.set.as_ref().filter(|_| !self.has_claim_template(cluster)) {
             let annotation = json!({build::CLAIM_ANNOTATION: existing.annotations().get(build::CLAIM_ANNOTATION)});
             build::merge(&mut set["metadata"]["annotations"], &annotation);
         }

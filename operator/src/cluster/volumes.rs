@@ -129,7 +129,7 @@ pub async fn tend(
         }
     }
     let image = is_image_proven.then_some((IMAGE_ANNOTATION, &cluster.image));
-    for (key, wanted) in storage.annotations.iter().map(|(key, value)| (key.as_str(), value)).chain(image) {
+    for (key, wanted) in build::claim_annotations(cluster).iter().map(|(key, value)| (key.as_str(), value)).chain(image) {
         if claim.annotations().get(key) != Some(wanted) {
             metadata["annotations"][key] = json!(wanted);
         }

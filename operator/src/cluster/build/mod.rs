@@ -25,7 +25,7 @@ pub use bootstrap_config::{BootstrapConfig, Recovery, ticket};
 pub use certificates::{certificates, issued_name};
 pub use merge::{merge, merge_template};
 pub use pod::{DEFAULT_CONTAINER, EVICTABLE, has_server, resources, template as member_template, whereabouts};
-pub use stateful_set::{claim, claim_hash, hashes, legacy_claim_hash, stateful_set};
+pub use stateful_set::{claim, claim_annotations, claim_hash, hashes, legacy_claim_hash, stateful_set};
 
 /// Label of volume claims of a cluster that went on with another's volumes: what their disks are stamped with.
 pub const STAMP_LABEL: &str = "quorate.io/disk-stamp";

@@ -3,6 +3,8 @@
 //! Pods start all at once, since founders need each other, and are replaced only when the operator deletes them. Volumes are never
 //! deleted by its controller: the operator does that, after it made sure that nobody needs them.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::super::validate::ValidatedCluster;
@@ -53,6 +55,14 @@ fn storage_hash(storage: &StorageSpec) -> String {
     crate::short_hash(fields.to_string().as_bytes())
 }
 
+/// Returns the annotations of a claim. Argo CD can mistake a claim for its own by the label
+/// `app.kubernetes.io/instance`, and would then prune it. Flux and Helm delete only what they applied.
+pub fn claim_annotations(cluster: &ValidatedCluster) -> BTreeMap<String, String> {
+    let protection =
+        [("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"), ("argocd.argoproj.io/compare-options", "IgnoreExtraneous")];
+    protection.map(|(key, value)| (key.into(), value.into())).into_iter().chain(cluster.spec.storage.annotations.clone()).collect()
+}
+
 /// A member's volume claim.
 pub fn claim(cluster: &ValidatedCluster, name: &str, size: &str) -> Value {
     let mut claim = json!({
@@ -61,7 +71,7 @@ pub fn claim(cluster: &ValidatedCluster, name: &str, size: &str) -> Value {
         "spec": {"volumeMode": "Filesystem", "resources": {"requests": {"storage": size}}},
     });
     let storage = &cluster.spec.storage;
-    let metadata = json!({"labels": storage.labels, "annotations": Some(&storage.annotations).filter(|all| !all.is_empty())});
+    let metadata = json!({"labels": storage.labels, "annotations": claim_annotations(cluster)});
     let access_modes = if storage.access_modes.is_empty() { json!(["ReadWriteOnce"]) } else { json!(storage.access_modes) };
     let spec = json!({
         "accessModes": access_modes, "storageClassName": storage.storage_class_name, "selector": storage.selector,

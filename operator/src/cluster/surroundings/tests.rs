@@ -211,3 +211,22 @@ async fn changed_bootstrap_deletes_no_claim_under_a_pod_without_a_stateful_set()
     setup.keep_up().await.unwrap();
     assert!(!setup.fake.writes().contains(&format!("DELETE {path}")));
 }
+
+#[tokio::test]
+async fn new_and_existing_claims_are_protected_from_pruning_without_a_new_stateful_set() {
+    const OPTIONS: &str = "argocd.argoproj.io/sync-options";
+    let metadata = json!({"name": "data-kv-0", "uid": "c", "labels": {build::UID_LABEL: "6f0c"}});
+    let mut setup = Setup::new(json!({}), vec![json!({"metadata": metadata})]).await;
+    setup.status.cluster_id = Some("1".into());
+    setup.keep_up().await.unwrap();
+    let claim = setup.fake.get(&format!("{CLAIMS}/data-kv-0")).unwrap();
+    assert_eq!(claim["metadata"]["annotations"][OPTIONS], "Prune=false,Delete=false");
+    let mut set = setup.fake.get(SET).unwrap();
+    let annotations = set["spec"]["volumeClaimTemplates"][0]["metadata"].as_object_mut().unwrap().remove("annotations");
+    assert_eq!(annotations.unwrap()[OPTIONS], "Prune=false,Delete=false");
+    // The template is immutable, so one without the annotations must stay as it is.
+    setup.fake.put(SET, set.clone());
+    setup.context = setup.fake.context().await;
+    setup.keep_up().await.unwrap();
+    assert_eq!(setup.fake.get(SET).unwrap()["spec"]["volumeClaimTemplates"], set["spec"]["volumeClaimTemplates"]);
+}
