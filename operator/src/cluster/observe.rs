@@ -28,7 +28,6 @@ use super::view::{
 use super::volume_retention;
 use super::volumes::{self, VolumeNode};
 use crate::crd::cluster::{BootstrapSpec, RepairMode, UpdateStrategy, VolumePolicy};
-use crate::crd::maintenance::QuotaExceededAction;
 use crate::crd::status::{ClusterStatus, VolumeStatus};
 use crate::cron::Cron;
 use crate::member_client::{ClusterProbe, MemberAddress};
@@ -492,13 +491,12 @@ fn upkeep(cluster: &ValidatedCluster, survey: &ClusterProbe, status: &ClusterSta
         let (on_disk, in_use) = survey.disks.get(slot).copied().unwrap_or((answer.db_size, answer.db_size_in_use));
         Sizes { on_disk, in_use, counted: survey.counted.get(slot).copied(), quota: answer.db_size_quota }
     };
-    let full = spec.quota_exceeded();
     MaintenancePlan {
         full: survey.alarms.iter().any(|alarm| alarm == "NOSPACE"),
         rejects_objects: survey.is_full,
         failed_reclaims: survey.failed_reclaims.clone(),
         is_defragmenting: survey.is_defragmenting,
-        heal_keeping: (full.action == QuotaExceededAction::Heal).then_some(full.keep_revisions),
+        heal_keeping: spec.revisions_kept_when_full(),
         healed: at(&done.healed_at),
         compacted: survey.compacted,
         sizes: survey.answers.iter().map(|(slot, answer)| (*slot, sizes(slot, answer))).collect(),

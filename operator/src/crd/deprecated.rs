@@ -4,7 +4,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::backup::{BackupStatus, IncrementalSpec, IncrementalStatus, QuorateBackupScheduleSpec, ScheduleStatus};
-use super::maintenance::{MaintenanceSpec, QuotaExceededPolicy};
+use super::maintenance::{MaintenanceSpec, QuotaExceededAction};
 use super::status::{ClusterStatus, LastTask, TaskProgress};
 
 impl ClusterStatus {
@@ -32,9 +32,10 @@ impl ClusterStatus {
 }
 
 impl MaintenanceSpec {
-    /// What to do when the quota is exceeded.
-    pub fn quota_exceeded(&self) -> &QuotaExceededPolicy {
-        self.quota_exceeded.as_ref().unwrap_or(&self.full_store)
+    /// Returns how many revisions the compaction of a full store keeps, or `None` if the spec requests no compaction.
+    pub fn revisions_kept_when_full(&self) -> Option<i64> {
+        let policy = self.quota_exceeded.as_ref().or(self.full_store.as_ref())?;
+        (policy.action == QuotaExceededAction::Heal).then_some(policy.keep_revisions)
     }
 }
 
@@ -91,11 +92,12 @@ mod tests {
     /// The new name wins where users wrote both, and each alone counts.
     #[test]
     fn both_names_are_read() {
-        let keeps = |maintenance: Value| from_value::<MaintenanceSpec>(maintenance).unwrap().quota_exceeded().keep_revisions;
+        let keeps = |maintenance: Value| from_value::<MaintenanceSpec>(maintenance).unwrap().revisions_kept_when_full();
         let (old, new) = (json!({"action": "Heal", "keepRevisions": 5}), json!({"keepRevisions": 7}));
-        assert_eq!(keeps(json!({})), 1000);
-        assert_eq!(keeps(json!({"fullStore": old})), 5);
-        assert_eq!(keeps(json!({"fullStore": old, "quotaExceeded": new})), 7);
+        assert_eq!(keeps(json!({})), None, "history is discarded only on request");
+        assert_eq!(keeps(json!({"fullStore": old, "quotaExceeded": {"action": "Report"}})), None);
+        assert_eq!(keeps(json!({"fullStore": old})), Some(5));
+        assert_eq!(keeps(json!({"fullStore": old, "quotaExceeded": new})), Some(7));
         let schedule = |mut spec: Value| {
             for (name, value) in
                 [("clusterRef", json!({"name": "kv"})), ("storeRef", json!({"name": "s"})), ("schedule", json!("@"))]

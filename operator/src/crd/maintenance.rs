@@ -20,12 +20,12 @@ pub struct MaintenanceSpec {
     /// Scheduled defragmentation of the members, one by one, the leader last. Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaim: Option<ReclaimWindow>,
-    /// What to do when the quota is exceeded (alarm NOSPACE). Default: `{action: Heal, keepRevisions: 1000}`.
+    /// What to do when the quota is exceeded (alarm NOSPACE). Default: the operator only reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_exceeded: Option<QuotaExceededPolicy>,
-    /// Deprecated: use quotaExceeded, which takes precedence.
-    #[serde(default)]
-    pub full_store: QuotaExceededPolicy,
+    /// Deprecated: use quotaExceeded, which takes precedence. Operators up to 0.4.0 set it to `Heal` in every cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub full_store: Option<QuotaExceededPolicy>,
 }
 
 /// When to compact, and which revisions to keep.
@@ -90,12 +90,6 @@ pub struct QuotaExceededPolicy {
     #[serde(default = "thousand")]
     #[schemars(range(min = 0))]
     pub keep_revisions: i64,
-}
-
-impl Default for QuotaExceededPolicy {
-    fn default() -> Self {
-        Self { action: QuotaExceededAction::Heal, keep_revisions: thousand() }
-    }
 }
 
 fn thousand() -> i64 {
