@@ -104,3 +104,5 @@ dashboard:
 # network plugin that enforces NetworkPolicies.
 networkPolicy:
   enabled: false
+  # The sources that may reach that port, such as Prometheus. Empty admits the pods of the namespace.
+  metricsPeers: []

@@ -53,7 +53,7 @@ pub struct Run {
     /// Additional node labels that a storage driver uses to bind a volume to one node. Do not list zone labels
     #[arg(long = "volume-node-label", env = "QUORATE_VOLUME_NODE_LABELS", value_delimiter = ',', value_name = "LABEL")]
     pub volume_node_labels: Vec<String>,
-    /// Namespace of the Lease for leader election
+    /// Namespace of the operator's pods, and of the Lease for leader election
     #[arg(long, env = "POD_NAMESPACE", default_value = "default", value_name = "NS")]
     pub pod_namespace: String,
     /// Name of the Lease for leader election; operators that watch different namespaces need different ones

@@ -91,6 +91,7 @@ async fn run(settings: Run) -> Result<ExitCode, Box<dyn std::error::Error>> {
     let recorder = Recorder::new(client.clone(), Reporter { controller: "quorate-operator".into(), instance: Some(identity) });
     let mut context = ReconcileContext::new(client, settings.image, recorder, metrics.clone());
     context.volume_node_labels = settings.volume_node_labels;
+    context.operator_namespace = settings.pod_namespace;
     let (stop, stopped) = watch::channel(false);
     let work = controller::run(watching, context, &settings.namespaces, stopped);
     tokio::pin!(work);

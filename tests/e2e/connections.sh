@@ -47,7 +47,8 @@ connections_allowed() {
     def within($labels): to_entries | all(. as $wish | $labels[$wish.key] == $wish.value);
     def allows($c): .namespace as $namespace |
       any(.spec.ingress[]; ((.ports // null) == null or any(.ports[]; .port as $port | $port == $c.port or any($c.to.ports[]; .name == $port and .port == $c.port))) and
-        ((.from // null) == null or any(.from[]; .podSelector.matchLabels // {} | within($c.from.labels)) and $c.from.namespace == $c.to.namespace));
+        ((.from // null) == null or any(.from[]; (.podSelector.matchLabels // {} | within($c.from.labels)) and
+          $c.from.namespace == (.namespaceSelector.matchLabels["kubernetes.io/metadata.name"] // $namespace))));
     [$policies[] as $policy | $seen[] | . as $c | select($policy.metadata.namespace == .to.namespace and ($policy.spec.podSelector.matchLabels | within($c.to.labels))) |
       {port, from: (.from.labels["app.kubernetes.io/name"] // .from.labels.app // "other"), ok: ($policy | .namespace = .metadata.namespace | allows($c))}] |
     group_by([.port, .from, .ok]) | map(.[0] + {times: length})' > "$work/judged-connections"

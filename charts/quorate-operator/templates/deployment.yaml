@@ -20,7 +20,8 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (fromYaml (include "operator.selector" .)) (default (dict) .Values.podLabels) (fromYaml (include "operator.labels" .)) | toYaml | nindent 8 }}
+        {{- /* The clusters' NetworkPolicies admit the operator by its role. */}}
+        {{- merge (dict "quorate.io/role" "operator") (fromYaml (include "operator.selector" .)) (default (dict) .Values.podLabels) (fromYaml (include "operator.labels" .)) | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}

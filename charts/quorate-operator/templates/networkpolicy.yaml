@@ -12,6 +12,8 @@ spec:
       {{- include "operator.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports:
+    - from:
+        {{- .Values.networkPolicy.metricsPeers | default (list (dict "podSelector" (dict))) | toYaml | nindent 8 }}
+      ports:
         - port: metrics
 {{- end }}

@@ -4,7 +4,8 @@
 //! run. Otherwise the last valid spec, `status.appliedSpec`, stays in effect, so that repair,
 //! certificate renewal and backups continue.
 
-use kube::ResourceExt;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use kube::{Api, ResourceExt};
 
 use super::build::{self, TEMPLATE_ANNOTATION};
 use super::observe::ObservedObjects;
@@ -79,6 +80,12 @@ pub(crate) async fn resolve(
     let mut cluster = validate(object, context.default_image.as_deref())?;
     cluster.listen = context.listen;
     cluster.volume_node_labels.clone_from(&context.volume_node_labels);
+    cluster.operator_namespace.clone_from(&context.operator_namespace);
+    if cluster.spec.network_policy.enabled {
+        let policy = Api::<NetworkPolicy>::namespaced(client.clone(), &cluster.namespace).get_opt(&cluster.name).await?;
+        let policy = policy.filter(|policy| apply::is_ours(&cluster, "NetworkPolicy", &policy.metadata).is_ok());
+        cluster.open_ports = policy.map(build::open_ports).unwrap_or_default();
+    }
     if !build::has_server(&cluster) {
         return Err(ValidationError::NoServer.into());
     }

@@ -97,6 +97,8 @@ pub struct ReconcileContext {
     pub listen: &'static str,
     /// Labels of single nodes that people have named, by which drivers say whose disk a volume is on.
     pub volume_node_labels: Vec<String>,
+    /// The namespace of the operator's pods.
+    pub operator_namespace: String,
     /// Events.
     pub recorder: Recorder,
     /// Figures.
@@ -144,6 +146,7 @@ impl ReconcileContext {
             default_image,
             listen: crate::address::every_address_here(),
             volume_node_labels: Vec::new(),
+            operator_namespace: "default".into(),
             recorder,
             metrics,
             applied: apply::Applied::default(),

@@ -38,6 +38,10 @@ pub struct ValidatedCluster {
     pub default_quota_bytes: Option<i64>,
     /// The names of the pods in the preferred leader zone.
     pub preferred_leaders: Vec<String>,
+    /// The namespace of the operator's pods.
+    pub operator_namespace: String,
+    /// The ports on which the existing NetworkPolicy admits every source. Closing them unasked would lock clients out.
+    pub open_ports: Vec<i32>,
 }
 
 /// Why a cluster cannot be built; only a change of its spec helps.
@@ -114,6 +118,8 @@ pub fn validate(cluster: &QuorateCluster, default_image: Option<&str>) -> Result
         image,
         listen: crate::address::every_address(""),
         volume_node_labels: Vec::new(),
+        operator_namespace: String::new(),
+        open_ports: Vec::new(),
         has_assigned_user_ids: cluster.status.as_ref().is_some_and(|status| status.assigned_user_ids == Some(true)),
         default_quota_bytes: cluster.status.as_ref().and_then(|status| status.default_quota_bytes),
         preferred_leaders: cluster.status.as_ref().map(|status| status.preferred_leaders.clone()).unwrap_or_default(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Affinity, Toleration, TopologySpreadConstraint};
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -673,8 +674,17 @@ pub struct DisruptionBudgetSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicySpec {
-    /// If true, only members can reach the peer port. The client and metrics ports stay open to
-    /// all. Default: false.
+    /// If true, only members can reach the peer port. The other ports admit the operator, its pods in
+    /// the namespace, and their peers. Default: false.
     #[serde(default)]
     pub enabled: bool,
+    /// The sources that may reach the client port, as in a NetworkPolicy's `from`. Default: all pods
+    /// in the namespace; all sources if an operator up to 0.4.0 created the policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "kubernetes_types::of::<Vec<NetworkPolicyPeer>>")]
+    pub client_peers: Option<Vec<Map<String, Value>>>,
+    /// The sources that may reach the metrics port, such as Prometheus. It has the same default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "kubernetes_types::of::<Vec<NetworkPolicyPeer>>")]
+    pub metrics_peers: Option<Vec<Map<String, Value>>>,
 }

@@ -24,6 +24,7 @@ use super::validate::ValidatedCluster;
 pub use bootstrap_config::{BootstrapConfig, Recovery, ticket};
 pub use certificates::{certificates, issued_name};
 pub use merge::{merge, merge_template};
+pub use network_policy::open_ports;
 pub use pod::{DEFAULT_CONTAINER, EVICTABLE, has_server, resources, template as member_template, whereabouts};
 pub use stateful_set::{claim, claim_annotations, claim_hash, hashes, legacy_claim_hash, stateful_set};
 
@@ -31,7 +32,7 @@ pub use stateful_set::{claim, claim_annotations, claim_hash, hashes, legacy_clai
 pub const STAMP_LABEL: &str = "quorate.io/disk-stamp";
 /// The label that holds the cluster's UID, on all objects and on volumes.
 pub const UID_LABEL: &str = "quorate.io/cluster-uid";
-/// The label of pods that says whether the member votes.
+/// The label that gives a pod's role: voter, learner or operator.
 pub const ROLE_LABEL: &str = "quorate.io/role";
 /// The annotation of pods that names the template they were made from.
 pub const TEMPLATE_ANNOTATION: &str = "quorate.io/template";
