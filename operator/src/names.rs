@@ -119,7 +119,7 @@ names! {
         /// The cluster, user or role matches its spec.
         /// Remedy: None.
         AsWished,
-        /// The user exists, but the cluster does not enforce authentication.
+        /// The user exists, but the cluster does not enforce authentication. It gets no new credentials.
         /// Remedy: To enforce permissions, [enable
         /// authentication](../kubernetes.md#users-and-roles).
         AuthDisabled,

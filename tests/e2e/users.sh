@@ -17,15 +17,15 @@ password_is_another() { local now; now=$(key_of doors-user-app password) && [ -n
 # the role go, and a cluster that is deleted keeps none of them.
 users_and_roles() {
   local CLUSTER=doors KEYS password
-  k apply -f "$here/objects/user.yaml" && own replicas=1 && k wait --for=condition=Ready quorateuser/app --timeout=60s &&
-    is AuthDisabled reason_of_user app && change '{"auth":{"enabled":true}}' &&
+  k apply -f "$here/objects/user.yaml" && own replicas=1 && within 60 is AuthDisabled reason_of_user app && gone secret doors-user-app &&
+    change '{"auth":{"enabled":true}}' && k wait --for=condition=Ready quorateuser/app --timeout=60s &&
     within 60 is 'app root' users_of && within 60 refused 'permission denied' plain_client || { shown quorateuser app; return 1; }
   a_role_is_missed || { shown quorateuser guest; return 1; }
   take_keys_of doors-user-app && ctl 0 put /app/a b && refused 'permission denied' ctl 0 put /other/a b && refused 'permission denied' ctl 0 get /other/a || return 1
   password=$(key_of doors-user-app password) && take_keys && ctl 0 --user "app:$password" get /app/a && k delete secret doors-user-app &&
     within 60 password_is_another "$password" || { shown quorateuser app; return 1; }
   k delete quorateuser/app --timeout=60s && is root users_of && k apply -f "$here/objects/user.yaml" && k wait --for=condition=Ready quorateuser/app --timeout=60s &&
-    change '{"auth":{"enabled":false}}' && take_keys && within 60 ctl 0 put /other/a b && drop && k delete quorateuser/app quoraterole/app --timeout=60s
+    change '{"auth":{"enabled":false}}' && take_keys && within 60 ctl 0 put /other/a b && k get secret doors-user-app && drop && k delete quorateuser/app quoraterole/app --timeout=60s
 }
 reason_of_user() { k get quorateuser "$1" -o 'jsonpath={.status.conditions[0].reason}'; }
 # A user whose role is not there has its password already, which is not set again at each look for the role.

@@ -99,7 +99,8 @@ pub struct Finding {
     ready: bool,
     reason: Reason,
     message: String,
-    secret: Option<String>,
+    /// The name of a user's Secret or its absence, if that was looked at.
+    secret: Option<Option<String>>,
     /// The valid certificates of a user, if they were looked at.
     certificates: Option<BTreeMap<String, Seconds>>,
 }
@@ -180,7 +181,7 @@ pub async fn reconcile<K: StoreObject>(context: &ReconcileContext, name: &str, n
     status.observed_generation = generation;
     status.certificates = finding.certificates.unwrap_or(status.certificates);
     status.cluster_id = id.filter(|_| finding.ready);
-    status.secret_name = finding.secret.or(status.secret_name);
+    status.secret_name = finding.secret.unwrap_or(status.secret_name);
     conditions::write(&api, &object, status).await?;
     Ok(if finding.ready || !matches!(contact, Contact::Open(_)) { PACE } else { SOON })
 }

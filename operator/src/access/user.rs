@@ -72,7 +72,9 @@ impl StoreObject for QuorateUser {
         };
         let password = password.unwrap_or_else(|| Alphanumeric.sample_string(&mut rand::rng(), LENGTH));
         let now = crate::now().0.as_second();
-        let subject = (self.spec.certificate != Some(false)).then_some(user.as_str());
+        let is_enforced = store.client.auth_status(AuthStatusRequest {}).await?.enabled;
+        let may_hold = |key| may_hold(&data, key, is_enforced);
+        let subject = (self.spec.certificate != Some(false) && may_hold("tls.crt")).then_some(user.as_str());
         let mut wanted = secrets::for_user(&context.client, cluster, store.identity.as_ref(), (subject, &data), now).await?;
         let serial = |data: &Data| certificates::serial_and_end(data.get("tls.crt")?);
         let mut issued = self.status.as_ref().map(|status| status.certificates.clone()).unwrap_or_default();
@@ -80,6 +82,17 @@ impl StoreObject for QuorateUser {
         // A renewal leaves the earlier certificate valid. Deleting the Secret or opting out does not.
         if (known.is_none() || subject.is_none()) && !issued.is_empty() {
             revocations::update(&context.client, cluster, |revoked| revoked.certificates.append(&mut issued)).await?;
+        }
+        if !may_hold("password") {
+            // The user must exist before authentication is enabled. A deleted Secret still revokes its password.
+            let had_secret = self.status.as_ref().is_some_and(|status| status.secret_name.is_some());
+            let has = store::keep_user(&store.client, &user, (&password, had_secret)).await?;
+            let why = format!(
+                "the user gets no Secret until its permissions are enforced: set spec.auth.enabled in QuorateCluster {}",
+                cluster.name
+            );
+            let finding = self.keep_roles(store, &has).await?.unwrap_or_else(|| Finding::lacks(Reason::AuthDisabled, why));
+            return Ok(Finding { secret: Some(None), certificates: Some(issued), ..finding });
         }
         issued.extend(serial(&wanted));
         issued.retain(|_, not_after| *not_after >= now);
@@ -111,21 +124,13 @@ impl StoreObject for QuorateUser {
             wanted.insert(STORED.into(), mark);
             self.put(context, store, api.get_opt(&name).await?.as_ref(), &name, &wanted).await?;
         }
-        match store::keep_roles(&store.client, &user, &has, &self.spec.roles).await {
-            Err(error) if error.etcd() == Some(EtcdError::RoleNotFound) => {
-                let known = store.client.role_list(AuthRoleListRequest {}).await?.roles;
-                let missing: Vec<_> =
-                    self.spec.roles.iter().filter(|role| *role != "root" && !known.contains(role)).cloned().collect();
-                let why = format!("the cluster has no role {}: create a QuorateRole for it", missing.join(", "));
-                return Ok(Finding { secret: Some(name), certificates, ..Finding::lacks(Reason::NoRole, why) });
-            }
-            answer => answer?,
+        if let Some(finding) = self.keep_roles(store, &has).await? {
+            return Ok(Finding { secret: Some(Some(name)), certificates, ..finding });
         }
         if let Some(error) = rejected {
             return Err(error);
         }
-        let asks = store.client.auth_status(AuthStatusRequest {}).await?.enabled;
-        let finding = match asks {
+        let finding = match is_enforced {
             true => Finding::ready(Reason::AsWished, "the user matches its spec"),
             false => Finding::ready(
                 Reason::AuthDisabled,
@@ -135,7 +140,7 @@ impl StoreObject for QuorateUser {
                 ),
             ),
         };
-        Ok(Finding { secret: Some(name), certificates, ..finding })
+        Ok(Finding { secret: Some(Some(name)), certificates, ..finding })
     }
 
     async fn remove(&self, store: &Store) -> Result<(), quorate_client::Error> {
@@ -144,6 +149,20 @@ impl StoreObject for QuorateUser {
 }
 
 impl QuorateUser {
+    /// Replaces the user's roles `has` with those of the spec. Returns a finding if a role does not exist.
+    async fn keep_roles(&self, store: &Store, has: &[String]) -> Result<Option<Finding>, Error> {
+        match store::keep_roles(&store.client, &self.stored_name(), has, &self.spec.roles).await {
+            Err(error) if error.etcd() == Some(EtcdError::RoleNotFound) => {
+                let known = store.client.role_list(AuthRoleListRequest {}).await?.roles;
+                let missing: Vec<_> =
+                    self.spec.roles.iter().filter(|role| *role != "root" && !known.contains(role)).cloned().collect();
+                let why = format!("the cluster has no role {}: create a QuorateRole for it", missing.join(", "));
+                Ok(Some(Finding::lacks(Reason::NoRole, why)))
+            }
+            result => Ok(result.map(|()| None)?),
+        }
+    }
+
     async fn put(
         &self,
         context: &ReconcileContext,
@@ -163,4 +182,23 @@ impl QuorateUser {
 fn given(secret: Option<&Secret>) -> Option<String> {
     let text = String::from_utf8(secret?.data.as_ref()?.get("password")?.0.clone()).ok()?;
     Some(text.trim_end_matches(['\r', '\n']).to_string()).filter(|password| !password.is_empty())
+}
+
+/// Returns true if the Secret `data` may hold the credential `key`. Without authentication, any
+/// certificate gives full access, so only existing credentials are kept and renewed.
+fn may_hold(data: &Data, key: &str, is_enforced: bool) -> bool {
+    is_enforced || data.get(key).is_some_and(|value| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secret_gains_no_credential_while_authentication_is_disabled() {
+        let data = Data::from([("password".into(), b"p".to_vec()), ("tls.crt".into(), Vec::new())]);
+        let allowed = |data, is_enforced| ["password", "tls.crt"].map(|key| may_hold(data, key, is_enforced));
+        let empty = Data::new();
+        assert_eq!([allowed(&empty, false), allowed(&data, false), allowed(&empty, true)], [[false; 2], [true, false], [true; 2]]);
+    }
 }
