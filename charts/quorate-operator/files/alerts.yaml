@@ -170,6 +170,13 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} needs manual intervention"
           description: The operator cannot complete a repair or a spec change. The Stalled condition of the QuorateCluster gives the cause and the remedy.
+      - alert: QuorateQuotaExceedsVolume
+        expr: min by (namespace, cluster) (quorate_operator_cluster_condition{condition="QuotaFits"}) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The quota of {{ $labels.namespace }}/{{ $labels.cluster }} is larger than its volumes"
+          description: The disks can fill up before the quota applies. Raise spec.storage.size, or lower spec.config.quotaBackendBytes.
       - alert: QuorateQuorumDependsOnNode
         expr: max by (namespace, cluster, node) (quorate_operator_cluster_critical_domain{node!=""}) == 1
         for: 30m

@@ -83,6 +83,7 @@ fn describe(cluster: &QuorateCluster, schedules: &[QuorateBackupSchedule], pods:
         status.summary.as_ref().filter(|_| !is_stale).map(|summary| format!("{summary} members healthy")),
         status.version.as_ref().map(|version| format!("version {version}")),
         status.db_size.as_ref().map(|size| format!("{size} of data")),
+        status.quota_used_percent.zip(status.quota_bytes).map(|(used, quota)| format!("{used}% of the quota of {} MiB", quota >> 20)),
     ];
     facts.into_iter().flatten().for_each(|fact| write!(out, ", {fact}").expect("text takes text"));
     out.push('\n');
@@ -158,6 +159,7 @@ mod tests {
             "spec": {"storage": {"size": "1Gi"}},
             "status": {
                 "phase": "QuorumLost", "summary": "1/3", "version": "0.1.0", "replicas": 3, "readyReplicas": 1,
+                "quotaBytes": 1 << 28, "quotaUsedPercent": 7,
                 "members": [{"name": "kv-0", "id": "1", "role": "Voter", "phase": "Ready"}],
                 "conditions": [
                     condition("Ready", "False", "QuorumLost", lost), condition("QuorumHealthy", "False", "QuorumLost", lost),
@@ -175,7 +177,7 @@ mod tests {
         .unwrap();
         assert_eq!(
             describe(&cluster, &[schedule], None),
-            "demo/kv: QuorumLost, 1/3 members healthy, version 0.1.0\n  MEMBER  ROLE      STATE  NODE  ZONE  RESTARTS  LAG\n  \
+            "demo/kv: QuorumLost, 1/3 members healthy, version 0.1.0, 7% of the quota of 256 MiB\n  MEMBER  ROLE      STATE  NODE  ZONE  RESTARTS  LAG\n  \
              kv-0    Voter     Ready  -     -     -         -\n  ! Ready=False (QuorumLost): no quorum answers: bring members back\n  backups by nightly: last none yet\n  \
              ! Pruned=False (DeletionRefused): the store grows\n"
         );

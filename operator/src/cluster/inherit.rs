@@ -34,25 +34,19 @@ pub(super) fn unset_fields(cluster: &mut ValidatedCluster, objects: &ObservedObj
 
 /// Returns the default quota of a cluster that has not formed, or whose status was lost.
 ///
-/// It follows the spec until a member has a volume. From then on there may be data, so the recorded quota stays.
+/// It follows the spec until a member has a volume. From then on there may be data, so the quota stays.
 fn unformed_quota(cluster: &ValidatedCluster, objects: &ObservedObjects) -> Option<i64> {
-    let is_copy = cluster.spec.bootstrap.as_ref().is_some_and(|from| from.restore.is_some() || from.import_from.is_some());
-    let owns_claims = objects.set.is_some() || !objects.claims_are_anothers(cluster);
-    let has_volume = owns_claims && !objects.claims.values().all(volumes::is_unused);
-    let has_data = cluster.adopts_volumes() || is_copy;
-    let recorded = cluster.default_quota_bytes.filter(|_| has_volume && !has_data);
-    recorded.or_else(|| default_quota(&cluster.spec.storage.size, has_data || has_volume))
+    let has_volume = !objects.claims.values().all(volumes::is_unused);
+    let is_owner = objects.set.is_some() || !objects.claims_are_anothers(cluster);
+    let running = objects.quota().filter(|_| cluster.spec.config.quota_backend_bytes.is_none());
+    let kept = cluster.default_quota_bytes.filter(|_| is_owner).or(running).filter(|_| has_volume);
+    kept.or_else(|| default_quota(&cluster.spec.storage.size))
 }
 
 /// Returns 25% of the volume's size. A lagging member holds its database, a received snapshot and the
 /// WAL, and each of them can exceed the quota.
-///
-/// Existing data must not start above its quota. It may have been written under the server's default,
-/// or under that of earlier operators, which is half of the volume.
-fn default_quota(volume_size: &str, has_data: bool) -> Option<i64> {
-    const SERVER_DEFAULT: i64 = 2 << 30;
-    let volume = i64::try_from(crate::quantity(volume_size)? / 1000).ok()?;
-    Some(if has_data { (volume / 2).max(SERVER_DEFAULT) } else { volume / 4 }).filter(|bytes| *bytes > 0)
+fn default_quota(volume_size: &str) -> Option<i64> {
+    i64::try_from(crate::quantity(volume_size)? / 1000 / 4).ok().filter(|bytes| *bytes > 0)
 }
 
 #[cfg(test)]
@@ -60,22 +54,30 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cluster::build::UID_LABEL;
+    use crate::cluster::build::{UID_LABEL, stateful_set, tests::with_spec};
     use crate::cluster::validate::{tests::sample, validate};
 
     #[test]
-    fn default_quota_is_a_quarter_of_the_volume_and_never_shrinks_for_existing_data() {
-        let cases = [("8Gi", false), ("1Gi", false), ("10Gi", true), ("1Gi", true)];
-        assert_eq!(cases.map(|(size, has_data)| default_quota(size, has_data)), [2 << 30, 1 << 28, 5 << 30, 2 << 30].map(Some));
+    fn default_quota_is_a_quarter_of_the_volume_whatever_the_source_of_the_data() {
+        let import = json!({"importFrom": {"endpoints": ["http://a:2379"]}});
+        for bootstrap in [json!(null), json!({"restore": {"clusterName": "kv"}}), json!({"fromVolumes": true}), import] {
+            let mut cluster = with_spec(json!({"storage": {"size": "1Gi"}, "bootstrap": bootstrap}));
+            let claim = json!({"metadata": {"labels": {UID_LABEL: cluster.uid}}, "status": {"phase": "Bound"}});
+            let objects = ObservedObjects { claims: [(0, serde_json::from_value(claim).unwrap())].into(), ..Default::default() };
+            unset_fields(&mut cluster, &objects, false);
+            assert_eq!(cluster.default_quota_bytes, Some(256 << 20), "{bootstrap}");
+        }
     }
 
     /// Returns the default quota in MiB after each reconcile, given the volume size and the claim's phase.
-    fn quotas<const N: usize>(reconciles: [(&str, &str); N], has_set: bool) -> [i64; N] {
+    /// The StatefulSet has a quota of 5 GiB.
+    fn quotas<const N: usize>(reconciles: [(&str, &str); N]) -> [i64; N] {
         let mut cluster = validate(&sample(), Some("q:1")).unwrap();
+        let (set, _) = stateful_set(&ValidatedCluster { default_quota_bytes: Some(5 << 30), ..cluster.clone() }, 1, "1Gi");
         reconciles.map(|(size, phase)| {
             let claim = json!({"metadata": {"labels": {UID_LABEL: cluster.uid}}, "spec": {}, "status": {"phase": phase}});
             let objects = ObservedObjects {
-                set: has_set.then(Default::default),
+                set: serde_json::from_value(set.clone()).unwrap(),
                 claims: [(0, serde_json::from_value(claim).unwrap())].into(),
                 ..ObservedObjects::default()
             };
@@ -87,13 +89,11 @@ mod tests {
 
     #[test]
     fn new_cluster_gets_a_quarter_even_if_its_stateful_set_precedes_its_status() {
-        assert_eq!(quotas([("8Gi", "Pending"), ("1Gi", "Pending"), ("1Gi", "Bound")], true), [2048, 256, 256]);
+        assert_eq!(quotas([("8Gi", "Pending"), ("1Gi", "Pending"), ("1Gi", "Bound")]), [2048, 256, 256]);
     }
 
     #[test]
     fn quota_does_not_shrink_after_the_status_was_lost() {
-        for has_set in [true, false] {
-            assert_eq!(quotas([("10Gi", "Bound"), ("10Gi", "Bound"), ("12Gi", "Bound")], has_set), [5120; 3]);
-        }
+        assert_eq!(quotas([("10Gi", "Bound"), ("10Gi", "Bound"), ("12Gi", "Bound")]), [5120; 3]);
     }
 }

@@ -196,6 +196,14 @@ impl ObservedObjects {
         template.containers.iter().find(|container| container.name == "quorate")?.image.clone()
     }
 
+    /// Returns the quota in the arguments of the members' pods, or of the StatefulSet without them.
+    pub fn quota(&self) -> Option<i64> {
+        let template = self.set.as_ref().and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+        let pod = self.pods.values().find_map(|pod| pod.spec.as_ref()).or(template)?;
+        let arguments = pod.containers.iter().find(|container| container.name == "quorate")?.args.as_ref()?;
+        arguments.iter().find_map(|argument| argument.strip_prefix("--quota-backend-bytes=")?.parse().ok())
+    }
+
     /// What new volume claims are made from.
     pub fn claim_template(&self) -> Option<&PersistentVolumeClaimSpec> {
         self.set.as_ref()?.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?.spec.as_ref()

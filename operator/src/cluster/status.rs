@@ -134,7 +134,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
     let running =
         observed.slots.values().filter_map(|place| place.pod.as_ref()).filter(|pod| pod.running && !pod.version.is_empty());
     status.version = running.map(|pod| &pod.version).min_by_key(|version| numbers(version)).cloned().or(status.version);
-    status.db_size = survey.answers.values().map(|answer| answer.db_size).max().map(size_text).or(status.db_size);
+    space::record(&mut status, survey);
     if observed.members.is_some() {
         status.alarms = survey.alarms.clone();
     }
@@ -459,6 +459,7 @@ fn phase(findings: &[ConditionUpdate], seen: &StatusInput<'_>) -> &'static str {
     } else {
         match &seen.plan.operation {
             Some(operation) => operation.kind.as_str(),
+            None if reason(Reason::HandedOver) && seen.survey.closed => "HandedOver",
             None if is("Degraded", true) => "Degraded",
             None if is("Ready", true) && is("UpToDate", true) => "Ready",
             None => "Pending",

@@ -45,6 +45,12 @@ pub struct ClusterStatus {
     /// Largest database size among the members, as counted against the quota, such as 24 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub db_size: Option<String>,
+    /// The quota in effect, in bytes: the lowest that a member reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<i64>,
+    /// `dbSize` as a percentage of `quotaBytes`, rounded down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_used_percent: Option<i64>,
     /// The members, as in the cluster's own member list, and their state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
@@ -67,8 +73,8 @@ pub struct ClusterStatus {
     #[schemars(length(max = 32))]
     pub volume_size: Option<String>,
     /// Quota in bytes that applies without `spec.config.quotaBackendBytes`: 25% of
-    /// `spec.storage.size` at creation, or 50% and at least 2 GiB for existing data. Not set for a
-    /// cluster that operator 0.1.0 created.
+    /// `spec.storage.size` at creation. It can be larger or unset for a cluster that an operator up
+    /// to 0.4.0 created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_quota_bytes: Option<i64>,
     /// The members that run in `spec.preferredLeaderZone`.

@@ -198,6 +198,10 @@ var examples = map[string][]example{
 		{"only a node is critical", members + critical(`node="n1"`), 30, 0},
 		{"two zones are critical", members + critical(`zone="a"`) + critical(`zone="b"`), 30, 2},
 	},
+	"QuorateQuotaExceedsVolume": {
+		{"fits", members + condition("QuotaFits", "1x60"), 30, 0},
+		{"exceeds", members + condition("QuotaFits", "0x60"), 30, 1},
+	},
 	"QuorateCertificatesNotReady": {
 		{"ready", members + condition("CertificatesReady", "1x60"), 30, 0},
 		{"not renewed", members + condition("CertificatesReady", "0x60"), 30, 1},

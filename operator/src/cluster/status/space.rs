@@ -1,8 +1,17 @@
-//! Reports full disks, and a quota that cannot prevent them.
+//! Reports the quota and its use, full disks, and a quota that cannot prevent them.
 
 use super::{ConditionUpdate, StatusInput, finding, size_text};
 use crate::crd::status::ClusterStatus;
+use crate::member_client::ClusterProbe;
 use crate::names::Reason;
+
+/// Records the size of the data and the quota. Keeps the last values while no member responds.
+pub(super) fn record(status: &mut ClusterStatus, survey: &ClusterProbe) {
+    let Some(size) = survey.answers.values().map(|member| member.db_size).max() else { return };
+    status.db_size = Some(size_text(size));
+    status.quota_bytes = survey.answers.values().map(|member| member.db_size_quota).filter(|quota| *quota > 0).min();
+    status.quota_used_percent = status.quota_bytes.map(|quota| size.saturating_mul(100) / quota);
+}
 
 /// Names the members that report a full disk, with the remedy.
 pub(super) fn full_disks(seen: &StatusInput<'_>) -> Option<String> {

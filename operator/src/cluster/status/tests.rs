@@ -331,3 +331,18 @@ fn ca_rotation_gives_its_action_and_deadline_in_the_condition_an_event_and_a_met
         assert!(!metrics.text().contains("ca_rotation_timestamp_seconds{"));
     }
 }
+
+#[test]
+fn status_shows_the_quota_that_members_report_and_its_use() {
+    let member = |db_size, db_size_quota| quorate_client::proto::etcdserverpb::StatusResponse { db_size, db_size_quota, ..Default::default() };
+    let survey = ClusterProbe { answers: [(0, member(100, 1000)), (1, member(259, 4000))].into(), ..ClusterProbe::default() };
+    let status = told(&ClusterStatus::default(), &observed(), &survey, None);
+    assert_eq!((status.quota_bytes, status.quota_used_percent), (Some(1000), Some(25)));
+    assert_eq!(told(&status, &observed(), &ClusterProbe::default(), None).quota_bytes, Some(1000));
+}
+
+#[test]
+fn cluster_that_has_handed_over_is_not_pending() {
+    let status = told(&ClusterStatus::default(), &observed(), &ClusterProbe { closed: true, ..ClusterProbe::default() }, None);
+    assert_eq!(status.phase.as_deref(), Some("HandedOver"));
+}
