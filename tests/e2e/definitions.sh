@@ -34,6 +34,17 @@ manual() {
 }
 manual_accepted() { manual "$1" | k apply --dry-run=server -f -; }
 
+# An object that a definition without rules let in can still be changed, and so can its status.
+stored_object_stays_writable() {
+  local spec='{version: "not a version!", storage: {size: 1Gi}, tls: {extraSANs: ["a b"]}, config: {quotaBackendBytes: 50Gi, extraArgs: [--client-crl-file=/a]}}'
+  k create --dry-run=client -o json -f "$here/../../crds/quorateclusters.yaml" |
+    jq 'walk(if type == "object" then del(."x-kubernetes-validations", .pattern) else . end)' | k apply --server-side -f - &&
+    within 20 accepted stored QuorateCluster "$spec" && defined && within 20 has_rules &&
+    k patch qc stored --type=merge -p '{"spec":{"replicas":5,"config":{"logLevel":"warn"}}}' && k patch qc stored --subresource=status --type=merge -p '{"status":{"phase":"Ready"}}'
+}
+
+has_rules() { ! object probe QuorateCluster '{replicas: 2}' | k apply --dry-run=server -f -; }
+
 check "up: an API server on Quorate" lab up
 check "the definitions are taken" defined
 [ "$failed" = 0 ] || exit 1
@@ -49,4 +60,5 @@ while IFS=$'\x1f' read -r kind spec changed <&3; do
 done 3< <(lines accepted.txt)
 pages=$(cd "$here/../.." && grep -lE '^ +apiVersion: quorate.io/' README.md docs/*.md)
 for page in $pages; do check "accepted: the objects of $page" manual_accepted "$here/../../$page"; done
+check "a stored object that breaks newer rules stays writable" stored_object_stays_writable
 verdict

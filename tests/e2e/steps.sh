@@ -75,11 +75,11 @@ rolls() {
   local leader before name
   leader=$(leader) && before=$(pods -o name | sort) || return 1
   for name in $(seq 0 2); do uid_of pod "$CLUSTER-$name"; done > "$work/uids"
-  change '{"resources":{"requests":{"cpu":"50m","memory":"64Mi"}},"config":{"quotaBackendBytes":4294967296}}' && within 240 all_new && within 120 settled 3 || return 1
+  change '{"resources":{"requests":{"cpu":"50m","memory":"64Mi"}},"config":{"quotaBackendBytes":536870912}}' && within 240 all_new && within 120 settled 3 || return 1
   is "$before" bash -c "printf '%s\n' '$(pods -o name | sort)'"
   [ "$(pods -o json | jq -r '[.items[] | {name: .metadata.name, at: .metadata.creationTimestamp}] | sort_by(.at) | last.name')" = "$leader" ] ||
     { echo "$leader led and was not the last"; pods -o custom-columns=NAME:.metadata.name,CREATED:.metadata.creationTimestamp; return 1; }
-  is 4294967296 quota && writes_go_on
+  is 536870912 quota && writes_go_on
 }
 all_new() { ! grep -qF -f "$work/uids" <(pods -o 'jsonpath={range .items[*]}{.metadata.uid}{"\n"}{end}'); }
 quota() { pods -o json | jq -r '[.items[].spec.containers[0] | ((.command // []) + (.args // []))[] | select(startswith("--quota-backend-bytes="))] | unique[] | split("=")[1]'; }

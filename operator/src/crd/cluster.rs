@@ -17,7 +17,7 @@ use super::kubernetes_types;
 use super::maintenance::MaintenanceSpec;
 use super::prefix_quota::PrefixQuota;
 pub use super::reference::NameReference;
-use super::rules::{OWN_FLAGS, amounts, any_object, byte_count, request_within_limit};
+use super::rules::{OWN_FLAGS, TAG, amounts, any_object, byte_count, keeps_revocations, quota_within_volume, request_within_limit};
 use super::status::ClusterStatus;
 pub use super::tls::{BundleReference, IssuerReference, TlsMode, TlsSecrets, TlsSpec};
 pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, UpdateWindow};
@@ -51,6 +51,8 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("!has(self.spec.auth) || !self.spec.auth.enabled || !has(self.spec.tls) || !has(self.spec.tls.mode) || self.spec.tls.mode != 'Disabled'")
         .message("auth needs TLS: the operator authenticates with its certificate"),
+    validation = quota_within_volume(),
+    validation = keeps_revocations(),
     validation = Rule::new("self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message("metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first"),
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))")
@@ -73,6 +75,7 @@ pub struct QuorateClusterSpec {
     /// The server's version, used as the image's tag unless `image` sets another; upgrade by one minor version at a time. Default: the
     /// operator's version when the cluster was created. A newer operator does not change it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = TAG))]
     pub version: Option<String>,
     /// The server's container image.
     #[serde(default)]
@@ -266,6 +269,7 @@ pub struct ImageSpec {
     pub repository: Option<String>,
     /// Tag. Default: `spec.version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = TAG))]
     pub tag: Option<String>,
     /// Image digest, such as `sha256:...`. Takes precedence over the tag. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -481,7 +485,8 @@ pub struct PodSpec {
 #[x_kube(validation = Rule::new("(has(self.electionTimeout) ? self.electionTimeout : 1000) >= 5 * (has(self.heartbeatInterval) ? self.heartbeatInterval : 100)")
     .message("electionTimeout (default 1000) must be at least five times heartbeatInterval (default 100)"))]
 pub struct ConfigSpec {
-    /// The store's quota, in bytes or as a quantity such as 8Gi. Writes that add data beyond it are rejected. Default:
+    /// The store's quota, in bytes or as a quantity such as 8Gi. Writes that add data beyond it are rejected. It
+    /// must not exceed `storage.size`. Default:
     /// `status.defaultQuotaBytes`, or 2Gi if that is not set.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::amount::bytes")]
     #[schemars(schema_with = "byte_count")]
@@ -501,7 +506,7 @@ pub struct ConfigSpec {
     /// Time without a leader after which members start an election, in milliseconds. Must be at
     /// least five times `heartbeatInterval`. Default: 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 50, max = 60000))]
+    #[schemars(range(min = 50, max = 50000))]
     pub election_timeout: Option<i32>,
     /// Log level of the server. Default: info.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -20,7 +20,7 @@ pub(super) fn amounts(_: &mut SchemaGenerator) -> Schema {
 /// A positive number of bytes, or a quantity such as 8Gi.
 pub(super) fn byte_count(_: &mut SchemaGenerator) -> Schema {
     let pattern = "^[1-9][0-9]{0,17}$|^[1-9][0-9]{0,5}([.][0-9]{1,3})?([kMGT]|[KMGT]i)$";
-    json_schema!({"x-kubernetes-int-or-string": true, "minimum": 1, "pattern": pattern, "nullable": true})
+    json_schema!({"x-kubernetes-int-or-string": true, "minimum": 1, "pattern": pattern, "maxLength": 32, "nullable": true})
 }
 
 /// A Kubernetes quantity that is not negative.
@@ -37,6 +37,36 @@ pub(super) fn request_within_limit(resource: &str) -> kube::core::Rule {
     let rule =
         format!("!({} && {}) || {}.compareTo({}) <= 0", is_set("requests"), is_set("limits"), amount("requests"), amount("limits"));
     kube::core::Rule::new(rule).message(format!("the request of {resource} exceeds its limit").as_str())
+}
+
+/// An image tag, optionally with a digest.
+pub(super) const TAG: &str = "^([A-Za-z0-9_][-A-Za-z0-9_.]{0,127}(@sha256:[0-9a-f]{64})?)?$";
+
+/// A DNS name with an optional wildcard, or an IP address.
+pub(super) const SAN: &str = "^([*][.])?[A-Za-z0-9_][-A-Za-z0-9_.]*$|^[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*$";
+
+/// Returns the rule that `condition` holds for `SPEC`, unless the stored object already violates it.
+/// Kubernetes' own ratcheting would reject any other change to such an object, and before 1.33 its status too.
+fn unless_stored(condition: &str, field: &str, message: &str) -> kube::core::Rule {
+    let (new, old) = (condition.replace("SPEC", "self.spec"), condition.replace("SPEC", "oldSelf.value().spec"));
+    kube::core::Rule::new(format!("({new}) || (oldSelf.hasValue() && !({old}))")).optional_old_self(true).field_path(field).message(message)
+}
+
+/// Returns the rule that a cluster's quota is no larger than its volumes.
+pub(super) fn quota_within_volume() -> kube::core::Rule {
+    let condition = "!has(SPEC.config.quotaBackendBytes) || !isQuantity(SPEC.storage.size) || quantity(SPEC.storage.size).compareTo(\
+        type(SPEC.config.quotaBackendBytes) == string ? quantity(SPEC.config.quotaBackendBytes) : \
+        quantity('0').add(int(SPEC.config.quotaBackendBytes))) >= 0";
+    let message = "the quota exceeds spec.storage.size, so the disk would fill up first: use at most a quarter of it";
+    unless_stored(condition, ".spec.config.quotaBackendBytes", message)
+}
+
+/// Returns the rule that no argument replaces the operator's revocation list.
+pub(super) fn keeps_revocations() -> kube::core::Rule {
+    let condition = "SPEC.tls.mode != 'SelfSigned' || !has(SPEC.config.extraArgs) || \
+        SPEC.config.extraArgs.all(arg, !arg.matches('^--?client-crl-file(=|$)'))";
+    let message = "--client-crl-file would disable the operator's revocations: remove it, or use tls.mode Secret";
+    unless_stored(condition, ".spec.config.extraArgs", message)
 }
 
 /// Flags that the operator sets by itself; an extra argument with one of these names would break what it promises.

@@ -42,7 +42,7 @@ pub struct TlsSpec {
     /// Additional names and addresses (SANs) of the server certificate. For modes SelfSigned and
     /// CertManager. Default: none.
     #[serde(default, rename = "extraSANs", skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(max = 253), regex(pattern = "^[ -~]*$")))]
+    #[schemars(length(max = 64), inner(length(max = 253), regex(pattern = super::rules::SAN)))]
     pub extra_sans: Vec<String>,
     /// Lifetime of certificates in days, for modes SelfSigned and CertManager. They are renewed
     /// after two thirds of it. Mode SelfSigned limits it to one third of `authorityDays`.
