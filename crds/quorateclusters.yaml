@@ -289,7 +289,7 @@ spec:
                       Time without a leader after which members start an election, in milliseconds. Must be at
                       least five times `heartbeatInterval`. Default: 1000.
                     format: int32
-                    maximum: 60000.0
+                    maximum: 50000.0
                     minimum: 50.0
                     nullable: true
                     type: integer
@@ -323,14 +323,17 @@ spec:
                     type: string
                   maxRequestBytes:
                     description: 'Maximum request size, in bytes or as a quantity. Default: 1572864 (1.5Mi).'
+                    maxLength: 32
                     minimum: 1.0
                     nullable: true
                     pattern: ^[1-9][0-9]{0,17}$|^[1-9][0-9]{0,5}([.][0-9]{1,3})?([kMGT]|[KMGT]i)$
                     x-kubernetes-int-or-string: true
                   quotaBackendBytes:
                     description: |-
-                      The store's quota, in bytes or as a quantity such as 8Gi. Writes that add data beyond it are rejected. Default:
+                      The store's quota, in bytes or as a quantity such as 8Gi. Writes that add data beyond it are rejected. It
+                      must not exceed `storage.size`. Default:
                       `status.defaultQuotaBytes`, or 2Gi if that is not set.
+                    maxLength: 32
                     minimum: 1.0
                     nullable: true
                     pattern: ^[1-9][0-9]{0,17}$|^[1-9][0-9]{0,5}([.][0-9]{1,3})?([kMGT]|[KMGT]i)$
@@ -348,6 +351,12 @@ spec:
                     nullable: true
                     type: boolean
                 type: object
+              hibernated:
+                description: |-
+                  If true, the cluster hibernates as with `replicas: 0`, and `replicas` keeps its size. The members
+                  first wait for the backups. Default: false.
+                nullable: true
+                type: boolean
               image:
                 default: {}
                 description: The server's container image.
@@ -390,6 +399,7 @@ spec:
                   tag:
                     description: 'Tag. Default: `spec.version`.'
                     nullable: true
+                    pattern: ^([A-Za-z0-9_][-A-Za-z0-9_.]{0,127}(@sha256:[0-9a-f]{64})?)?$
                     type: string
                 type: object
               inheritedMetadata:
@@ -412,10 +422,7 @@ spec:
                     type: object
                 type: object
               maintenance:
-                default:
-                  fullStore:
-                    action: Heal
-                    keepRevisions: 1000
+                default: {}
                 description: Scheduled compaction and defragmentation, and what to do when the quota is exceeded.
                 properties:
                   compaction:
@@ -456,10 +463,8 @@ spec:
                     - message: set exactly one of keepRevisions and keepFor
                       rule: has(self.keepRevisions) != has(self.keepFor)
                   fullStore:
-                    default:
-                      action: Heal
-                      keepRevisions: 1000
-                    description: 'Deprecated: use quotaExceeded, which takes precedence.'
+                    description: 'Deprecated: use quotaExceeded, which takes precedence. Operators up to 0.4.0 set it to `Heal` in every cluster.'
+                    nullable: true
                     properties:
                       action:
                         default: Heal
@@ -478,7 +483,7 @@ spec:
                         type: integer
                     type: object
                   quotaExceeded:
-                    description: 'What to do when the quota is exceeded (alarm NOSPACE). Default: `{action: Heal, keepRevisions: 1000}`.'
+                    description: 'What to do when the quota is exceeded (alarm NOSPACE). Default: the operator only reports it.'
                     nullable: true
                     properties:
                       action:
@@ -545,12 +550,152 @@ spec:
                   enabled: false
                 description: A NetworkPolicy for the members.
                 properties:
+                  clientPeers:
+                    description: |-
+                      The sources that may reach the client port, as in a NetworkPolicy's `from`. Default: all pods
+                      in the namespace; all sources if an operator up to 0.4.0 created the policy.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              type: string
+                            except:
+                              items:
+                                type: string
+                              type: array
+                              x-kubernetes-list-type: atomic
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                    x-kubernetes-list-type: atomic
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                              x-kubernetes-list-type: atomic
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                    x-kubernetes-list-type: atomic
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                              x-kubernetes-list-type: atomic
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                      type: object
+                    type: array
+                    x-kubernetes-list-type: atomic
                   enabled:
                     default: false
                     description: |-
-                      If true, only members can reach the peer port. The client and metrics ports stay open to
-                      all. Default: false.
+                      If true, only members can reach the peer port. The other ports admit the operator, its pods in
+                      the namespace, and their peers. Default: false.
                     type: boolean
+                  metricsPeers:
+                    description: The sources that may reach the metrics port, such as Prometheus. It has the same default.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              type: string
+                            except:
+                              items:
+                                type: string
+                              type: array
+                              x-kubernetes-list-type: atomic
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                    x-kubernetes-list-type: atomic
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                              x-kubernetes-list-type: atomic
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                    x-kubernetes-list-type: atomic
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                              x-kubernetes-list-type: atomic
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                      type: object
+                    type: array
+                    x-kubernetes-list-type: atomic
                 type: object
               paused:
                 default: false
@@ -3946,6 +4091,7 @@ spec:
                   properties:
                     limit:
                       description: The limit, in bytes or as a quantity such as `512Mi`.
+                      maxLength: 32
                       minimum: 1.0
                       pattern: ^[1-9][0-9]{0,17}$|^[1-9][0-9]{0,5}([.][0-9]{1,3})?([kMGT]|[KMGT]i)$
                       x-kubernetes-int-or-string: true
@@ -4728,7 +4874,9 @@ spec:
                     type: string
                   whenDeleted:
                     default: Retain
-                    description: 'Whether to retain or delete the volumes when the QuorateCluster is deleted. Default: Retain.'
+                    description: |-
+                      Whether to retain or delete the volumes when the QuorateCluster is deleted. With a backup
+                      schedule, `Delete` first waits for the backups, and retains the volumes if they fail. Default: Retain.
                     enum:
                     - Retain
                     - Delete
@@ -4754,8 +4902,8 @@ spec:
                   authorityDays:
                     default: 3650
                     description: |-
-                      Lifetime of the CA in days, for mode SelfSigned. The operator rotates the CA after two
-                      thirds of it. Default: 3650.
+                      Lifetime of the CA in days, for mode SelfSigned. The operator announces the next CA after
+                      two thirds of it. Default: 3650.
                     format: int32
                     maximum: 36500.0
                     minimum: 2.0
@@ -4763,8 +4911,8 @@ spec:
                   caBundleRef:
                     description: |-
                       For mode CertManager: a ConfigMap with additional CAs that members, clients and the operator
-                      trust, such as a trust-manager bundle. Adding an issuer's next CA in advance shortens the
-                      wait during its rotation. Default: none.
+                      trust, such as a trust-manager bundle. Adding an issuer's next CA in advance gives clients
+                      more time to load it. Default: none.
                     nullable: true
                     properties:
                       key:
@@ -4793,7 +4941,7 @@ spec:
                       CertManager. Default: none.
                     items:
                       maxLength: 253
-                      pattern: ^[ -~]*$
+                      pattern: ^([*][.])?[A-Za-z0-9_][-A-Za-z0-9_.]*$|^[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*$
                       type: string
                     maxItems: 64
                     type: array
@@ -4952,6 +5100,7 @@ spec:
                   The server's version, used as the image's tag unless `image` sets another; upgrade by one minor version at a time. Default: the
                   operator's version when the cluster was created. A newer operator does not change it.
                 nullable: true
+                pattern: ^([A-Za-z0-9_][-A-Za-z0-9_.]{0,127}(@sha256:[0-9a-f]{64})?)?$
                 type: string
             type: object
           status:
@@ -5116,7 +5265,7 @@ spec:
               conditions:
                 description: |-
                   Conditions Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady,
-                  Paused, Stalled, UpToDate and FaultTolerant. Where they apply, also Maintained and Imported.
+                  Paused, Stalled, UpToDate and FaultTolerant. Where they apply, also BackedUp, Maintained and Imported.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -5186,11 +5335,19 @@ spec:
               defaultQuotaBytes:
                 description: |-
                   Quota in bytes that applies without `spec.config.quotaBackendBytes`: 25% of
-                  `spec.storage.size` at creation, or 50% and at least 2 GiB for existing data. Not set for a
-                  cluster that operator 0.1.0 created.
+                  `spec.storage.size` at creation. It can be larger or unset for a cluster that an operator up
+                  to 0.4.0 created.
                 format: int64
                 nullable: true
                 type: integer
+              disposableClaims:
+                description: |-
+                  UIDs of the claims that the operator may delete with their data: it removed their members
+                  itself, or saw them empty. It keeps the PersistentVolume of any other claim.
+                items:
+                  type: string
+                type: array
+                x-kubernetes-list-type: atomic
               endpoints:
                 description: Client URLs of the cluster.
                 items:
@@ -5263,6 +5420,11 @@ spec:
                 - type
                 - uid
                 type: object
+              finalRevision:
+                description: The last revision that the members reported, while the cluster stops or hibernates. The backups must reach it.
+                format: int64
+                nullable: true
+                type: integer
               import:
                 description: Progress of the import (`bootstrap.importFrom`).
                 nullable: true
@@ -5598,6 +5760,16 @@ spec:
                 - healthy
                 - needed
                 type: object
+              quotaBytes:
+                description: 'The quota in effect, in bytes: the lowest that a member reports.'
+                format: int64
+                nullable: true
+                type: integer
+              quotaUsedPercent:
+                description: '`dbSize` as a percentage of `quotaBytes`, rounded down.'
+                format: int64
+                nullable: true
+                type: integer
               readyReplicas:
                 default: 0
                 description: Number of ready pods.
@@ -5674,6 +5846,13 @@ spec:
                       Steady, Announcing (the next CA is being distributed: restart clients that read it only at start, such as kube-apiserver) or
                       Retiring (the next CA signs; the old one is still trusted).
                     type: string
+                  rotationDeadline:
+                    description: |-
+                      When members start to present a certificate of the next CA. Clients that have not loaded
+                      `ca.crt` since `rotationSince` cannot connect after that.
+                    format: date-time
+                    nullable: true
+                    type: string
                   rotationSince:
                     description: Start time of the current `rotation` stage.
                     format: date-time
@@ -5725,6 +5904,14 @@ spec:
         x-kubernetes-validations:
         - message: 'auth needs TLS: the operator authenticates with its certificate'
           rule: '!has(self.spec.auth) || !self.spec.auth.enabled || !has(self.spec.tls) || !has(self.spec.tls.mode) || self.spec.tls.mode != ''Disabled'''
+        - fieldPath: .spec.config.quotaBackendBytes
+          message: 'the quota exceeds spec.storage.size, so the disk would fill up first: use at most a quarter of it'
+          optionalOldSelf: true
+          rule: '(!has(self.spec.config.quotaBackendBytes) || !isQuantity(self.spec.storage.size) || quantity(self.spec.storage.size).compareTo(type(self.spec.config.quotaBackendBytes) == string ? quantity(self.spec.config.quotaBackendBytes) : quantity(''0'').add(int(self.spec.config.quotaBackendBytes))) >= 0) || (oldSelf.hasValue() && !(!has(oldSelf.value().spec.config.quotaBackendBytes) || !isQuantity(oldSelf.value().spec.storage.size) || quantity(oldSelf.value().spec.storage.size).compareTo(type(oldSelf.value().spec.config.quotaBackendBytes) == string ? quantity(oldSelf.value().spec.config.quotaBackendBytes) : quantity(''0'').add(int(oldSelf.value().spec.config.quotaBackendBytes))) >= 0))'
+        - fieldPath: .spec.config.extraArgs
+          message: '--client-crl-file would disable the operator''s revocations: remove it, or use tls.mode Secret'
+          optionalOldSelf: true
+          rule: (self.spec.tls.mode != 'SelfSigned' || !has(self.spec.config.extraArgs) || self.spec.config.extraArgs.all(arg, !arg.matches('^--?client-crl-file(=|$)'))) || (oldSelf.hasValue() && !(oldSelf.value().spec.tls.mode != 'SelfSigned' || !has(oldSelf.value().spec.config.extraArgs) || oldSelf.value().spec.config.extraArgs.all(arg, !arg.matches('^--?client-crl-file(=|$)'))))
         - message: 'metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first'
           rule: self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - fieldPath: .spec.storage.size

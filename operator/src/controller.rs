@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::access::{self, StoreObject};
-use crate::backup::{SCHEDULE_LABEL, reconcile, schedule, store};
+use crate::backup::{SCHEDULE_LABEL, coverage, reconcile, schedule, store};
 use crate::cluster::{self, ReconcileContext};
 use crate::crd::{
     QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser,
@@ -103,8 +103,15 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
         cached.context.secrets.invalidate(secret);
         owner_of(secret)
     };
+    // The status of a schedule changes all the time, and must not end its cluster's rest.
+    let schedules = watcher(scoped::<Guarded<QuorateBackupSchedule>>(client, namespace), watcher::Config::default())
+        .default_backoff()
+        .try_filter(|event| std::future::ready(!matches!(event, watcher::Event::Apply(schedule) if is_observed(schedule))))
+        .touched_objects();
+    let of_schedule = |schedule: &Guarded<QuorateBackupSchedule>| Some(schedule.0.as_ref().ok()?.spec.cluster_ref.name.clone());
     let controller = Controller::for_stream(changes, reader)
         .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL))
+        .watches_stream(schedules, told(&shared, of_schedule))
         .watches(scoped::<StatefulSet>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<Service>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<Secret>(client, namespace), ours(), told(&shared, owner_of_secret))
@@ -134,6 +141,11 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
     drain(controller.run(work, again::<Guarded<QuorateCluster>>, shared)).await;
 }
 
+fn is_observed(schedule: &Guarded<QuorateBackupSchedule>) -> bool {
+    let status = schedule.0.as_ref().ok().and_then(|schedule| schedule.status.as_ref());
+    status.is_some_and(|status| status.observed_generation == schedule.meta().generation)
+}
+
 async fn backups_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
     let ours = watcher::Config::default().labels("app.kubernetes.io/managed-by=quorate-operator");
     let controller = Controller::new(scoped::<Guarded<QuorateBackup>>(client, namespace), watcher::Config::default())
@@ -149,7 +161,7 @@ async fn backups_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared
 
 async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
     let (reader, writer) = reflector::store();
-    let metrics = shared.context.metrics.clone();
+    let (metrics, known) = (shared.context.metrics.clone(), reader.clone());
     let cleanup = Cleanup::new(reader.clone(), move |namespace, name| metrics.without_schedule(namespace, name));
     let on_event = cleanup.clone();
     // What changes by itself is looked at in time; our own writes of it are no reason for another reconcile.
@@ -169,6 +181,12 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
                 Some(ObjectRef::new(&name).within(&backup.namespace()?))
             },
         )
+        .watches(scoped::<Guarded<QuorateCluster>>(client, namespace), watcher::Config::default(), move |cluster| {
+            let Some(cluster) = cluster.0.ok().filter(|cluster| coverage::waiting_since(cluster).is_some()) else {
+                return Vec::new();
+            };
+            matching(&known.state(), cluster.namespace(), |schedule| coverage::is_active(schedule, &cluster.name_any()))
+        })
         .graceful_shutdown_on(stopped(stop));
     let work = |object: Arc<Guarded<QuorateBackupSchedule>>, shared: Arc<Shared>| {
         let (name, namespace, cleanup) = (object.name_any(), object.namespace().unwrap_or_default(), cleanup.clone());
@@ -252,7 +270,7 @@ async fn access_in<K: StoreObject>(client: &Client, namespace: Option<&str>, sha
 }
 
 /// Returns the objects in `namespace` for which `is_affected` holds.
-fn matching<K: StoreObject>(
+fn matching<K: Resource<DynamicType = ()>>(
     known: &[Arc<Guarded<K>>],
     namespace: Option<String>,
     is_affected: impl Fn(&K) -> bool,

@@ -2,11 +2,11 @@
 
 use std::fmt::Debug;
 
-use kube::api::{DynamicObject, ListParams, PostParams};
+use kube::api::{DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, DeserializeGuard, GroupVersionKind};
-use kube::{Api, Client, Resource};
+use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Returns the text of an error for people. kube's own text appends a debug dump of the response.
 pub fn message(error: &kube::Error) -> String {
@@ -38,6 +38,22 @@ pub fn is_denial(error: &kube::Error) -> bool {
 pub fn is_rbac_denial(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status)
         if status.code == 403 && status.message.contains(" cannot ") && status.message.contains(" in API group "))
+}
+
+/// Returns true if `object` has the finalizer `name`.
+pub fn has_finalizer(object: &impl ResourceExt, name: &str) -> bool {
+    object.finalizers().iter().any(|finalizer| finalizer == name)
+}
+
+/// Adds or removes the finalizer `name`, and returns the updated object. Fails if `object` is outdated.
+pub async fn set_finalizer<K>(api: &Api<K>, object: &K, name: &str, is_wanted: bool) -> kube::Result<K>
+where
+    K: Resource + Clone + Debug + DeserializeOwned,
+{
+    let others = object.finalizers().iter().map(String::as_str).filter(|finalizer| *finalizer != name);
+    let finalizers: Vec<_> = others.chain(is_wanted.then_some(name)).collect();
+    let patch = json!({"metadata": {"resourceVersion": object.resource_version(), "finalizers": finalizers}});
+    api.patch(&object.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await
 }
 
 /// Returns the API of a kind that is given by name.

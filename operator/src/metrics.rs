@@ -35,7 +35,7 @@ pub struct Metrics {
 }
 
 /// Conditions of clusters that are figures as well.
-const CONDITIONS: [&str; 5] = ["Ready", "Available", "Stalled", "CertificatesReady", "QuotaFits"];
+const CONDITIONS: [&str; 6] = ["Ready", "Available", "Stalled", "CertificatesReady", "QuotaFits", "BackedUp"];
 
 /// How reconciles end.
 const OUTCOMES: [&str; 3] = ["success", "conflict", "error"];

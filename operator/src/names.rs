@@ -140,6 +140,9 @@ names! {
         /// One Secret's `ca.crt` lacks the CA that signed another Secret's certificate.
         /// Remedy: Add the CA to `ca.crt` in the Secret that the message specifies.
         AuthorityUnknown,
+        /// The backups of every active schedule reach the last revision of a cluster that stops or has stopped.
+        /// Remedy: None.
+        BackedUp,
         /// The schedule's last full backup failed.
         /// Remedy: Fix the cause in the message. The schedule tries again at its next time.
         BackupFailed,
@@ -212,7 +215,7 @@ names! {
         /// source of a migration and rejects writes.
         /// Remedy: Point clients to the destination cluster.
         HandedOver,
-        /// `spec.replicas` is 0. The pods stop and the volumes remain.
+        /// `spec.hibernated` is true, or `spec.replicas` is 0. The pods stop and the volumes remain.
         /// Remedy: To resume, run `kubectl quorate wake NAME`.
         Hibernated,
         /// The import reports an error. The operator keeps retrying.
@@ -499,9 +502,15 @@ names! {
         /// Maintenance, a backup or incremental backups wait for a prerequisite.
         /// Remedy: If this persists, fix the cause in the message.
         Waiting,
+        /// The members keep running until the backups reach their last revision.
+        /// Remedy: Stop the clients, and wait. If this persists, check the schedule's conditions.
+        WaitingForBackups,
         /// The members are starting after hibernation.
         /// Remedy: Wait.
         Waking,
+        /// The backups of a stopped cluster lack its last writes, or its last revision is unknown.
+        /// Remedy: Repair the backups, wake the cluster, and hibernate it again.
+        WritesNotBackedUp,
         /// A quorum recovery would lose writes that an unreachable member or the backups hold.
         /// Remedy: Bring that member back, or restore the backups. To accept the loss, create a task with
         /// `spec.recoverQuorum.slot`.
@@ -534,6 +543,9 @@ names! {
         /// A QuorateTask or QuorateRestore succeeded.
         /// Remedy: None.
         TaskSucceeded,
+        /// A deleted cluster kept its volumes despite `whenDeleted: Delete`, because they may hold writes without a backup.
+        /// Remedy: [Recover the cluster](../kubernetes.md#recover-a-deleted-cluster), or delete its PVCs.
+        VolumesKept,
     }
 }
 

@@ -234,6 +234,13 @@ groups:
         annotations:
           summary: "A full backup of the schedule {{ $labels.namespace }}/{{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue"
           description: No full backup has succeeded since this backup was due. Check the status of the schedule's newest QuorateBackups.
+      - alert: QuorateStoppedWithoutBackup
+        expr: min by (namespace, cluster) (quorate_operator_cluster_condition{condition="BackedUp"}) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last writes of the hibernated cluster {{ $labels.namespace }}/{{ $labels.cluster }} may have no backup"
+          description: Keep the cluster's volumes. The BackedUp condition of the QuorateCluster gives the details and the remedy.
       - alert: QuorateBackupStale
         # Only a member with an agent reports a time, so the range bridges a leader change. A time in the future is also wrong.
         expr: min by (namespace, job) (abs(time() - max_over_time(quorate_backup_covered_timestamp_seconds[5m]))) > 300

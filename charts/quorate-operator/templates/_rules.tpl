@@ -6,8 +6,12 @@ Secrets are the widest right: the operator makes and renews the certificates of 
 {{- define "operator.rules" -}}
 # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
 - apiGroups: [quorate.io]
-  resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
+  resources: [quoratebackupstores, quoratebackupschedules]
   verbs: [get, list, watch]
+# a finalizer holds a deleted cluster until its last writes are backed up
+- apiGroups: [quorate.io]
+  resources: [quorateclusters]
+  verbs: [get, list, watch, patch]
 # annotated so that a recreated copy does not run, and deleted after ttlSecondsAfterFinished
 - apiGroups: [quorate.io]
   resources: [quoratetasks, quoraterestores]
@@ -105,13 +109,10 @@ tells the old volumes to stay (reclaim policy Retain) before their claims go, an
 {{- end -}}
 
 {{/*
-For watchNamespaces. Deleting a namespace deletes the operator's Role in it, and the finalizers of its users and roles must still be removed.
+For watchNamespaces. Deleting a namespace deletes the operator's Role in it, and the finalizers of its clusters, users and roles must still be removed.
 */}}
 {{- define "operator.finalizerRules" -}}
 - apiGroups: [quorate.io]
-  resources: [quorateroles, quorateusers]
+  resources: [quorateclusters, quorateroles, quorateusers]
   verbs: [get, list, watch, patch]
-- apiGroups: [quorate.io]
-  resources: [quorateclusters]
-  verbs: [get]
 {{- end -}}

@@ -12,10 +12,12 @@ use serde_json::{Value, json};
 
 use super::{Failure, Place, say};
 
-/// The annotation of a cluster that sleeps: how many members it had.
+/// The annotation in which plugins up to 0.4.0 recorded the size of a cluster that they scaled to 0.
 const AWAKE: &str = "quorate.io/replicas-awake";
 /// Another value of it restarts the members.
 const RESTARTED: &str = "quorate.io/restarted-at";
+/// The field manager. Flux reverts the changes of any manager whose name begins with `kubectl`.
+const MANAGER: &str = "quorate-plugin";
 /// Between two looks at something that is under way.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -129,9 +131,9 @@ impl Place {
         if typed.trim() == name { Ok(()) } else { Err("nothing was changed".into()) }
     }
 
-    async fn patch(&self, name: &str, patch: Value) -> Result<(), Failure> {
-        self.api::<QuorateCluster>().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await?;
-        Ok(())
+    async fn patch(&self, name: &str, patch: Value) -> Result<QuorateCluster, Failure> {
+        let params = PatchParams { field_manager: Some(MANAGER.into()), ..PatchParams::default() };
+        Ok(self.api::<QuorateCluster>().patch(name, &params, &Patch::Merge(patch)).await?)
     }
 }
 
@@ -253,30 +255,43 @@ pub async fn restart(place: &Place, name: &str) -> Result<(), Failure> {
 
 pub async fn hibernate(place: &Place, name: &str) -> Result<(), Failure> {
     let cluster = place.cluster(name).await?;
-    let replicas = cluster.spec.replicas;
-    if replicas == 0 {
+    if cluster.spec.desired_replicas() == 0 {
         return Err(format!("{name} is already hibernated").into());
     }
     let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
     if let Some(deletion) = conditions.find(|condition| condition.reason == "VolumesBeingDeleted") {
         return Err(format!("cannot hibernate {name}: {}", deletion.message).into());
     }
-    place.patch(name, json!({"metadata": {"annotations": {AWAKE: replicas.to_string()}}, "spec": {"replicas": 0}})).await?;
-    say(format_args!("stopping the members of {name}; their volumes are kept. Start them again with kubectl quorate wake {name}"))?;
+    // Helm owns `replicas`, and its next upgrade would conflict with a change of that field.
+    if place.patch(name, json!({"spec": {"hibernated": true}})).await?.spec.hibernated.is_none() {
+        return Err("the installed CRD has no spec.hibernated: upgrade the operator, or set spec.replicas to 0".into());
+    }
+    say(format_args!(
+        "stopping the members of {name} after their last backup; their volumes are kept. Start them again with kubectl quorate wake {name}"
+    ))?;
     Ok(())
 }
 
 pub async fn wake(place: &Place, name: &str, replicas: Option<i32>) -> Result<(), Failure> {
     let cluster = place.cluster(name).await?;
-    if cluster.spec.replicas > 0 {
+    if cluster.spec.desired_replicas() > 0 {
         return Err(format!("{name} is already running").into());
     }
-    let before = cluster.annotations().get(AWAKE).and_then(|count| count.parse().ok());
-    let members = cluster.status.as_ref().and_then(|status| i32::try_from(status.members.len()).ok()).filter(|count| *count > 0);
-    let replicas = replicas.or(before).or(members).ok_or("the previous number of members is unknown: give it with --replicas")?;
-    place.patch(name, json!({"metadata": {"annotations": {AWAKE: null}}, "spec": {"replicas": replicas}})).await?;
+    let patch = wake_patch(&cluster, replicas).ok_or("the previous number of members is unknown: give it with --replicas")?;
+    let replicas = place.patch(name, patch).await?.spec.replicas;
     say(format_args!("starting {replicas} members of {name}"))?;
     Ok(())
+}
+
+/// Returns the patch that wakes `cluster`. It changes `replicas` only on request, or if that is 0.
+fn wake_patch(cluster: &QuorateCluster, replicas: Option<i32>) -> Option<Value> {
+    let mut patch = json!({"metadata": {"annotations": {AWAKE: null}}, "spec": {"hibernated": null}});
+    if replicas.is_some() || cluster.spec.replicas == 0 {
+        let before = cluster.annotations().get(AWAKE).and_then(|count| count.parse().ok());
+        let members = cluster.status.as_ref().and_then(|status| i32::try_from(status.members.len()).ok());
+        patch["spec"]["replicas"] = json!(replicas.or(before).or(members.filter(|count| *count > 0))?);
+    }
+    Some(patch)
 }
 
 #[cfg(test)]
@@ -307,5 +322,18 @@ mod tests {
         assert_eq!(made.spec.source.location.as_deref(), Some("a/b/"));
         assert!(made.spec.source.accept_data_loss);
         assert_eq!(made.metadata.generate_name.as_deref(), Some("kv-"));
+    }
+
+    #[test]
+    fn wake_changes_the_size_only_on_request_or_from_zero() {
+        let spec = |spec: Value, annotations: Value, replicas| {
+            let cluster = serde_json::from_value(json!({"metadata": {"annotations": annotations}, "spec": spec})).unwrap();
+            wake_patch(&cluster, replicas).map(|mut patch| patch["spec"].take())
+        };
+        let resized = Some(json!({"hibernated": null, "replicas": 5}));
+        assert_eq!(spec(json!({"hibernated": true}), json!({}), None), Some(json!({"hibernated": null})));
+        assert_eq!(spec(json!({"hibernated": true}), json!({}), Some(5)), resized);
+        assert_eq!(spec(json!({"replicas": 0}), json!({AWAKE: "5"}), None), resized);
+        assert_eq!(spec(json!({"replicas": 0}), json!({}), None), None);
     }
 }

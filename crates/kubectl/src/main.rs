@@ -72,7 +72,7 @@ enum Command {
         /// Name of the QuorateCluster
         name: String,
     },
-    /// Stop all members and keep their volumes
+    /// Wait for the backups, stop all members and keep their volumes
     Hibernate {
         /// Name of the QuorateCluster
         name: String,

@@ -83,7 +83,10 @@ fn describe(cluster: &QuorateCluster, schedules: &[QuorateBackupSchedule], pods:
         status.summary.as_ref().filter(|_| !is_stale).map(|summary| format!("{summary} members healthy")),
         status.version.as_ref().map(|version| format!("version {version}")),
         status.db_size.as_ref().map(|size| format!("{size} of data")),
-        status.quota_used_percent.zip(status.quota_bytes).map(|(used, quota)| format!("{used}% of the quota of {} MiB", quota >> 20)),
+        status
+            .quota_used_percent
+            .zip(status.quota_bytes)
+            .map(|(used, quota)| format!("{used}% of the quota of {} MiB", quota >> 20)),
     ];
     facts.into_iter().flatten().for_each(|fact| write!(out, ", {fact}").expect("text takes text"));
     out.push('\n');

@@ -13,12 +13,11 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::ListParams;
 use kube::core::object::HasStatus;
 use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
 
 use crate::cluster::admission::in_effect;
 use crate::cluster::secrets::revocations::{self, Revocations};
@@ -28,7 +27,7 @@ use crate::cluster::{Error, ReconcileContext, observe, secrets};
 use crate::conditions;
 use crate::crd::access::AccessStatus;
 use crate::crd::{QuorateCluster, import};
-use crate::kubernetes::{self, list_readable};
+use crate::kubernetes::{self, has_finalizer, list_readable, set_finalizer};
 use crate::member_client::{self, CHANGE_PATIENCE, Identity};
 use crate::names::Reason;
 
@@ -131,32 +130,33 @@ pub async fn reconcile<K: StoreObject>(context: &ReconcileContext, name: &str, n
     let api: Api<K> = Api::namespaced(context.client.clone(), namespace);
     let Some(object) = api.get_opt(name).await? else { return Ok(PACE) };
     let going = object.meta().deletion_timestamp.is_some();
-    if going && !is_held(&object) {
+    if going && !has_finalizer(&object, FINALIZER) {
         return Ok(PACE);
     }
+    let release = async |object: &K| Ok(set_finalizer(&api, object, FINALIZER, false).await.map(|_| PACE)?);
     if going && object.is_retained() {
-        return hold(&api, &object, false).await.map(|_| PACE);
+        return release(&object).await;
     }
     let mut contact = contact(context, namespace, object.cluster()).await?;
     // What is in the store must be found again when the object is deleted.
     let mut object = object;
-    if is_held(&object) == object.is_retained() {
-        match hold(&api, &object, !object.is_retained()).await {
+    if has_finalizer(&object, FINALIZER) == object.is_retained() {
+        match set_finalizer(&api, &object, FINALIZER, !object.is_retained()).await {
             Ok(updated) => object = updated,
-            Err(Error::Kube(error)) if kubernetes::is_denial(&error) => {
+            Err(error) if kubernetes::is_denial(&error) => {
                 let why = format!("cannot update the finalizer: {}", kubernetes::message(&error));
                 contact = Contact::Closed(Finding::lacks(Reason::Refused, why));
             }
-            Err(error) => return Err(error),
+            Err(error) => return Err(error.into()),
         }
     }
     let conflict = conflicting_object(context, &object).await?;
     let uid = object.uid().unwrap_or_default();
     let (finding, id) = match &contact {
-        Contact::Gone(_) if going => return hold(&api, &object, false).await.map(|_| PACE),
+        Contact::Gone(_) if going => return release(&object).await,
         Contact::Gone(finding) | Contact::Closed(finding) => (finding.clone(), None),
         Contact::Open(store) if going => match revoke(context, store, &object, conflict.is_none()).await {
-            Ok(()) => return hold(&api, &object, false).await.map(|_| PACE),
+            Ok(()) => return release(&object).await,
             Err(error) => (refusal(context, &uid, error)?, None),
         },
         Contact::Open(_) if conflict.is_some() => {
@@ -247,22 +247,6 @@ fn refusal(context: &ReconcileContext, uid: &str, error: Error) -> Result<Findin
     }
 }
 
-fn is_held(object: &impl ResourceExt) -> bool {
-    object.finalizers().iter().any(|held| held == FINALIZER)
-}
-
-/// Adds the finalizer, or takes it away.
-async fn hold<K: StoreObject>(api: &Api<K>, object: &K, hold: bool) -> Result<K, Error> {
-    let mut finalizers = object.finalizers().to_vec();
-    finalizers.retain(|held| held != FINALIZER);
-    if hold {
-        finalizers.push(FINALIZER.into());
-    }
-    // Somebody else may have changed the list since.
-    let patch = json!({"metadata": {"resourceVersion": object.resource_version(), "finalizers": finalizers}});
-    Ok(api.patch(&object.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?)
-}
-
 /// Looks whether a cluster's store can be asked.
 async fn contact(context: &ReconcileContext, namespace: &str, name: &str) -> Result<Contact, Error> {
     let clusters: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
@@ -298,7 +282,7 @@ pub fn store_id(cluster: &QuorateCluster) -> Result<String, Finding> {
     match status.cluster_id {
         None => closed(Reason::Forming, "has no data yet"),
         Some(_) if cluster.spec.paused => closed(Reason::SpecPaused, "is paused (spec.paused)"),
-        Some(_) if cluster.spec.replicas == 0 => closed(Reason::Hibernated, "is hibernated (spec.replicas is 0)"),
+        Some(_) if cluster.spec.desired_replicas() == 0 => closed(Reason::Hibernated, "is hibernated"),
         Some(_) if import::is_open(status.import.as_ref()) => closed(Reason::Importing, "is still importing from its source"),
         Some(_) if is_busy => closed(Reason::Recovering, "is being recovered or restored"),
         Some(id) => Ok(id),

@@ -45,11 +45,12 @@ fn name(schedule: &str) -> String {
 }
 
 /// Keeps the Deployment as the schedule wants it and reads how far the agent is. Returns true if its files
-/// need a new full backup. `backups` are those of the schedule.
+/// need a new full backup. `backups` are those of the schedule. `is_awaited`: a cluster waits for its exact revision.
 pub async fn advance(
     context: &ReconcileContext,
     schedule: &QuorateBackupSchedule,
     backups: &[QuorateBackup],
+    is_awaited: bool,
     status: &mut ScheduleStatus,
 ) -> Result<bool, Error> {
     let (namespace, own) = (schedule.namespace().unwrap_or_default(), schedule.name_any());
@@ -88,7 +89,7 @@ pub async fn advance(
             }
             match runs {
                 false => {
-                    // Nothing is to be covered, so nobody should be alarmed.
+                    // For a hibernated cluster, its condition BackedUp raises the alert instead.
                     context.metrics.covered(&namespace, &own, None);
                     (false, Reason::Suspended, "the schedule is suspended, or the cluster is hibernated".to_string(), None)
                 }
@@ -115,7 +116,7 @@ pub async fn advance(
     };
     if let Some(report) = report.as_ref().filter(|report| report.covered_ms > 0) {
         // Once the stream stops, the revision must be exact: a quorum recovery compares the survivor with it.
-        let mut kept = status.incremental().filter(|_| flowing).cloned();
+        let mut kept = status.incremental().filter(|_| flowing && !is_awaited).cloned();
         tell(&mut kept, report);
         status.set_incremental(kept);
         context.metrics.covered(&namespace, &own, Some(report.covered_ms as f64 / 1000.0));
@@ -390,14 +391,9 @@ mod tests {
         cluster.spec.replicas = 0;
         assert_eq!(build(&schedule, &cluster)["spec"]["replicas"], 0);
         let mut object = sample();
-        let stalled = json!({"type": "Stalled", "status": "True", "reason": "VolumesBeingDeleted", "message": "", "lastTransitionTime": crate::now()});
         object.spec.replicas = 0;
-        object.status = serde_json::from_value(json!({"replicas": 3, "conditions": [stalled]})).unwrap();
-        assert_eq!(
-            build(&schedule, &in_effect(&object, Some("q:1")).unwrap())["spec"]["replicas"],
-            1,
-            "the members cannot hibernate"
-        );
+        object.status = serde_json::from_value(json!({"replicas": 3})).unwrap();
+        assert_eq!(build(&schedule, &in_effect(&object, Some("q:1")).unwrap())["spec"]["replicas"], 1, "the members still run");
     }
 
     /// Two places hold history back under two names, though the folder be the same; credentials make no other place.

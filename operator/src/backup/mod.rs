@@ -1,6 +1,7 @@
 //! Backups: a Job for each and one that proves it, schedules that make them, the long-lived agent that keeps what changes in between,
 //! and what they share with restores.
 
+pub mod coverage;
 pub mod incremental;
 pub mod listing;
 pub mod reconcile;

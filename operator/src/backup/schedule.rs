@@ -7,7 +7,7 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::schedule_plan::{Observed, PACE, plan};
-use super::{SCHEDULE_LABEL, incremental, record, verify};
+use super::{SCHEDULE_LABEL, coverage, incremental, record, verify};
 use crate::cluster::{Error, ReconcileContext, metadata};
 use crate::conditions;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
@@ -29,7 +29,8 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         Api::<QuorateBackupStore>::namespaced(client(), namespace).get_opt(&schedule.spec.store_ref.name).await?.is_some();
     let mut status = schedule.status.clone().unwrap_or_default();
     // A failure to run the incremental agent must not stop the full backups.
-    let agent = incremental::advance(context, &schedule, &all, &mut status).await;
+    let is_awaited = cluster.as_ref().and_then(coverage::waiting_since).is_some();
+    let agent = incremental::advance(context, &schedule, &all, is_awaited, &mut status).await;
     let needs_full = matches!(agent, Ok(true));
 
     let observed =

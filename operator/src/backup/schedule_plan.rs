@@ -1,7 +1,8 @@
 //! Decides what a QuorateBackupSchedule does next, and computes its status. This module performs no I/O.
 //!
 //! A backup is named after its schedule and the minute it was due, so a restart creates none twice.
-//! Missed times are skipped, and so is a time at which another backup is still running.
+//! Missed times are skipped, and so is a time at which another backup is still running. A schedule
+//! takes a final backup for a cluster that is about to stop, and then rests until the cluster wakes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,8 +11,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::SCHEDULE_LABEL;
 use super::retention::{failures, is_of, keep_of, postpones_next, proves_next, succeeded, superseded, under_way};
+use super::{SCHEDULE_LABEL, coverage};
+use crate::cluster::admission::replicas_in_effect;
+use crate::cluster::view::Kind;
 use crate::conditions::{set_condition, set_condition_to};
 use crate::crd::backup::{QuorateBackupSpec, ScheduleStatus, Verify};
 use crate::crd::restore_plan::RestoreWindow;
@@ -23,8 +26,10 @@ use quorate_backup::catalog::format_time;
 
 /// The longest time between two reconciles.
 pub(super) const PACE: Duration = Duration::from_secs(60);
-/// Replaces [`PACE`] with incremental backups, or while a referenced object is missing.
+/// Replaces [`PACE`] with incremental backups, while a referenced object is missing, or while the cluster waits.
 const FLOW_PACE: Duration = Duration::from_secs(10);
+/// The most full backups for one stop. Each counts for retention, so more would displace older backups.
+const MAX_FINAL_BACKUPS: usize = 2;
 
 #[derive(Clone, Copy)]
 pub(super) struct Observed<'a> {
@@ -60,7 +65,7 @@ pub(super) fn plan<'a>(observed: &Observed<'a>, status: &mut ScheduleStatus) -> 
     let (reason, message) =
         if invalid.is_empty() { (Reason::Readable, "the schedule is valid") } else { (Reason::Unreadable, &*invalid) };
     set_condition(&mut status.conditions, "Valid", invalid.is_empty(), reason.as_str(), message, generation, Time(now));
-    if needs_full || starts_new_history(observed) {
+    if !is_resting(cluster) && (needs_full || starts_new_history(observed)) {
         plan.create.get_or_insert_with(|| new_backup(schedule, now, backups));
     }
     let newest = newest_successful(backups);
@@ -83,9 +88,10 @@ pub(super) fn plan<'a>(observed: &Observed<'a>, status: &mut ScheduleStatus) -> 
         Some(_) => (!has_store).then(|| format!("QuorateBackupStore {} does not exist", spec.store_ref.name)),
     };
     summarize(status, missing.as_deref(), generation, now);
-    plan.backup_due = wanting(schedule, newest).filter(|_| {
-        cluster.is_none_or(|cluster| crate::cluster::admission::replicas_in_effect(cluster.spec.replicas, cluster) > 0)
-    });
+    if needs_final_backup(observed, status) {
+        plan.create = Some(new_backup(schedule, now, backups));
+    }
+    plan.backup_due = wanting(schedule, newest).filter(|_| !is_resting(cluster));
     if let Some((keep, cluster)) = keep_of(spec, now).zip(cluster) {
         // A backup whose object could not be deleted is still usable.
         let gone: BTreeSet<&String> =
@@ -97,8 +103,34 @@ pub(super) fn plan<'a>(observed: &Observed<'a>, status: &mut ScheduleStatus) -> 
     }
     plan.delete.extend(failures(backups));
     let next = status.next_at.as_ref().and_then(|next| u64::try_from(next.0.as_second() - now.as_second()).ok());
-    let pace = if spec.incremental().is_some() || missing.is_some() { FLOW_PACE } else { PACE };
+    let is_awaited = cluster.and_then(coverage::waiting_since).is_some();
+    let pace = if spec.incremental().is_some() || missing.is_some() || is_awaited { FLOW_PACE } else { PACE };
     Plan { requeue: next.map_or(pace, |seconds| Duration::from_secs(seconds + 1).min(pace)), ..plan }
+}
+
+/// Returns true if the cluster stops or has stopped.
+fn is_resting(cluster: Option<&QuorateCluster>) -> bool {
+    cluster.is_some_and(|cluster| {
+        let operation = cluster.status.as_ref().and_then(|status| status.operation.as_ref());
+        cluster.metadata.deletion_timestamp.is_some()
+            || operation.is_some_and(|operation| operation.kind == Kind::Hibernate.as_str())
+            || replicas_in_effect(cluster.spec.desired_replicas(), cluster) == 0
+    })
+}
+
+/// Returns true if the cluster waits for a revision that only a new full backup can reach.
+fn needs_final_backup(&Observed { schedule, backups, cluster, now, .. }: &Observed<'_>, status: &ScheduleStatus) -> bool {
+    let Some((since, stopping)) = cluster.and_then(|cluster| coverage::waiting_since(cluster).zip(cluster.status.as_ref())) else {
+        return false;
+    };
+    let reached = stopping.cluster_id.as_ref().and_then(|id| coverage::revision(schedule, status, backups, id));
+    let is_following =
+        status.conditions.iter().any(|condition| condition.type_ == "ContinuousBackup" && condition.status == "True")
+            && reached >= status.incremental().and_then(|incremental| incremental.revision);
+    let taken = backups.iter().filter(|backup| backup.metadata.creation_timestamp.as_ref() >= Some(since)).count();
+    let may_start =
+        !schedule.spec.suspend && taken < MAX_FINAL_BACKUPS && !backups.iter().any(|backup| postpones_next(backup, now));
+    reached < stopping.final_revision && !is_following && may_start
 }
 
 /// Returns true if a restore or recovery has changed the cluster's ID since the last backup. Until the
@@ -122,13 +154,13 @@ fn age(backup: &QuorateBackup) -> Option<Time> {
 }
 
 fn plan_backup(
-    &Observed { schedule, backups, now, .. }: &Observed<'_>,
+    &Observed { schedule, backups, cluster, now, .. }: &Observed<'_>,
     status: &mut ScheduleStatus,
     plan: &mut Plan<'_>,
 ) -> Result<(), String> {
     status.next_at = None;
     let cron = Cron::parse(&schedule.spec.schedule, schedule.spec.time_zone.as_deref())?;
-    if schedule.spec.suspend {
+    if schedule.spec.suspend || is_resting(cluster) {
         return Ok(());
     }
     status.next_at = cron.next(now).map(Time);
@@ -148,7 +180,7 @@ fn plan_backup(
 /// A verification stays due until there is a backup, and no other verification is running. It also waits
 /// for a running backup, which may be about to delete the newest one.
 fn plan_verification<'a>(
-    &Observed { schedule, backups, now, .. }: &Observed<'a>,
+    &Observed { schedule, backups, cluster, now, .. }: &Observed<'a>,
     status: &mut ScheduleStatus,
     plan: &mut Plan<'a>,
 ) -> Result<(), String> {
@@ -158,8 +190,8 @@ fn plan_verification<'a>(
         super::verify::is_running(backup)
             || backup.status.as_ref().is_some_and(|status| Phase::of(&status.phase) == Some(Phase::Running))
     };
-    plan.verify =
-        proof_due(schedule, &cron, backups, status, now).filter(|_| plan.create.is_none() && !backups.iter().any(is_busy));
+    plan.verify = proof_due(schedule, &cron, backups, status, now)
+        .filter(|_| plan.create.is_none() && !is_resting(cluster) && !backups.iter().any(is_busy));
     if let Some((_, due)) = plan.verify {
         status.set_last_verification_due_at(Time(due));
     }
@@ -296,7 +328,7 @@ fn tell_pruned(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     /// A proof is due by its own schedule, of the newest backup that is in the store, once a time, and not while all rests.
     #[test]
@@ -429,5 +461,48 @@ mod tests {
             assert_eq!(status.windows.len(), count);
         }
         assert_eq!([until("c", 5), until("c", 6), until("other", 5)], [8000, 1000, 1000].map(format_time));
+    }
+
+    /// Plans a schedule that is due, for a cluster that should hibernate. Returns the name of the new backup.
+    fn created_for(cluster_status: &Value, backups: &[Value], status: Value) -> Option<String> {
+        let spec = json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "0 * * * *"});
+        let object = |second: i64, status: &Value| json!({"metadata": {"name": "n", "creationTimestamp": format_time(second * 1000)}, "spec": spec, "status": status});
+        let backups: Vec<_> = backups.iter().map(|status| serde_json::from_value(object(3650, status)).unwrap()).collect();
+        let cluster =
+            serde_json::from_value(json!({"metadata": {}, "spec": {"hibernated": true}, "status": cluster_status})).unwrap();
+        let (schedule, now) = (serde_json::from_value(object(0, &json!({}))).unwrap(), Timestamp::from_second(3700).unwrap());
+        let observed =
+            Observed { schedule: &schedule, backups: &backups, cluster: Some(&cluster), has_store: true, needs_full: false, now };
+        let plan = plan(&observed, &mut serde_json::from_value(status).unwrap());
+        assert!(plan.warnings.is_empty() && plan.backup_due.is_none(), "{:?}", plan.warnings);
+        plan.create.map(|backup| backup.name_any())
+    }
+
+    #[test]
+    fn schedule_of_a_hibernated_cluster_rests() {
+        let hibernated = json!({"clusterID": "c", "finalRevision": 9});
+        assert_eq!(created_for(&hibernated, &[], json!({})), None);
+        assert_eq!(created_for(&hibernated, &[json!({"phase": "Pending"})], json!({})), None);
+    }
+
+    #[test]
+    fn waiting_cluster_gets_two_final_backups_at_most_and_none_while_incremental_backups_work() {
+        let at = format_time(3_640_000);
+        let operation =
+            json!({"type": "Hibernate", "step": "", "stepID": "WaitForBackups", "startedAt": at, "stepAt": at, "attempt": 0});
+        let waiting = json!({"replicas": 1, "clusterID": "c", "finalRevision": 9, "operation": operation});
+        let done = |revision: i64| json!({"phase": "Succeeded", "clusterID": "c", "revision": revision});
+        let created = |backups: &[Value]| created_for(&waiting, backups, json!({}));
+        assert_eq!([created(&[]), created(&[done(8)])], [Some("n-61".to_string()), Some("n-61".to_string())]);
+        assert_eq!(
+            [created(&[done(9)]), created(&[done(7), done(8)]), created(&[json!({"phase": "Running"})])],
+            [None, None, None]
+        );
+        for (is_flowing, is_created) in [("True", false), ("False", true)] {
+            let condition =
+                json!({"type": "ContinuousBackup", "status": is_flowing, "reason": "", "message": "", "lastTransitionTime": at});
+            let status = json!({"conditions": [condition], "incremental": {"clusterID": "c", "revision": 8}});
+            assert_eq!(created_for(&waiting, &[done(8)], status).is_some(), is_created);
+        }
     }
 }

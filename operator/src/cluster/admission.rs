@@ -12,7 +12,7 @@ use super::observe::ObservedObjects;
 use super::validate::{ValidatedCluster, ValidationError, step, validate};
 use super::view::Seconds;
 use super::{Error, ReconcileContext, adoption, apply, bootstrap, dry_run, error, inherit, secrets};
-use crate::crd::{ClusterStatus, QuorateCluster, QuorateClusterSpec};
+use crate::crd::{QuorateCluster, QuorateClusterSpec};
 use crate::names::Reason;
 
 /// The spec in effect, and the objects that exist.
@@ -30,11 +30,9 @@ pub fn in_effect(object: &QuorateCluster, default_image: Option<&str>) -> Result
     Ok(cluster)
 }
 
-/// Returns `desired`, unless that hibernates a cluster whose members must keep running.
+/// Returns `desired`, unless that hibernates a cluster whose members still run.
 pub fn replicas_in_effect(desired: i32, object: &QuorateCluster) -> i32 {
-    let must_run =
-        |status: &&ClusterStatus| status.conditions.iter().any(|known| known.reason == Reason::VolumesBeingDeleted.as_str());
-    object.status.as_ref().filter(|_| desired == 0).filter(must_run).map_or(desired, |status| status.replicas)
+    object.status.as_ref().filter(|_| desired == 0).map_or(desired, |status| status.replicas)
 }
 
 /// Returns the cluster with its last valid spec. `paused` always applies at once.

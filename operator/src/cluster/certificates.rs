@@ -198,7 +198,9 @@ impl Authority {
                 known.switch(lifetime, now)?;
                 known.asked = asked.into();
             }
-            Rotation::Retiring if hurry && waited >= SPREAD => (known.previous, known.since, known.asked) = (None, now, asked.into()),
+            Rotation::Retiring if hurry && waited >= SPREAD => {
+                (known.previous, known.since, known.asked) = (None, now, asked.into())
+            }
             // By then nothing is valid that the previous one signed. The present one must not end over that.
             Rotation::Retiring if waited >= held || forgotten || (waited >= SPREAD && due(&known.current.certificate, now)) => {
                 known.previous = None;
@@ -588,7 +590,10 @@ mod tests {
             let mut asked = String::new();
             for round in 0..400 {
                 // The user sometimes hurries an announcement, but never a retirement.
-                if authority_days == 90 && round % 37 == 0 && known.as_ref().is_some_and(|known: &Authority| known.previous.is_none()) {
+                if authority_days == 90
+                    && round % 37 == 0
+                    && known.as_ref().is_some_and(|known: &Authority| known.previous.is_none())
+                {
                     asked = format!("now-{round}");
                 }
                 let authority = Authority::advance(known, &cluster, &asked, now).unwrap();

@@ -17,6 +17,7 @@ pub(crate) mod build;
 pub mod certificates;
 pub mod container;
 mod contents;
+mod deletion;
 pub(crate) mod dry_run;
 mod error;
 mod eviction;
@@ -59,6 +60,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use crate::crd::cluster::TlsMode;
 use crate::crd::import::ImportStatus;
 use crate::crd::{ClusterStatus, QuorateCluster, QuorateClusterSpec};
+use crate::kubernetes::{has_finalizer, set_finalizer};
 use crate::member_client::{ClusterProbe, Members};
 use crate::metrics::Metrics;
 use crate::names::Reason;
@@ -174,7 +176,10 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         return Ok(QUIET);
     };
     let uid = object.uid().unwrap_or_default();
-    // Whatever belongs to it is deleted by its owner references; there is nothing to do here, and nothing that could hang.
+    if object.metadata.deletion_timestamp.is_some() && has_finalizer(&object, deletion::FINALIZER) {
+        return deletion::reconcile(context, &api, &object, now()).await;
+    }
+    // Kubernetes deletes the cluster's objects by their owner references.
     if object.metadata.deletion_timestamp.is_some() {
         context.metrics.without_cluster(namespace, name);
         context.failures.lock().expect("no one panics in there").remove(&uid);
@@ -278,6 +283,16 @@ async fn observe_plan_act(
     let admission::Admitted { mut cluster, mut objects, rejection } = admission::admit(context, object, now).await?;
     let old = object.status.clone().unwrap_or_default();
     let paused = cluster.spec.paused;
+    let needs_finalizer = deletion::needs_finalizer(&cluster, &objects, &old);
+    let (mut errors, mut updated) = (Vec::new(), None);
+    if !paused && needs_finalizer != has_finalizer(object, deletion::FINALIZER) {
+        // A rejected finalizer must not block repairs. Without it, a deletion keeps the volumes.
+        match set_finalizer(api, object, deletion::FINALIZER, needs_finalizer).await {
+            Err(error) if crate::kubernetes::is_denial(&error) => errors.push(error.into()),
+            result => updated = Some(result?),
+        }
+    }
+    let object = updated.as_ref().unwrap_or(object);
     let secrets::SecretState { identity, standing, problems } =
         secrets::ensure(client, (&context.applied, &context.secrets), object, &cluster, now).await?;
 
@@ -293,7 +308,7 @@ async fn observe_plan_act(
     let importing = import::ImportView { cluster: &cluster, objects: &objects, survey: &survey, status: &old, now };
     let mut data = view::DataState::default();
     (old_now.import, data.import_agent) = import::observe(client, &importing).await?;
-    let mut errors = Vec::from_iter(contents::take_failure(context, &cluster, &mut old_now));
+    errors.extend(contents::take_failure(context, &cluster, &mut old_now));
     cluster.awaits_import = crate::crd::import::is_open(old_now.import.as_ref());
     let placement = placement::Placement::read(client, &objects.pods).await;
     cluster.preferred_leaders = leader_zone::preferred_pods(&cluster, &objects, &placement);

@@ -27,9 +27,12 @@ use super::view::{
 };
 use super::volume_retention;
 use super::volumes::{self, VolumeNode};
+use crate::backup::coverage;
 use crate::crd::cluster::{BootstrapSpec, RepairMode, UpdateStrategy, VolumePolicy};
 use crate::crd::status::{ClusterStatus, VolumeStatus};
+use crate::crd::{QuorateBackup, QuorateBackupSchedule};
 use crate::cron::Cron;
+use crate::kubernetes::list_readable;
 use crate::member_client::{ClusterProbe, MemberAddress};
 use crate::names::MemberRole;
 
@@ -58,6 +61,10 @@ pub struct ObservedObjects {
     pub retained: Vec<Ordinal>,
     /// The claims that an earlier installation left without any cluster's data.
     pub abandoned: BTreeMap<Ordinal, Contents>,
+    /// The active backup schedules. Read only if the cluster stops, or deletes its volumes with it.
+    pub schedules: Vec<QuorateBackupSchedule>,
+    /// The backups in the namespace. Read only if the cluster stops and has a schedule.
+    pub backups: Vec<QuorateBackup>,
 }
 
 impl ObservedObjects {
@@ -117,7 +124,15 @@ impl ObservedObjects {
             retained.extend(volume_retention::is_retained(client, claim).await.then_some(*slot));
         }
         let abandoned = abandoned_claims::find(cluster, &claims);
-        Ok(Self { set, pods, claims, ticket, nodes_lost, node_untold, nodes_off, retained, abandoned })
+        let (mut schedules, mut backups, any) = (Vec::new(), Vec::new(), ListParams::default());
+        if cluster.replicas() == 0 || cluster.spec.storage.when_deleted == VolumePolicy::Delete {
+            schedules = list_readable(Api::namespaced(client.clone(), namespace), &any).await?;
+            schedules.retain(|schedule| coverage::is_active(schedule, &cluster.name));
+        }
+        if cluster.replicas() == 0 && !schedules.is_empty() {
+            backups = list_readable(Api::namespaced(client.clone(), namespace), &any).await?;
+        }
+        Ok(Self { set, pods, claims, ticket, nodes_lost, node_untold, nodes_off, retained, abandoned, schedules, backups })
     }
 
     /// What the disks of these volume claims are stamped with, for a cluster that is to go on with those of a deleted namesake.
@@ -442,6 +457,12 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         can_form: objects.ticket.as_ref().is_none_or(|ticket| ticket.form),
         is_bootstrap_config_stale: false,
         lacks_client_service: false,
+        schedules: objects
+            .schedules
+            .iter()
+            .map(|one| coverage::progress(one, &objects.backups, status.cluster_id.as_deref()))
+            .collect(),
+        final_revision: status.final_revision,
     }
 }
 

@@ -319,7 +319,8 @@ async fn existing(
         overdue |= certificates::due(&certificate, now);
     }
     let server = data_of(api.get_opt(&cluster.secrets().0).await?.as_ref());
-    let (flaw, switch_at) = (self_signed::flaw(cluster, &authority, stored.as_ref()), authority.switches_at(authority.asked(), &server));
+    let (flaw, switch_at) =
+        (self_signed::flaw(cluster, &authority, stored.as_ref()), authority.switches_at(authority.asked(), &server));
     Ok((identity, Some(self_signed::status(&authority, not_after, switch_at, overdue, flaw))))
 }
 

@@ -21,6 +21,7 @@ use crate::crd::status::{ClusterStatus, MemberStatus, OperationStatus, SecretsSt
 use crate::member_client::ClusterProbe;
 use crate::names::{DataStep, EventReason, ImportPhase, MemberPhase, MemberRole, Reason};
 
+pub(super) mod backups;
 mod certificates;
 pub(super) mod fault_tolerance;
 mod import;
@@ -149,6 +150,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
     let findings = findings(&status, seen);
     status.phase = Some(phase(&findings, seen).into());
     date(&mut status.conditions, findings, generation, observed.now);
+    backups::record(&mut status, observed, backups::is_waiting(plan));
     status
 }
 
@@ -329,7 +331,7 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
         finding("Ready", false, stalled.reason, stalled.message.clone())
     } else if asleep {
         let has_stopped = observed.slots.values().all(|place| place.pod.is_none());
-        finding("Ready", has_stopped, Reason::Hibernated, "the cluster is hibernated: spec.replicas is 0")
+        finding("Ready", has_stopped, Reason::Hibernated, "the cluster is hibernated")
     } else if !(is(&available) || is_standby) || observed.members.is_none() {
         finding("Ready", false, available.reason, available.message.clone())
     } else if is(&progressing) {
@@ -561,6 +563,7 @@ pub fn news(old: &ClusterStatus, new: &ClusterStatus) -> Vec<(bool, String, Stri
             "Available" | "QuorumHealthy" | "CertificatesReady" => condition.status == "False",
             "Degraded" => condition.status == "True" && !is_expected(old) && !is_expected(new),
             "Stalled" => condition.status != "False",
+            "BackedUp" => condition.reason == Reason::WritesNotBackedUp.as_str(),
             "Maintained" => condition.status == "False",
             _ => continue,
         };

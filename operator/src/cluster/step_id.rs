@@ -9,6 +9,7 @@ names! {
         // The number of members.
         StartMembers,
         WaitForQuorum,
+        WaitForBackups,
         StopMembers,
         WaitForStop,
         /// Members have no pods, since somebody scaled the StatefulSet.

@@ -9,10 +9,10 @@ use super::plan::{self, last_copy};
 use super::task::{ExternalStep, TaskStage};
 use super::validate::ValidatedCluster;
 use super::{
-    Error, ReconcileContext, abandoned_claims, apply, bootstrap, build, observe, requests, restore, status, view, volume_retention,
-    volumes,
+    Error, ReconcileContext, abandoned_claims, apply, bootstrap, build, deletion, observe, requests, restore, status, view,
+    volume_retention, volumes,
 };
-use crate::crd::cluster::BootstrapSpec;
+use crate::crd::cluster::{BootstrapSpec, VolumePolicy};
 use crate::crd::status::{BootstrapStatus, ClusterStatus, RecoveryStatus};
 use crate::names::Reason;
 
@@ -226,7 +226,8 @@ async fn tend_pods_and_volumes(
             tracing::debug!(%error, pod = pod.name_any(), "cannot label the pod");
         }
     }
-    let with_cluster = cluster.spec.storage.when_deleted == crate::crd::cluster::VolumePolicy::Delete;
+    let with_cluster =
+        cluster.spec.storage.when_deleted == VolumePolicy::Delete && !deletion::needs_finalizer(cluster, objects, status);
     let is_updated = |slot| observed.pod(slot).is_some_and(|pod| pod.is_server_ready && pod.current);
     // A cluster from an earlier operator has no record yet, and its members may wait for an update.
     let is_first_record = objects.claims.values().all(|claim| !claim.annotations().contains_key(IMAGE_ANNOTATION))

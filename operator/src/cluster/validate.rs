@@ -21,7 +21,7 @@ pub struct ValidatedCluster {
     pub uid: String,
     /// What the members' disks are stamped with: the UID, or that of the deleted cluster whose volumes this one went on with.
     pub stamp: String,
-    /// What is wanted.
+    /// What is wanted. `replicas` is 0 if the cluster hibernates.
     pub spec: QuorateClusterSpec,
     /// The server's image.
     pub image: String,
@@ -90,7 +90,7 @@ pub enum ValidationError {
 
 /// Checks a cluster. `default_image` is what the operator came with.
 pub fn validate(cluster: &QuorateCluster, default_image: Option<&str>) -> Result<ValidatedCluster, ValidationError> {
-    let spec = cluster.spec.clone();
+    let spec = QuorateClusterSpec { replicas: cluster.spec.desired_replicas(), ..cluster.spec.clone() };
     if !matches!(spec.replicas, 0 | 1 | 3 | 5 | 7) {
         return Err(ValidationError::Replicas(spec.replicas));
     }

@@ -75,6 +75,21 @@ pub struct ClusterView {
     pub is_bootstrap_config_stale: bool,
     /// The client Service does not exist, and could not be created.
     pub lacks_client_service: bool,
+    /// The active backup schedules. Observed only if the cluster stops, or deletes its volumes with it.
+    pub schedules: Vec<ScheduleProgress>,
+    /// The journal's `finalRevision`.
+    pub final_revision: Option<i64>,
+}
+
+/// How far a schedule has backed up the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ScheduleProgress {
+    /// The schedule's name.
+    pub name: String,
+    /// The highest revision that its store can restore.
+    pub revision: Option<i64>,
+    /// One of its full backups is running.
+    pub is_running: bool,
 }
 
 /// The state of the store's contents. Parts that were not observed are empty.

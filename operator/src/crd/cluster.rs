@@ -72,6 +72,10 @@ pub struct QuorateClusterSpec {
     #[x_kube(validation = Rule::new("self in [0, 1, 3, 5, 7]")
         .message("use 1, 3, 5 or 7 members (an even number survives no more failures than one member less), or 0 to hibernate"))]
     pub replicas: i32,
+    /// If true, the cluster hibernates as with `replicas: 0`, and `replicas` keeps its size. The members
+    /// first wait for the backups. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernated: Option<bool>,
     /// The server's version, used as the image's tag unless `image` sets another; upgrade by one minor version at a time. Default: the
     /// operator's version when the cluster was created. A newer operator does not change it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -154,6 +158,13 @@ pub struct QuorateClusterSpec {
     /// certificates; the condition CertificatesReady reports an overdue renewal. Default: false.
     #[serde(default)]
     pub paused: bool,
+}
+
+impl QuorateClusterSpec {
+    /// Returns the number of members that should run.
+    pub fn desired_replicas(&self) -> i32 {
+        if self.hibernated == Some(true) { 0 } else { self.replicas }
+    }
 }
 
 fn three() -> i32 {
@@ -308,7 +319,8 @@ pub struct StorageSpec {
     /// Default: the default StorageClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
-    /// Whether to retain or delete the volumes when the QuorateCluster is deleted. Default: Retain.
+    /// Whether to retain or delete the volumes when the QuorateCluster is deleted. With a backup
+    /// schedule, `Delete` first waits for the backups, and retains the volumes if they fail. Default: Retain.
     #[serde(default)]
     pub when_deleted: VolumePolicy,
     /// Whether to retain or delete the volume of a member that a scale-in removes. You must delete

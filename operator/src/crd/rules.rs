@@ -49,7 +49,10 @@ pub(super) const SAN: &str = "^([*][.])?[A-Za-z0-9_][-A-Za-z0-9_.]*$|^[0-9A-Fa-f
 /// Kubernetes' own ratcheting would reject any other change to such an object, and before 1.33 its status too.
 fn unless_stored(condition: &str, field: &str, message: &str) -> kube::core::Rule {
     let (new, old) = (condition.replace("SPEC", "self.spec"), condition.replace("SPEC", "oldSelf.value().spec"));
-    kube::core::Rule::new(format!("({new}) || (oldSelf.hasValue() && !({old}))")).optional_old_self(true).field_path(field).message(message)
+    kube::core::Rule::new(format!("({new}) || (oldSelf.hasValue() && !({old}))"))
+        .optional_old_self(true)
+        .field_path(field)
+        .message(message)
 }
 
 /// Returns the rule that a cluster's quota is no larger than its volumes.

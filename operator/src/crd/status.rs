@@ -119,6 +119,9 @@ pub struct ClusterStatus {
     /// higher.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
+    /// The last revision that the members reported, while the cluster stops or hibernates. The backups must reach it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_revision: Option<i64>,
     /// Alarms of the store: NOSPACE, CORRUPT.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<String>,
@@ -145,7 +148,7 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revocations_applied_to: Option<String>,
     /// Conditions Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady,
-    /// Paused, Stalled, UpToDate and FaultTolerant. Where they apply, also Maintained and Imported.
+    /// Paused, Stalled, UpToDate and FaultTolerant. Where they apply, also BackedUp, Maintained and Imported.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

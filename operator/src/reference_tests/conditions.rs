@@ -28,6 +28,10 @@ const TYPES: &[(&str, &[(&str, &str)])] = &[
             ("UpToDate", "The pods and volumes match the spec in effect."),
             ("CertificatesReady", "The certificates are valid, or TLS is disabled."),
             ("Paused", "`spec.paused` is true."),
+            (
+                "BackedUp",
+                "The backups reach the last revision. Appears only while a cluster with an active schedule stops or hibernates.",
+            ),
             ("Maintained", "No maintenance is overdue. Appears once maintenance is scheduled or the quota is exceeded."),
             ("QuotaFits", "The quota is no larger than the volumes. Appears once it has been larger."),
             ("TargetCovered", "The backups held the state that `spec.bootstrap` requested. Appears only on a restored cluster."),

@@ -14,7 +14,9 @@ value that the API server fills in; the description gives the default that the o
 ";
 
 /// Fields that hold a Kubernetes type, with the name of that type. The page does not expand them.
-const KUBERNETES_TYPES: [(&str, &str); 7] = [
+const KUBERNETES_TYPES: [(&str, &str); 9] = [
+    ("spec.networkPolicy.clientPeers", "list of NetworkPolicyPeer"),
+    ("spec.networkPolicy.metricsPeers", "list of NetworkPolicyPeer"),
     ("spec.podTemplate", "PodTemplateSpec"),
     ("spec.pods.env", "list of EnvVar"),
     ("spec.scheduling.affinity", "Affinity"),

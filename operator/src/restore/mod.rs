@@ -83,7 +83,7 @@ fn told(restore: &QuorateRestore, cluster: &QuorateCluster, status: &mut Restore
         status.kept_volumes = kept(&ended.kept);
         return Some(match ended.done {
             false => (Phase::Failed, ended.message.clone()),
-            true => match whole(&seen, cluster.spec.replicas) {
+            true => match whole(&seen, cluster.spec.desired_replicas()) {
                 true => (Phase::Succeeded, "the backup is restored on all members".into()),
                 false => (Phase::Rejoining, ended.message.clone()),
             },

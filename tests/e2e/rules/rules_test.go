@@ -202,6 +202,10 @@ var examples = map[string][]example{
 		{"fits", members + condition("QuotaFits", "1x60"), 30, 0},
 		{"exceeds", members + condition("QuotaFits", "0x60"), 30, 1},
 	},
+	"QuorateStoppedWithoutBackup": {
+		{"backed up", members + condition("BackedUp", "1x60"), 30, 0},
+		{"not backed up", members + condition("BackedUp", "0x60"), 30, 1},
+	},
 	"QuorateCertificatesNotReady": {
 		{"ready", members + condition("CertificatesReady", "1x60"), 30, 0},
 		{"not renewed", members + condition("CertificatesReady", "0x60"), 30, 1},

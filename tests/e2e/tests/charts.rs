@@ -100,7 +100,7 @@ fn the_operators_role_is_no_wider_than_its_calls() {
         ("quoratebackups", "get list watch create patch delete"),
         ("quoratebackupschedules", "get list watch"),
         ("quoratebackupstores", "get list watch"),
-        ("quorateclusters", "get list watch"),
+        ("quorateclusters", "get list watch patch"),
         ("quoraterestores", "get list watch patch delete"),
         ("quorateroles", "get list watch patch"),
         ("quoratetasks", "get list watch patch delete"),
@@ -121,6 +121,21 @@ fn the_image_is_built_apart_for_each_platform() {
     let dockerfile = text("Dockerfile");
     let compiled: Vec<_> = dockerfile.lines().filter(|line| line.contains("target=/src/target")).collect();
     assert!(!compiled.is_empty() && compiled.iter().all(|line| line.contains("id=quorate-target-$TARGETPLATFORM")), "{compiled:?}");
+}
+
+#[test]
+fn plain_image_tag_does_not_sort_below_the_tag_that_it_replaces() {
+    let tag = |arguments: &[&str]| {
+        let output = std::process::Command::new(root().join("scripts/etcd-tag.sh")).args(arguments).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let plain = tag(&[]);
+    let (_, suffix) = plain.split_once('-').unwrap();
+    assert_eq!(tag(&["--after", "3.6.5-etcd.quorate.0.4.0"]), plain);
+    for current in ["3.7.100-etcd.quorate.0.4.0", "3.7.100-quorate.0.4.0"] {
+        assert_eq!(tag(&["--after", current]), format!("3.7.100-{suffix}"));
+    }
+    assert_eq!(tag(&["--after", "latest"]), "");
 }
 
 /// OpenAPI's schema as JSON schema: Kubernetes' own extensions left out, closed against unknown names.

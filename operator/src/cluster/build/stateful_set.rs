@@ -58,8 +58,10 @@ fn storage_hash(storage: &StorageSpec) -> String {
 /// Returns the annotations of a claim. Argo CD can mistake a claim for its own by the label
 /// `app.kubernetes.io/instance`, and would then prune it. Flux and Helm delete only what they applied.
 pub fn claim_annotations(cluster: &ValidatedCluster) -> BTreeMap<String, String> {
-    let protection =
-        [("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"), ("argocd.argoproj.io/compare-options", "IgnoreExtraneous")];
+    let protection = [
+        ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+        ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
+    ];
     protection.map(|(key, value)| (key.into(), value.into())).into_iter().chain(cluster.spec.storage.annotations.clone()).collect()
 }
 

@@ -170,11 +170,12 @@ mod tests {
         store.round(&issued, NOW + 1);
         assert_eq!(store.used[0]["tls.crt"], issued[0]["tls.crt"]);
         issued[0] = data(&new, &["a", "b"], NOW + 2);
-        for now in [NOW + 2, NOW + 2 + SPREAD, NOW + 83 * DAY - 1] {
+        let deadline = NOW + 1 + 83 * DAY;
+        for now in [NOW + 2, NOW + 2 + SPREAD, deadline - 1] {
             store.round(&issued, now);
-            assert!(store.switch_at == Some(NOW + 83 * DAY) && store.used[0]["tls.crt"] != issued[0]["tls.crt"]);
+            assert!(store.switch_at == Some(deadline) && store.used[0]["tls.crt"] != issued[0]["tls.crt"]);
         }
-        store.round(&issued, NOW + 83 * DAY);
+        store.round(&issued, deadline);
         assert!(!store.waits && store.switch_at.is_none() && store.used[0]["tls.crt"] == issued[0]["tls.crt"]);
     }
 

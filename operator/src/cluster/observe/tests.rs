@@ -98,6 +98,8 @@ fn volumes_of_a_deleted_namesake() {
         nodes_off: BTreeMap::new(),
         retained: Vec::new(),
         abandoned: BTreeMap::new(),
+        schedules: Vec::new(),
+        backups: Vec::new(),
     };
     let mut wished = sample();
     wished.spec.bootstrap = Some(serde_json::from_value(json!({"fromVolumes": true})).unwrap());
@@ -158,6 +160,8 @@ fn sleep_hides_no_version() {
         nodes_off: BTreeMap::new(),
         retained: Vec::new(),
         abandoned: BTreeMap::new(),
+        schedules: Vec::new(),
+        backups: Vec::new(),
     };
     let mut status = ClusterStatus { version: Some("0.1.0".into()), ..ClusterStatus::default() };
     assert!(nothing.versions(&status).is_empty(), "what was never formed has none");

@@ -4,7 +4,7 @@
 //! difference in both directions.
 
 use super::super::view::{ClusterView, Ordinal};
-use super::last_copy;
+use super::{final_backup, last_copy};
 
 /// The desired PodDisruptionBudget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub fn budget(observed: &ClusterView) -> Option<Budget> {
     let members = || observed.members.iter().flatten();
     // The next reconcile may promote a healthy learner.
     let voters = observed.voter_count() + usize::from(members().any(|member| member.learner && member.healthy));
-    if observed.wish.replicas == 0 || voters < 2 {
+    if (observed.wish.replicas == 0 && final_backup::has_stopped(observed)) || voters < 2 {
         return None;
     }
     let is_ready = |slot: &&Ordinal| observed.pod(**slot).is_some_and(|pod| pod.ready && !pod.terminating);

@@ -14,6 +14,7 @@
 //! - no step takes a working member away when the others are no quorum, except for the only member of a cluster of one;
 //! - a form of the pods in which a member does not come up is given to no other member, with or without a quorum;
 //! - no step stops a pod whose claim is being deleted, unless a quorum has other copies (`last_copy`);
+//! - hibernation waits for the backups, and otherwise reports them (`final_backup`);
 //! - at most one learner and one operation;
 //! - a pod is forgotten only when its slot has no member;
 //! - a volume is deleted only when no member of the list wrote on it; old volumes of a task go only when the new store serves, or
@@ -25,6 +26,7 @@
 
 mod budget;
 mod data;
+pub mod final_backup;
 mod import;
 pub mod last_copy;
 mod maintenance;

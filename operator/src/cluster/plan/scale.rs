@@ -2,7 +2,7 @@
 
 use super::super::step_id::StepId;
 use super::super::view::{ClusterView, Kind, Ordinal, Pod, StatefulSetState, Volume};
-use super::{Decision, HAND_OVER_TRIES, HOPELESS_AFTER, PlanInput, Step, repair, rollout};
+use super::{Decision, HAND_OVER_TRIES, HOPELESS_AFTER, PlanInput, Step, final_backup, repair, rollout};
 use crate::names::Reason;
 
 /// Volumes that were taken up hold what is not one cluster.
@@ -76,6 +76,15 @@ fn start_founders(observed: &ClusterView, set: &StatefulSetState) -> Decision {
 
 /// Nobody is removed: the same members come back with their volumes.
 pub(super) fn hibernate(observed: &ClusterView, set: &StatefulSetState) -> Option<Decision> {
+    let operation = observed.operation.as_ref().filter(|operation| operation.kind == Kind::Hibernate);
+    if final_backup::must_wait(observed, operation.map_or(observed.now, |operation| operation.started)) {
+        return Some(Decision::wait(
+            Kind::Hibernate,
+            None,
+            StepId::WaitForBackups,
+            "wait for the backups to reach the last revision",
+        ));
+    }
     if set.replicas > 0 {
         return Some(Decision::act(Kind::Hibernate, None, StepId::StopMembers, Step::SetReplicas(0), "stop all members"));
     }

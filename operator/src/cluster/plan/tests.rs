@@ -3,6 +3,7 @@
 //! The model keeps the truth that the planner cannot see: whose data is on which volume. Faults never take a majority's data, so every
 //! history must end as wished once the faults stop; and whatever the planner does on the way is judged against the truth.
 
+mod backups;
 mod data;
 mod histories;
 mod journal;
@@ -16,6 +17,7 @@ mod trouble;
 
 use std::collections::BTreeMap;
 
+use self::backups::Backups;
 use self::mistakes::{MISSING_CLASS, Rejections};
 use self::model::*;
 use self::platform::{Platform, SetState};
@@ -23,7 +25,7 @@ use self::platform::{Platform, SetState};
 use super::super::maintenance::MaintenancePlan;
 use super::super::task::{ActiveTask, ExternalStep, PendingTask, TaskPurpose, TaskRequest, TaskStage};
 use super::super::view::{ClusterView, DesiredState, Kind, Ordinal, Pod, StatefulSetState, Volume, VolumeOwner, exit};
-use super::super::view::{DataState, Member, MemberResources};
+use super::super::view::{DataState, Member, MemberResources, ScheduleProgress};
 use super::*;
 
 /// Random histories: every step is right by the truth, and when the trouble is over all is as wished.

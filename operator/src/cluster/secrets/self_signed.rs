@@ -141,7 +141,13 @@ pub(super) fn read_authority(name: &str, stored: Option<&Secret>, now: Seconds) 
     Ok(Authority::read(name, Some(&data_of(stored)), note(SINCE).parse().unwrap_or(now), &note(ROTATE))?)
 }
 
-pub(super) fn status(authority: &Authority, not_after: Seconds, switch_at: Option<Seconds>, overdue: bool, flaw: Option<Flaw>) -> CertificateStatus {
+pub(super) fn status(
+    authority: &Authority,
+    not_after: Seconds,
+    switch_at: Option<Seconds>,
+    overdue: bool,
+    flaw: Option<Flaw>,
+) -> CertificateStatus {
     let (authority_not_after, rotation) = (authority.not_after(), authority.rotation());
     CertificateStatus::Made { not_after, authority_not_after, rotation, since: authority.since(), switch_at, overdue, flaw }
 }

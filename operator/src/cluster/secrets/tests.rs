@@ -107,6 +107,8 @@ async fn deleted_or_emptied_ca_starts_a_rotation_with_the_full_overlap() {
         let (restarted, writes) = (cluster.data("client-tls"), cluster.fake.writes().len());
         assert_eq!(rotation(&cluster.after(82 * DAY - 1).await), Some(Rotation::Announcing));
         assert!(cluster.connects(&old) && cluster.fake.writes().len() == writes);
+        // One pass replaces the certificates, and the next ends the announcement.
+        cluster.after(1).await;
         let state = cluster.after(1).await;
         assert_eq!((rotation(&state), flaw(&state)), (Some(Rotation::Retiring), None));
         assert!(cluster.connects(&restarted) && !cluster.connects(&old));

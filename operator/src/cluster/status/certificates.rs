@@ -29,7 +29,8 @@ pub(super) fn validity(standing: Option<&CertificateStatus>) -> Option<TlsStatus
 /// Returns the condition CertificatesReady. During a CA rotation, it gives the action and the deadline.
 pub(super) fn ready(seen: &StatusInput<'_>) -> ConditionUpdate {
     let condition = health(seen);
-    let Some((since, deadline)) = validity(seen.standing).and_then(|tls| Some((tls.rotation_since.0, tls.rotation_deadline?.0))) else {
+    let Some((since, deadline)) = validity(seen.standing).and_then(|tls| Some((tls.rotation_since.0, tls.rotation_deadline?.0)))
+    else {
         return condition;
     };
     let completion = match seen.cluster.spec.tls.mode {

@@ -50,7 +50,7 @@ fn assess(observed: &ClusterView, placement: &Placement) -> (ConditionUpdate, Ve
     let count_healthy = |voters: &[&Member]| voters.iter().filter(|voter| voter.healthy).count();
     let (total, healthy, quorum) = (voters.len(), count_healthy(&voters), voters.len() / 2 + 1);
     if observed.wish.replicas == 0 {
-        return without_domains(None, Reason::Hibernated, "the cluster is hibernated: spec.replicas is 0");
+        return without_domains(None, Reason::Hibernated, "the cluster is hibernated");
     }
     if healthy < quorum {
         return without_domains(None, Reason::QuorumNotObserved, NOT_OBSERVED);

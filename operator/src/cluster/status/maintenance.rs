@@ -91,8 +91,10 @@ pub(super) fn maintained(status: &ClusterStatus, seen: &StatusInput<'_>) -> Opti
         let healing = seen.observed.upkeep.heal_keeping.is_some();
         let message = match healing {
             true => "quota exceeded: writes are refused while space is being freed",
-            false => "quota exceeded: writes are refused. Compact with a QuorateTask, raise spec.config.quotaBackendBytes, or set \
-                spec.maintenance.quotaExceeded.action to Heal",
+            false => {
+                "quota exceeded: writes are refused. Compact with a QuorateTask, raise spec.config.quotaBackendBytes, or set \
+                spec.maintenance.quotaExceeded.action to Heal"
+            }
         };
         return Some(finding("Maintained", false, Reason::StoreFull, message));
     }

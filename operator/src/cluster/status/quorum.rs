@@ -52,7 +52,7 @@ pub(super) fn unhealthy(seen: &StatusInput<'_>) -> Vec<String> {
 /// only a person can mend.
 pub(super) fn is_asleep(seen: &StatusInput<'_>) -> bool {
     let only_stops = || seen.plan.operation.as_ref().is_none_or(|operation| operation.kind == Kind::Hibernate);
-    let must_run = last_copy::endangered_slots(seen.observed).next().is_some();
+    let must_run = last_copy::endangered_slots(seen.observed).next().is_some() || super::backups::is_waiting(seen.plan);
     seen.observed.wish.replicas == 0 && !must_run && (seen.observed.formed || only_stops())
 }
 
@@ -86,7 +86,7 @@ pub(super) fn findings(status: &ClusterStatus, seen: &StatusInput<'_>, ill: &[St
         [available, quorum, nothing_runs.clone()]
     };
     if is_asleep(seen) {
-        return resting(Reason::Hibernated, "the cluster is hibernated: spec.replicas is 0");
+        return resting(Reason::Hibernated, "the cluster is hibernated");
     }
     if let Some(task) = &plan.task {
         let (reason, message) = match task.purpose {

@@ -314,11 +314,14 @@ fn cluster_is_not_ready_until_authentication_is_known_to_be_enabled() {
 fn ca_rotation_gives_its_action_and_deadline_in_the_condition_an_event_and_a_metric() {
     let (now, survey) = (observed().now, ClusterProbe::default());
     let (not_after, authority_not_after, rotation, switch_at) = (now + 900, now + 900, Rotation::Announcing, Some(now + 600));
-    let made = |flaw| CertificateStatus::Made { not_after, authority_not_after, rotation, since: now, switch_at, overdue: false, flaw };
+    let made =
+        |flaw| CertificateStatus::Made { not_after, authority_not_after, rotation, since: now, switch_at, overdue: false, flaw };
     let issued = CertificateStatus::Given { not_after, authority_not_after, flaw: None, handed: Some((rotation, now, switch_at)) };
     let steady = told(&ClusterStatus::default(), &observed(), &survey, None);
     let lost = made(Some(Flaw::KeyLost { secret: "kv-ca".into() }));
-    for (standing, expected) in [(made(None), is("True", "Announcing")), (issued, is("True", "Announcing")), (lost, is("False", "AuthorityLost"))] {
+    for (standing, expected) in
+        [(made(None), is("True", "Announcing")), (issued, is("True", "Announcing")), (lost, is("False", "AuthorityLost"))]
+    {
         let status = told(&steady, &observed(), &survey, Some(&standing));
         assert_eq!(condition(&status, "CertificatesReady"), expected);
         let (is_warning, _, note) = news(&steady, &status).into_iter().find(|(_, reason, _)| reason == "Announcing").unwrap();
@@ -334,7 +337,11 @@ fn ca_rotation_gives_its_action_and_deadline_in_the_condition_an_event_and_a_met
 
 #[test]
 fn status_shows_the_quota_that_members_report_and_its_use() {
-    let member = |db_size, db_size_quota| quorate_client::proto::etcdserverpb::StatusResponse { db_size, db_size_quota, ..Default::default() };
+    let member = |db_size, db_size_quota| quorate_client::proto::etcdserverpb::StatusResponse {
+        db_size,
+        db_size_quota,
+        ..Default::default()
+    };
     let survey = ClusterProbe { answers: [(0, member(100, 1000)), (1, member(259, 4000))].into(), ..ClusterProbe::default() };
     let status = told(&ClusterStatus::default(), &observed(), &survey, None);
     assert_eq!((status.quota_bytes, status.quota_used_percent), (Some(1000), Some(25)));

@@ -58,6 +58,7 @@ impl Model {
         };
         let status = status::report(&ClusterStatus::default(), Some(1), &seen);
         self.check_platform_status(&status);
+        self.check_backup_status(&status);
         let has = |kind: &str, value: &str| status.conditions.iter().any(|known| known.type_ == kind && known.status == value);
         let healthy = self.voters().filter(|member| self.healthy(member)).count();
         let replicas = self.wish.replicas as usize;

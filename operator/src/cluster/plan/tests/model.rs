@@ -93,6 +93,7 @@ pub(super) struct Model {
     pub(super) broken: Option<u64>,
     pub(super) rejections: Rejections,
     pub(super) platform: Platform,
+    pub(super) backups: Backups,
     /// The newest template differs from the one before in resources alone; and whether Kubernetes lets pods have them.
     pub(super) resizes: bool,
     pub(super) resize_works: bool,
@@ -153,6 +154,7 @@ impl Model {
             broken: None,
             rejections: Rejections::default(),
             platform: Platform::default(),
+            backups: Backups::default(),
             resizes: false,
             resize_works: true,
             replicas,
@@ -306,6 +308,7 @@ impl Model {
             }
         }
         self.run_pods();
+        self.write_and_back_up();
         if !self.formed {
             let all = (0..self.founders).all(|slot| self.pods.get(&slot).is_some_and(|pod| pod.at_gate));
             if all && self.founders > 0 {
@@ -478,7 +481,12 @@ impl Model {
             revision: self.revision,
             positions: self.positions(),
             applied: BTreeMap::new(),
-            revisions: BTreeMap::new(),
+            revisions: self
+                .members
+                .iter()
+                .filter(|member| heard && self.alive(member))
+                .map(|member| (member.slot, self.revision))
+                .collect(),
             backed_up_revision: None,
             step_failure: None,
             task: self.task.clone(),
@@ -493,6 +501,8 @@ impl Model {
             can_form: !self.formed,
             lacks_client_service: self.platform.lacks_client_service,
             is_bootstrap_config_stale: self.platform.lacks_bootstrap_config,
+            schedules: self.backups.schedules(),
+            final_revision: self.backups.final_revision,
         }
     }
 
@@ -536,6 +546,7 @@ impl Model {
     /// What the status keeps of a round.
     pub(super) fn record(&mut self, observed: &ClusterView, plan: &Plan) {
         self.remember(observed, plan);
+        self.backups.final_revision = final_backup::revision(observed);
         self.keep_task(observed, plan);
         self.operation.clone_from(&plan.operation);
         self.operation.iter_mut().for_each(self.journal);

@@ -1,5 +1,5 @@
 //! A hostile platform: it deletes and holds generated objects, rejects writes, leaves pods
-//! unschedulable, makes sidecars unready, and drains nodes. An administrator removes members.
+//! unschedulable, makes sidecars unready, and drains nodes. Backups fail, and an administrator removes members.
 //!
 //! The platform itself never destroys the data of a quorum, so every loss is the operator's fault.
 
@@ -167,7 +167,7 @@ impl Model {
 
     fn harass(&mut self) {
         let slot = self.dice.below(5) as Ordinal;
-        let action = self.dice.below(31);
+        let action = self.dice.below(34);
         let platform = &mut self.platform;
         match action {
             0 => toggle(&mut platform.held_pods, slot),
@@ -199,6 +199,9 @@ impl Model {
             24 => self.class = self.dice.below(2),
             25 => self.prune(if slot < 3 { slot..slot + 1 } else { 0..7 }),
             26 => self.remove_by_hand(slot),
+            27 => self.backups.is_failing ^= true,
+            28 => self.backups.has_writers ^= true,
+            29 => self.now += final_backup::PATIENCE,
             _ if self.has_enough_copies(&[slot]) => self.pods.get_mut(&slot).into_iter().for_each(|pod| pod.terminating = true),
             _ => (),
         }
@@ -269,6 +272,7 @@ impl Model {
         self.pass();
         let plan = self.operate(true);
         self.judge(&plan);
+        self.judge_stop(&plan);
         if plan.step != Step::Nothing && !dies && !self.rejections.covers(&plan.step) {
             self.note(format!("{:?}", plan.step));
             self.take(&plan);
@@ -284,6 +288,7 @@ fn hostile_platform_destroys_no_last_copy_and_the_cluster_converges() {
         let mut model = settled([1, 3, 3, 5][seed as usize % 4]);
         (model.seed, model.dice, model.checks_status) = (seed, Model::new(seed).dice, seed % 3 == 0);
         model.platform.has_sidecars = seed % 5 != 0;
+        model.backups.has_schedule = seed % 7 < 4;
         for _ in 0..200 {
             let dies = model.dice.one_in(8);
             model.hostile_round(dies);

@@ -1,0 +1,134 @@
+//! Deletes the volumes of a cluster with `whenDeleted: Delete` only after its backups reach the last revision.
+//!
+//! While such a cluster has an active schedule, it has a finalizer and does not own its claims. The
+//! operator makes it their owner just before it removes the finalizer. Any other outcome keeps the
+//! volumes, including a foreground deletion, which stops the members without regard to finalizers.
+
+use std::time::Duration;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::{Api, ResourceExt};
+
+use super::observe::{self, ObserveInput, ObservedObjects};
+use super::plan::final_backup;
+use super::requests::PendingRequests;
+use super::validate::ValidatedCluster;
+use super::view::{ClusterView, Seconds};
+use super::{BUSY, Error, QUIET, ReconcileContext, admission, build, error, secrets, status, volumes, write_status};
+use crate::crd::cluster::VolumePolicy;
+use crate::crd::{ClusterStatus, QuorateCluster};
+use crate::kubernetes::{has_finalizer, set_finalizer};
+use crate::member_client::{ClusterProbe, Members};
+use crate::names::EventReason;
+
+pub(super) const FINALIZER: &str = "quorate.io/final-backup";
+
+/// Returns true if a deletion of the cluster must wait for its backups.
+pub(super) fn needs_finalizer(cluster: &ValidatedCluster, objects: &ObservedObjects, status: &ClusterStatus) -> bool {
+    cluster.spec.storage.when_deleted == VolumePolicy::Delete && status.cluster_id.is_some() && !objects.schedules.is_empty()
+}
+
+#[derive(Debug, PartialEq)]
+enum Action {
+    Wait,
+    DeleteVolumes,
+    /// The volumes may hold writes without a backup.
+    KeepVolumes,
+    /// The user asked to keep the volumes.
+    Release,
+}
+
+/// `is_orphaned`: the deletion leaves the cluster's objects behind.
+fn decide(object: &QuorateCluster, observed: &ClusterView, is_orphaned: bool) -> Action {
+    let since = object.metadata.deletion_timestamp.as_ref().map_or(0, observe::seconds);
+    if object.spec.storage.when_deleted != VolumePolicy::Delete || is_orphaned {
+        Action::Release
+    } else if !observed.schedules.is_empty() && final_backup::lagging(observed).next().is_none() {
+        Action::DeleteVolumes
+    } else if final_backup::must_wait(observed, since) && !has_finalizer(object, "foregroundDeletion") {
+        Action::Wait
+    } else {
+        Action::KeepVolumes
+    }
+}
+
+/// Reconciles a cluster that is being deleted and has the finalizer. Returns the time until the next reconcile.
+pub(super) async fn reconcile(
+    context: &ReconcileContext,
+    api: &Api<QuorateCluster>,
+    object: &QuorateCluster,
+    now: Seconds,
+) -> Result<Duration, Error> {
+    let action = match advance(context, api, object, now).await {
+        Ok(Action::Wait) => return Ok(BUSY),
+        // Deleting a namespace can also delete the operator's permissions in it.
+        Err(failure) if error::reason_of(&failure).1 => Action::KeepVolumes,
+        result => result?,
+    };
+    if action == Action::KeepVolumes {
+        let note =
+            "the volume claims are kept, because the backups may lack the last writes: delete them if you do not need the data";
+        tracing::warn!(cluster = object.name_any(), namespace = object.namespace(), "{note}");
+        crate::backup::record(context, object, true, EventReason::VolumesKept.as_str(), note).await;
+    }
+    set_finalizer(api, object, FINALIZER, false).await?;
+    Ok(QUIET)
+}
+
+async fn advance(
+    context: &ReconcileContext,
+    api: &Api<QuorateCluster>,
+    object: &QuorateCluster,
+    now: Seconds,
+) -> Result<Action, Error> {
+    let old = object.status.clone().unwrap_or_default();
+    let mut cluster = admission::in_effect(object, context.default_image.as_deref())?;
+    (cluster.spec.replicas, cluster.spec.paused) = (0, false);
+    let objects = ObservedObjects::read(&context.client, &cluster, &old.volumes).await?;
+    let (survey, asked) = (probe(context, object, &cluster, &objects, now).await.unwrap_or_default(), PendingRequests::default());
+    let input = ObserveInput {
+        cluster: &cluster,
+        objects: &objects,
+        survey: &survey,
+        status: &old,
+        asked: &asked,
+        outside: None,
+        template: "",
+        now,
+    };
+    let observed = observe::observed(&input);
+    let is_owned = |owners: &[OwnerReference]| owners.iter().any(|owner| owner.uid == cluster.uid);
+    let is_orphaned = has_finalizer(object, "orphan") || objects.set.as_ref().is_some_and(|set| !is_owned(set.owner_references()));
+    let action = decide(object, &observed, is_orphaned);
+    if action == Action::Wait {
+        let mut new = old.clone();
+        status::backups::record(&mut new, &observed, true);
+        write_status(context, api, object, &old, new).await?;
+    }
+    let deletes = action == Action::DeleteVolumes;
+    let own = objects.claims.values().filter(|claim| claim.labels().get(build::UID_LABEL) == Some(&cluster.uid));
+    for claim in own.filter(|claim| is_owned(claim.owner_references()) != deletes) {
+        volumes::tend(&context.client, &cluster, claim, deletes, false).await?;
+    }
+    Ok(action)
+}
+
+/// Probes the members without creating a Secret, which would outlast a foreground deletion.
+async fn probe(
+    context: &ReconcileContext,
+    object: &QuorateCluster,
+    cluster: &ValidatedCluster,
+    objects: &ObservedObjects,
+    now: Seconds,
+) -> Result<ClusterProbe, Error> {
+    let mut paused = cluster.clone();
+    paused.spec.paused = true;
+    let identity = secrets::ensure(&context.client, (&context.applied, &context.secrets), object, &paused, now).await?.identity;
+    let id = object.status.as_ref().and_then(|status| u64::from_str_radix(status.cluster_id.as_ref()?, 16).ok());
+    let survey = Members::new(objects.targets(cluster), identity.as_ref(), cluster.extra_election_time())?.survey(id, false).await;
+    // During a restore, the members serve other data than the backups describe.
+    Ok(if survey.cluster_id == id { survey } else { ClusterProbe::default() })
+}
+
+#[cfg(test)]
+mod tests;

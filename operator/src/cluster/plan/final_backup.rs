@@ -1,0 +1,35 @@
+//! Decides whether a planned stop must wait for the backups.
+//!
+//! Nothing blocks writes meanwhile. The members stop once the backups reach the revision that a
+//! quorum reports in the same reconcile, which a cluster with busy clients never does.
+
+use super::super::view::{ClusterView, ScheduleProgress, Seconds};
+
+/// How long a stop waits for backups that are not running, in seconds.
+pub const PATIENCE: Seconds = 600;
+
+/// Returns the last revision of a cluster that stops or has stopped, for the journal. `None` means unknown.
+pub fn revision(observed: &ClusterView) -> Option<i64> {
+    let reported = observed.revisions.values().copied().max();
+    if has_stopped(observed) {
+        return observed.final_revision.map(|recorded| recorded.max(reported.unwrap_or(0)));
+    }
+    reported.filter(|_| observed.wish.replicas == 0 && !observed.wish.paused && observed.members.is_some())
+}
+
+/// Returns true if no member is meant to run. Their pods may still be terminating.
+pub fn has_stopped(observed: &ClusterView) -> bool {
+    let mut pods = observed.slots.values().filter_map(|place| place.pod.as_ref());
+    observed.set.as_ref().map_or_else(|| pods.all(|pod| pod.terminating), |set| set.replicas == 0)
+}
+
+/// Returns the schedules that are not known to reach the last revision.
+pub fn lagging(observed: &ClusterView) -> impl Iterator<Item = &ScheduleProgress> {
+    let last = revision(observed);
+    observed.schedules.iter().filter(move |schedule| observed.formed && (last.is_none() || schedule.revision < last))
+}
+
+/// Returns true if the members must keep running for a stop that was requested at `since`.
+pub fn must_wait(observed: &ClusterView, since: Seconds) -> bool {
+    !has_stopped(observed) && lagging(observed).any(|schedule| observed.now - since < PATIENCE || schedule.is_running)
+}
