@@ -39,13 +39,22 @@ operator_locked_out() {
   secret_of mine-operator tls && within 120 settled 3 && is "$before" pods -o 'jsonpath={.items[*].metadata.uid}' && is 20 keys_held && k delete quoratetask panic && drop && k delete secret mine-own mine-operator
 }
 
-# The change of authority takes twenty minutes, each half with time for everyone to read the files of the one before; other steps go on
-# meanwhile. The clients take over what they are given; a kube-apiserver reads what it trusts when it starts, so that one starts anew.
-authority_change_begins() {
-  pods -o 'jsonpath={.items[*].metadata.uid}' > "$work/uids-before-change" && k annotate quoratecluster "$CLUSTER" quorate.io/rotate-authority=now-1 --overwrite && within 60 is Announcing rotation && take_keys &&
-    [ "$(grep -c BEGIN "$KEYS/ca.crt")" = 2 ] && k rollout restart deployment/guest && k rollout status deployment/guest --timeout=120s && writes_go_on
+# A rotation has waited for longer than a month, and the members restart with a renewed certificate. The kube-apiserver that loaded
+# the old CA connects again without a restart. After its restart, the user completes the rotation.
+ca_rotated_under_the_api_server() {
+  local guest
+  guest=$(guest_process) && k annotate quoratecluster "$CLUSTER" quorate.io/rotate-authority=first && within 60 is Announcing rotation &&
+    within 30 told_of Announcing && kq status "$CLUSTER" | grep -F 'restart the clients' && served_serial > "$work/serial" &&
+    k annotate secret "$CLUSTER-ca" --overwrite "quorate.io/rotation-since=$(date -d '31 days ago' +%s)" &&
+    change '{"tls":{"extraSANs":["rotated.example.com"]}}' && within 90 settled 3 && members_restarted && another_serial && is Announcing rotation &&
+    guest_reconnected && is "$guest" guest_process || { shown quoratecluster "$CLUSTER"; return 1; }
+  take_keys && k rollout restart deployment/guest && k rollout status deployment/guest --timeout=180s &&
+    k annotate quoratecluster "$CLUSTER" --overwrite quorate.io/rotate-authority=now-1 && within 60 is Retiring rotation &&
+    members_restarted && served_by_the_new && guest_reconnected && take_keys && writes_go_on || { shown quoratecluster "$CLUSTER"; return 1; }
 }
-authority_changed() { { is Announcing rotation || is Retiring rotation || authority_change_begins; } && within 900 is Retiring rotation && within 30 take_keys && within 120 served_by_the_new && writes_go_on; }
+guest_process() { k get pods -l app=guest -o 'jsonpath={.items[*].status.containerStatuses[*].containerID}'; }
+guest_reconnected() { within 120 guest_connects_to_each_member && within 60 guest_serves; }
+members_restarted() { pod_uids | tr ' ' '\n' > "$work/uids" && kq restart "$CLUSTER" && within 300 all_new && within 120 settled 3; }
 rotation() { resource '.status.tls.rotation'; }
 served_by_the_new() {
   local slot

@@ -17,7 +17,7 @@ rejects() { if accepts "$@"; then echo "port $1 accepts $2"; return 1; fi; }
 
 peers_accept_only_peers() {
   local CLUSTER=gate KEYS
-  own replicas=1 && resource_of QuorateUser reader '{clusterRef: {name: gate}}' && k wait --for=condition=Ready quorateuser/reader --timeout=60s &&
+  own replicas=1,auth.enabled=true && resource_of QuorateUser reader '{clusterRef: {name: gate}}' && k wait --for=condition=Ready quorateuser/reader --timeout=60s &&
     within 20 accepts 2380 gate-peer-tls && accepts 2379 gate-user-reader &&
     rejects 2380 gate-user-reader && rejects 2380 gate-client-tls && rejects 2380 gate-operator-tls &&
     k delete quorateuser/reader --timeout=60s && drop

@@ -88,7 +88,7 @@ every_kind_is_judged_correctly() {
     resource_of QuorateTask late '{clusterRef: {name: judged}, type: Compact}' || return 1
   local kind kinds=(quoratebackupschedule quoraterole quorateuser quoratebackup quoratetask)
   for kind in quoratebackupstore "${kinds[@]}"; do is InProgress verdict_on "$kind" late || return 1; done
-  store_here && own replicas=1 && within 30 is Current verdict_on quoratebackupstore here || return 1
+  store_here && own replicas=1,auth.enabled=true && within 30 is Current verdict_on quoratebackupstore here || return 1
   for kind in "${kinds[@]}"; do within 120 is Current verdict_on "$kind" late || return 1; done
   resource_of QuorateTask wrong '{clusterRef: {name: judged}, type: Compact, confirm: abc, ttlSecondsAfterFinished: 8}' &&
     k wait --for=condition=Failed quoratetask/wrong --timeout=30s && is Failed verdict_on quoratetask wrong && within 30 gone quoratetask wrong || return 1

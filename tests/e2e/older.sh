@@ -19,16 +19,27 @@ older_cluster() {
 pods_follow_the_upgrade() {
   if grep -qx 'version: 0.1.0' "$OLDER/charts/quorate-operator/Chart.yaml"; then within 240 all_new; else still 30 is "$1" pod_uids; fi
 }
+# The clients of the cluster that is upgraded lose no write, and wait for at most 15 s.
+load_was_served() {
+  local gap lost violations
+  stop_load && read -r gap _ _ lost violations < <(judged "$1" "$(milliseconds)" --ended) &&
+    echo "longest gap $gap ms, $lost lost, $violations violations" && [ "$gap" -le 15000 ] && [ "$lost $violations" = '0 0' ]
+}
+# The settings that newer defaults or rules would change.
+defaults_in_effect() { resource '.spec.maintenance.fullStore.action, .status.defaultQuotaBytes' && k get networkpolicy "$CLUSTER" -o json | jq -c .spec; }
 older_release_upgraded() {
-  local CLUSTER=elder KEYS before result
-  image_of_older && install_operator "$OLDER/charts" older &&
-    older_cluster replicas=3 && fill 1 50 && store_here && backed_up elder-before && fill 51 60 && before=$(pods -o 'jsonpath={.items[*].metadata.uid}') || return 1
+  local CLUSTER=elder KEYS before defaults from result
+  image_of_older && install_operator "$OLDER/charts" older && older_cluster replicas=3,networkPolicy.enabled=true && fill 1 50 && store_here &&
+    backed_up elder-before && fill 51 60 && before=$(pod_uids) && defaults=$(defaults_in_effect) || return 1
   cert_manager_up && (CLUSTER=issued && older_cluster 'replicas=3,tls.mode=CertManager,tls.issuerRef.name=own' && fill 1 10) || return 1
-  helm upgrade quorate-operator "$here/../../charts/quorate-operator" -n quorate-system --wait --timeout 120s --set image.repository=localhost/quorate,image.tag=e2e,image.pullPolicy=Never &&
-    tr ' ' '\n' <<<"$before" > "$work/uids" && pods_follow_the_upgrade "$before" && within 90 settled 3 && is localhost/quorate:older images_used && rejects 2380 elder-client-tls && fill 61 70 && is 70 keys_held || { shown quoratecluster elder; return 1; }
+  start_load && within 30 more_writes 50 && from=$(milliseconds) || return 1
+  helm upgrade quorate-operator "$here/../../charts/quorate-operator" -n quorate-system --wait --timeout 120s --reuse-values --set image.tag=e2e &&
+    tr ' ' '\n' <<<"$before" > "$work/uids" && pods_follow_the_upgrade "$before" && within 90 settled 3 && is localhost/quorate:older images_used && rejects 2380 elder-client-tls && fill 61 70 && is 70 keys_held &&
+    within 60 has pvc/data-elder-0 '.metadata.annotations["argocd.argoproj.io/sync-options"]' || { shown quoratecluster elder; return 1; }
   (CLUSTER=issued KEYS=$work/keys-issued && within 60 is Steady rotation && within 60 settled 3 && is 10 keys_held && take_keys && is 10 keys_held && drop)
   cert_manager_down $? || return 1
-  change '{"image":{"tag":"e2e"}}' && within 240 is localhost/quorate:e2e images_used && within 120 settled 3 && is 70 keys_held && within 30 hashes_match || { shown quoratecluster elder; return 1; }
+  helm upgrade elder "$here/../../charts/quorate-cluster" -n demo --reuse-values --set image.tag=e2e && within 240 is localhost/quorate:e2e images_used && within 120 settled 3 &&
+    is "$defaults" defaults_in_effect && is 70 keys_held && load_was_served "$from" && within 30 hashes_match || { shown quoratecluster elder; return 1; }
   (CLUSTER=again && own replicas=3,bootstrap.restore.backupRef.name=elder-before && take_keys && is 50 keys_held && added_members_agree && drop) && drop && k delete quoratebackup elder-before
   result=$?
   helm uninstall quorate-operator -n quorate-system --wait --timeout 60s && return $result

@@ -17,3 +17,16 @@ plugin_used() {
   is 9 keys_held && kq restore nap --backup "$backup" --yes && within 60 settled 1 && is 5 keys_held && added_members_agree && drop || { shown quoratecluster nap; return 1; }
   k delete quoratebackups --all && k delete quoraterestores --all
 }
+
+# Helm upgrades a cluster that the plugin has hibernated or woken. The hibernation and the deletion each take a backup first.
+planned_stops_wait_for_backups() {
+  local CLUSTER=idle KEYS
+  local upgrade=(helm upgrade idle "$here/../../charts/quorate-cluster" -n demo --reuse-values)
+  store_here && own replicas=1 && take_keys && fill 1 5 &&
+    resource_of QuorateBackupSchedule idle '{clusterRef: {name: idle}, storeRef: {name: here}, schedule: "@yearly"}' &&
+    kq hibernate idle && within 180 no_pods && is True condition BackedUp && "${upgrade[@]}" --set config.logLevel=warn && still 5 no_pods &&
+    kq wake idle && "${upgrade[@]}" --set replicas=3 && within 240 settled 3 && is '' condition BackedUp && fill 6 9 || { shown quoratecluster idle; return 1; }
+  k delete quoratecluster idle --timeout=240s && drop && within 60 is '' volumes && k delete quoratebackupschedule idle &&
+    own 'replicas=1,bootstrap.restore.storeRef.name=here,bootstrap.restore.clusterName=idle' && take_keys && is 9 keys_held &&
+    is 268435456 resource .status.quotaBytes && drop && k delete quoratebackups -l quorate.io/schedule=idle || { shown quoratecluster idle; return 1; }
+}

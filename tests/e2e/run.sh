@@ -124,7 +124,8 @@ case $tier in
     check "the operator was refused nothing and did not panic" operator_log_is_clean
     conclude ;;
   upgrade)
-    check "clusters and backups of an older release survive an upgrade" older_release_upgraded
+    check "clusters and backups of an older release survive an upgrade under load" older_release_upgraded
+    touch "$work/stop"
     conclude ;;
   endurance)
     endurance
@@ -188,7 +189,7 @@ else
   step "another image" 5 image_changed
   step "an image that is nowhere, and back" 5 bad_image_halts
   step "a name more in the certificates" 5 certificate_renewed
-  step "a change of the authority is announced" 5 authority_change_begins
+  step "rotate the CA under a kube-apiserver that keeps running" 5 ca_rotated_under_the_api_server
   step "tasks: compact, reclaim, move the leader" 5 asked_to_compact_and_lead
   step "scale 3 to 1 to 3" 8 one_and_three
   step "delete a volume and its pod" 8 volume_lost
@@ -213,6 +214,7 @@ else
   step "a full store, maintenance windows, a larger volume" 5 full_store_healed
   step "prefix quotas and a preferred leader zone" 5 quotas_and_leader_zone_follow_the_spec
   step "kubectl quorate" 5 plugin_used
+  step "hibernation and deletion wait for the backups" 5 planned_stops_wait_for_backups
   step "plain text, and certificates of one's own" 5 other_certificates
   step "an operator that members do not trust" 5 operator_locked_out
   step "take over a running etcd" 5 imported
@@ -220,7 +222,6 @@ else
   step "a cluster deleted without its objects, taken up again" 5 orphans_adopted
   step "upgrade the operator" 5 operator_upgraded
   step "uninstall and install the operator" 5 operator_reinstalled
-  step "the next authority signs" 5 authority_changed
   check "the second API server serves after all that" within 60 guest_serves
 fi
 [ "$tier" = short ] || check "every connection that was seen is one that the NetworkPolicies allow" connections_allowed
