@@ -45,31 +45,29 @@ pub(super) const TAG: &str = "^([A-Za-z0-9_][-A-Za-z0-9_.]{0,127}(@sha256:[0-9a-
 /// A DNS name with an optional wildcard, or an IP address.
 pub(super) const SAN: &str = "^([*][.])?[A-Za-z0-9_][-A-Za-z0-9_.]*$|^[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*$";
 
-/// Returns the rule that `condition` holds for `SPEC`, unless the stored object already violates it.
-/// Kubernetes' own ratcheting would reject any other change to such an object, and before 1.33 its status too.
-fn unless_stored(condition: &str, field: &str, message: &str) -> kube::core::Rule {
-    let (new, old) = (condition.replace("SPEC", "self.spec"), condition.replace("SPEC", "oldSelf.value().spec"));
-    kube::core::Rule::new(format!("({new}) || (oldSelf.hasValue() && !({old}))"))
-        .optional_old_self(true)
-        .field_path(field)
-        .message(message)
+/// Returns the rule that `condition` holds whenever `field` of `spec.config` is set or changed. Kubernetes' own
+/// ratcheting would reject any other change to a stored object that violates it, and before 1.33 its status too.
+fn when_config_changes(field: &str, condition: &str, message: &str) -> kube::core::Rule {
+    let (new, old) = (format!("self.spec.config.{field}"), format!("oldSelf.value().spec.config.{field}"));
+    let rule = format!("!has({new}) || (oldSelf.hasValue() && has({old}) && {new} == {old}) || {condition}");
+    kube::core::Rule::new(rule).optional_old_self(true).field_path(format!(".spec.config.{field}")).message(message)
 }
 
 /// Returns the rule that a cluster's quota is no larger than its volumes.
 pub(super) fn quota_within_volume() -> kube::core::Rule {
-    let condition = "!has(SPEC.config.quotaBackendBytes) || !isQuantity(SPEC.storage.size) || quantity(SPEC.storage.size).compareTo(\
-        type(SPEC.config.quotaBackendBytes) == string ? quantity(SPEC.config.quotaBackendBytes) : \
-        quantity('0').add(int(SPEC.config.quotaBackendBytes))) >= 0";
+    let condition = "!isQuantity(self.spec.storage.size) || quantity(self.spec.storage.size).compareTo(\
+        type(self.spec.config.quotaBackendBytes) == string ? quantity(self.spec.config.quotaBackendBytes) : \
+        quantity('0').add(int(self.spec.config.quotaBackendBytes))) >= 0";
     let message = "the quota exceeds spec.storage.size, so the disk would fill up first: use at most a quarter of it";
-    unless_stored(condition, ".spec.config.quotaBackendBytes", message)
+    when_config_changes("quotaBackendBytes", condition, message)
 }
 
 /// Returns the rule that no argument replaces the operator's revocation list.
 pub(super) fn keeps_revocations() -> kube::core::Rule {
-    let condition = "SPEC.tls.mode != 'SelfSigned' || !has(SPEC.config.extraArgs) || \
-        SPEC.config.extraArgs.all(arg, !arg.matches('^--?client-crl-file(=|$)'))";
+    let condition = "self.spec.tls.mode != 'SelfSigned' || \
+        self.spec.config.extraArgs.all(arg, !arg.matches('^--?client-crl-file(=|$)'))";
     let message = "--client-crl-file would disable the operator's revocations: remove it, or use tls.mode Secret";
-    unless_stored(condition, ".spec.config.extraArgs", message)
+    when_config_changes("extraArgs", condition, message)
 }
 
 /// Flags that the operator sets by itself; an extra argument with one of these names would break what it promises.

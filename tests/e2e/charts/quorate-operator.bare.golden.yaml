@@ -29,6 +29,7 @@ spec:
         app.kubernetes.io/part-of: quorate
         app.kubernetes.io/version: 0.4.0
         helm.sh/chart: quorate-operator-0.4.0
+        quorate.io/role: operator
     spec:
       serviceAccountName: given
       securityContext:

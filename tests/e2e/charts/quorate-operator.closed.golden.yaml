@@ -19,7 +19,9 @@ spec:
       app.kubernetes.io/instance: trial
   policyTypes: [Ingress]
   ingress:
-    - ports:
+    - from:
+        - podSelector: {}
+      ports:
         - port: metrics
 ---
 # Source: quorate-operator/templates/serviceaccount.yaml
@@ -58,11 +60,8 @@ rules:
     resources: [persistentvolumes]
     verbs: [get, patch]
   - apiGroups: [quorate.io]
-    resources: [quorateroles, quorateusers]
+    resources: [quorateclusters, quorateroles, quorateusers]
     verbs: [get, list, watch, patch]
-  - apiGroups: [quorate.io]
-    resources: [quorateclusters]
-    verbs: [get]
 ---
 # Source: quorate-operator/templates/rbac.yaml
 # People who may edit or view a namespace may do so with its clusters. The status is the operator's journal: by it the operator keeps
@@ -145,8 +144,12 @@ metadata:
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
-    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
+    resources: [quoratebackupstores, quoratebackupschedules]
     verbs: [get, list, watch]
+  # a finalizer holds a deleted cluster until its last writes are backed up
+  - apiGroups: [quorate.io]
+    resources: [quorateclusters]
+    verbs: [get, list, watch, patch]
   # annotated so that a recreated copy does not run, and deleted after ttlSecondsAfterFinished
   - apiGroups: [quorate.io]
     resources: [quoratetasks, quoraterestores]
@@ -244,8 +247,12 @@ metadata:
 rules:
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
-    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
+    resources: [quoratebackupstores, quoratebackupschedules]
     verbs: [get, list, watch]
+  # a finalizer holds a deleted cluster until its last writes are backed up
+  - apiGroups: [quorate.io]
+    resources: [quorateclusters]
+    verbs: [get, list, watch, patch]
   # annotated so that a recreated copy does not run, and deleted after ttlSecondsAfterFinished
   - apiGroups: [quorate.io]
     resources: [quoratetasks, quoraterestores]
@@ -446,6 +453,7 @@ spec:
         app.kubernetes.io/part-of: quorate
         app.kubernetes.io/version: 0.4.0
         helm.sh/chart: quorate-operator-0.4.0
+        quorate.io/role: operator
         team: storage
       annotations:
         example.com/scrape: "false"
@@ -788,6 +796,13 @@ spec:
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.cluster }} needs manual intervention"
             description: The operator cannot complete a repair or a spec change. The Stalled condition of the QuorateCluster gives the cause and the remedy.
+        - alert: QuorateQuotaExceedsVolume
+          expr: min by (namespace, cluster) (quorate_operator_cluster_condition{condition="QuotaFits"}) == 0
+          for: 30m
+          labels: {severity: warning}
+          annotations:
+            summary: "The quota of {{ $labels.namespace }}/{{ $labels.cluster }} is larger than its volumes"
+            description: The disks can fill up before the quota applies. Raise spec.storage.size, or lower spec.config.quotaBackendBytes.
         - alert: QuorateQuorumDependsOnNode
           expr: max by (namespace, cluster, node) (quorate_operator_cluster_critical_domain{node!=""}) == 1
           for: 30m
@@ -809,6 +824,12 @@ spec:
           annotations:
             summary: "The certificates of {{ $labels.namespace }}/{{ $labels.cluster }} are not being issued or renewed"
             description: Members cannot connect to each other after their certificates expire. Check the CertificatesReady condition of the QuorateCluster. The operator does not renew the certificates of a paused cluster.
+        - alert: QuorateCARotationPending
+          expr: max by (namespace, cluster) (quorate_operator_cluster_ca_rotation_timestamp_seconds)
+          labels: {severity: warning}
+          annotations:
+            summary: "Restart the clients of {{ $labels.namespace }}/{{ $labels.cluster }} before {{ $value | humanizeTimestamp }}"
+            description: The members then switch to a new CA, which locks out clients that read the CA only at startup, such as kube-apiserver. The CertificatesReady condition of the QuorateCluster says how to complete the rotation.
         - alert: QuorateCertificateExpires
           # Uses the remaining fraction of the lifetime, which can range from a day to years.
           expr: >-
@@ -839,6 +860,13 @@ spec:
           annotations:
             summary: "A full backup of the schedule {{ $labels.namespace }}/{{ $labels.schedule }} is {{ $value | humanizeDuration }} overdue"
             description: No full backup has succeeded since this backup was due. Check the status of the schedule's newest QuorateBackups.
+        - alert: QuorateStoppedWithoutBackup
+          expr: min by (namespace, cluster) (quorate_operator_cluster_condition{condition="BackedUp"}) == 0
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: "The last writes of the hibernated cluster {{ $labels.namespace }}/{{ $labels.cluster }} may have no backup"
+            description: Keep the cluster's volumes. The BackedUp condition of the QuorateCluster gives the details and the remedy.
         - alert: QuorateBackupStale
           # Only a member with an agent reports a time, so the range bridges a leader change. A time in the future is also wrong.
           expr: min by (namespace, job) (abs(time() - max_over_time(quorate_backup_covered_timestamp_seconds[5m]))) > 300

@@ -34,8 +34,12 @@ rules:
     verbs: [get, patch]
   # intent is read, status is written; finalizers stand for "may be named as an owner whose deletion waits for its objects"
   - apiGroups: [quorate.io]
-    resources: [quorateclusters, quoratebackupstores, quoratebackupschedules]
+    resources: [quoratebackupstores, quoratebackupschedules]
     verbs: [get, list, watch]
+  # a finalizer holds a deleted cluster until its last writes are backed up
+  - apiGroups: [quorate.io]
+    resources: [quorateclusters]
+    verbs: [get, list, watch, patch]
   # annotated so that a recreated copy does not run, and deleted after ttlSecondsAfterFinished
   - apiGroups: [quorate.io]
     resources: [quoratetasks, quoraterestores]
@@ -257,6 +261,7 @@ spec:
         app.kubernetes.io/part-of: quorate
         app.kubernetes.io/version: 0.4.0
         helm.sh/chart: quorate-operator-0.4.0
+        quorate.io/role: operator
     spec:
       serviceAccountName: trial-quorate-operator
       securityContext:

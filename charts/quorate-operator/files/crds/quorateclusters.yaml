@@ -5907,11 +5907,11 @@ spec:
         - fieldPath: .spec.config.quotaBackendBytes
           message: 'the quota exceeds spec.storage.size, so the disk would fill up first: use at most a quarter of it'
           optionalOldSelf: true
-          rule: '(!has(self.spec.config.quotaBackendBytes) || !isQuantity(self.spec.storage.size) || quantity(self.spec.storage.size).compareTo(type(self.spec.config.quotaBackendBytes) == string ? quantity(self.spec.config.quotaBackendBytes) : quantity(''0'').add(int(self.spec.config.quotaBackendBytes))) >= 0) || (oldSelf.hasValue() && !(!has(oldSelf.value().spec.config.quotaBackendBytes) || !isQuantity(oldSelf.value().spec.storage.size) || quantity(oldSelf.value().spec.storage.size).compareTo(type(oldSelf.value().spec.config.quotaBackendBytes) == string ? quantity(oldSelf.value().spec.config.quotaBackendBytes) : quantity(''0'').add(int(oldSelf.value().spec.config.quotaBackendBytes))) >= 0))'
+          rule: '!has(self.spec.config.quotaBackendBytes) || (oldSelf.hasValue() && has(oldSelf.value().spec.config.quotaBackendBytes) && self.spec.config.quotaBackendBytes == oldSelf.value().spec.config.quotaBackendBytes) || !isQuantity(self.spec.storage.size) || quantity(self.spec.storage.size).compareTo(type(self.spec.config.quotaBackendBytes) == string ? quantity(self.spec.config.quotaBackendBytes) : quantity(''0'').add(int(self.spec.config.quotaBackendBytes))) >= 0'
         - fieldPath: .spec.config.extraArgs
           message: '--client-crl-file would disable the operator''s revocations: remove it, or use tls.mode Secret'
           optionalOldSelf: true
-          rule: (self.spec.tls.mode != 'SelfSigned' || !has(self.spec.config.extraArgs) || self.spec.config.extraArgs.all(arg, !arg.matches('^--?client-crl-file(=|$)'))) || (oldSelf.hasValue() && !(oldSelf.value().spec.tls.mode != 'SelfSigned' || !has(oldSelf.value().spec.config.extraArgs) || oldSelf.value().spec.config.extraArgs.all(arg, !arg.matches('^--?client-crl-file(=|$)'))))
+          rule: '!has(self.spec.config.extraArgs) || (oldSelf.hasValue() && has(oldSelf.value().spec.config.extraArgs) && self.spec.config.extraArgs == oldSelf.value().spec.config.extraArgs) || self.spec.tls.mode != ''SelfSigned'' || self.spec.config.extraArgs.all(arg, !arg.matches(''^--?client-crl-file(=|$)''))'
         - message: 'metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first'
           rule: self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - fieldPath: .spec.storage.size
