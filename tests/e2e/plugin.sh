@@ -22,7 +22,7 @@ plugin_used() {
 planned_stops_wait_for_backups() {
   local CLUSTER=idle KEYS
   local upgrade=(helm upgrade idle "$here/../../charts/quorate-cluster" -n demo --reuse-values)
-  store_here && own replicas=1 && take_keys && fill 1 5 &&
+  store_here && own replicas=1,hibernated=false && take_keys && fill 1 5 &&
     resource_of QuorateBackupSchedule idle '{clusterRef: {name: idle}, storeRef: {name: here}, schedule: "@yearly"}' &&
     kq hibernate idle && within 180 no_pods && is True condition BackedUp && "${upgrade[@]}" --set config.logLevel=warn && still 5 no_pods &&
     kq wake idle && "${upgrade[@]}" --set replicas=3 && within 240 settled 3 && is '' condition BackedUp && fill 6 9 || { shown quoratecluster idle; return 1; }

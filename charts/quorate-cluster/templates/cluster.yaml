@@ -15,4 +15,5 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  {{- omit .Values "nameOverride" "labels" "annotations" "keep" "global" | toYaml | nindent 2 }}
+  {{- /* If Helm owned `hibernated: false`, an upgrade would conflict with the plugin's hibernation. */}}
+  {{- omit .Values "nameOverride" "labels" "annotations" "keep" "global" (ternary "" "hibernated" (eq true (default false .Values.hibernated))) | toYaml | nindent 2 }}

@@ -47,7 +47,9 @@ pub(super) async fn admit(context: &ReconcileContext, object: &QuorateCluster, n
     let attempt = async {
         let (cluster, objects) = resolve(context, object).await?;
         if let Some(valid) = fallback.as_ref().filter(|_| !object.spec.paused) {
+            let (operator_namespace, open_ports) = (cluster.operator_namespace.clone(), cluster.open_ports.clone());
             let previous = validate(valid, context.default_image.as_deref()).ok();
+            let previous = previous.map(|previous| ValidatedCluster { operator_namespace, open_ports, ..previous });
             rehearse(context, &cluster, previous.as_ref(), &objects).await?;
         }
         Ok(Admitted { cluster, objects, rejection: None })

@@ -462,7 +462,16 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
             .iter()
             .map(|one| coverage::progress(one, &objects.backups, status.cluster_id.as_deref()))
             .collect(),
-        final_revision: status.final_revision,
+        final_revision: status.final_revision.filter(|_| was_stopped_as_planned(status, objects)),
+    }
+}
+
+/// Returns true if the journal shows that no member has served since it recorded `finalRevision`.
+fn was_stopped_as_planned(status: &ClusterStatus, objects: &ObservedObjects) -> bool {
+    match status.operation.as_ref().and_then(operation) {
+        // Only the StatefulSet shows whether this step was taken.
+        Some(Operation { step_id: Some(StepId::StopMembers), kind: Kind::Hibernate, .. }) => objects.set.is_some(),
+        operation => status.replicas == 0 && operation.is_none_or(|operation| operation.kind == Kind::Hibernate),
     }
 }
 

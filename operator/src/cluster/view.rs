@@ -77,7 +77,7 @@ pub struct ClusterView {
     pub lacks_client_service: bool,
     /// The active backup schedules. Observed only if the cluster stops, or deletes its volumes with it.
     pub schedules: Vec<ScheduleProgress>,
-    /// The journal's `finalRevision`.
+    /// The revision at which the operator stopped the members.
     pub final_revision: Option<i64>,
 }
 

@@ -65,6 +65,24 @@ async fn volumes_are_deleted_only_if_the_backups_reach_the_last_revision() {
 }
 
 #[tokio::test]
+async fn recorded_revision_counts_only_if_no_member_has_served_since() {
+    let journal = |replicas: i32, kind: &str, step: &str, set: Value| {
+        let operation =
+            json!({"type": kind, "step": "", "stepID": step, "startedAt": crate::now(), "stepAt": crate::now(), "attempt": 1});
+        json!({"cluster": {"status": {"replicas": replicas, "operation": operation}}, "set": set})
+    };
+    let no_set = json!({"metadata": {"labels": null}});
+    assert_eq!(after(&journal(1, "Hibernate", "StopMembers", json!({}))).await, (false, true));
+    for change in [
+        journal(1, "Hibernate", "StopMembers", no_set.clone()),
+        journal(1, "Hibernate", "WaitForBackups", json!({})),
+        journal(0, "Wake", "StartMembers", no_set),
+    ] {
+        assert_eq!(after(&change).await, (false, false), "{change}");
+    }
+}
+
+#[tokio::test]
 async fn running_members_wait_until_the_deadline_unless_kubernetes_stops_them() {
     let running = |metadata: Value| json!({"set": {"spec": {"replicas": 1}}, "cluster": {"metadata": metadata}});
     assert_eq!(after(&running(json!({}))).await, (true, false));

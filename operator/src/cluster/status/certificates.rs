@@ -35,11 +35,11 @@ pub(super) fn ready(seen: &StatusInput<'_>) -> ConditionUpdate {
     };
     let completion = match seen.cluster.spec.tls.mode {
         TlsMode::CertManager => format!("delete secret {}", seen.cluster.secrets().0),
-        _ => format!("set the annotation {ROTATE} to a new value that begins with now"),
+        _ => format!("set the annotation {ROTATE} to a new value with the prefix \"now\""),
     };
     let action = format!(
         "members switch to a new CA at {deadline}. Before then, restart the clients that have not loaded ca.crt since {since}, such \
-        as kube-apiserver. To switch earlier, then {completion}"
+        as kube-apiserver. Afterwards, {completion} to switch at once"
     );
     match condition.status {
         Some(true) => finding(condition.kind, true, Reason::Announcing, action),
