@@ -6,7 +6,7 @@
 use super::super::view::{ClusterView, ScheduleProgress, Seconds};
 
 /// How long a stop waits for backups that are not running, in seconds.
-pub const PATIENCE: Seconds = 600;
+pub const TIMEOUT: Seconds = 600;
 
 /// Returns the last revision of a cluster that stops or has stopped, for the journal. `None` means unknown.
 pub fn revision(observed: &ClusterView) -> Option<i64> {
@@ -31,5 +31,5 @@ pub fn lagging(observed: &ClusterView) -> impl Iterator<Item = &ScheduleProgress
 
 /// Returns true if the members must keep running for a stop that was requested at `since`.
 pub fn must_wait(observed: &ClusterView, since: Seconds) -> bool {
-    !has_stopped(observed) && lagging(observed).any(|schedule| observed.now - since < PATIENCE || schedule.is_running)
+    !has_stopped(observed) && lagging(observed).any(|schedule| observed.now - since < TIMEOUT || schedule.is_running)
 }

@@ -46,7 +46,7 @@ impl Model {
 
     /// Checks that `plan` stops the members only after their backups, or after the deadline.
     pub(super) fn judge_stop(&self, plan: &Plan) {
-        let has_waited = plan.operation.as_ref().is_some_and(|operation| self.now - operation.started >= final_backup::PATIENCE);
+        let has_waited = plan.operation.as_ref().is_some_and(|operation| self.now - operation.started >= final_backup::TIMEOUT);
         self.require(plan.step != Step::SetReplicas(0) || !self.lacks_writes() || has_waited, "hibernation waits for the backups");
     }
 }

@@ -201,7 +201,7 @@ impl Model {
             26 => self.remove_by_hand(slot),
             27 => self.backups.is_failing ^= true,
             28 => self.backups.has_writers ^= true,
-            29 => self.now += final_backup::PATIENCE,
+            29 => self.now += final_backup::TIMEOUT,
             _ if self.has_enough_copies(&[slot]) => self.pods.get_mut(&slot).into_iter().for_each(|pod| pod.terminating = true),
             _ => (),
         }
