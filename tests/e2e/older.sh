@@ -25,8 +25,8 @@ load_was_served() {
   stop_load && read -r gap _ _ lost violations < <(judged "$1" "$(milliseconds)" --ended) &&
     echo "longest gap $gap ms, $lost lost, $violations violations" && [ "$gap" -le 15000 ] && [ "$lost $violations" = '0 0' ]
 }
-# The settings that newer defaults or rules would change.
-defaults_in_effect() { resource '.spec.maintenance.fullStore.action, .status.defaultQuotaBytes' && k get networkpolicy "$CLUSTER" -o json | jq -c .spec; }
+# Prints what newer defaults would change: the action for a full store, the quota and the open ports.
+defaults_in_effect() { resource '.spec.maintenance.fullStore.action, .status.defaultQuotaBytes' && has "networkpolicy/$CLUSTER" '[.spec.ingress[] | select(.from == null) | .ports[].port] | sort'; }
 older_release_upgraded() {
   local CLUSTER=elder KEYS before defaults from result
   image_of_older && install_operator "$OLDER/charts" older && older_cluster replicas=3,networkPolicy.enabled=true && fill 1 50 && store_here &&
