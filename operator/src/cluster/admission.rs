@@ -4,14 +4,15 @@
 //! run. Otherwise the last valid spec, `status.appliedSpec`, stays in effect, so that repair,
 //! certificate renewal and backups continue.
 
-use kube::ResourceExt;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use kube::{Api, ResourceExt};
 
 use super::build::{self, TEMPLATE_ANNOTATION};
 use super::observe::ObservedObjects;
 use super::validate::{ValidatedCluster, ValidationError, step, validate};
 use super::view::Seconds;
 use super::{Error, ReconcileContext, adoption, apply, bootstrap, dry_run, error, inherit, secrets};
-use crate::crd::{ClusterStatus, QuorateCluster, QuorateClusterSpec};
+use crate::crd::{QuorateCluster, QuorateClusterSpec};
 use crate::names::Reason;
 
 /// The spec in effect, and the objects that exist.
@@ -29,11 +30,9 @@ pub fn in_effect(object: &QuorateCluster, default_image: Option<&str>) -> Result
     Ok(cluster)
 }
 
-/// Returns `desired`, unless that hibernates a cluster whose members must keep running.
+/// Returns `desired`, unless that hibernates a cluster whose members still run.
 pub fn replicas_in_effect(desired: i32, object: &QuorateCluster) -> i32 {
-    let must_run =
-        |status: &&ClusterStatus| status.conditions.iter().any(|known| known.reason == Reason::VolumesBeingDeleted.as_str());
-    object.status.as_ref().filter(|_| desired == 0).filter(must_run).map_or(desired, |status| status.replicas)
+    object.status.as_ref().filter(|_| desired == 0).map_or(desired, |status| status.replicas)
 }
 
 /// Returns the cluster with its last valid spec. `paused` always applies at once.
@@ -48,7 +47,9 @@ pub(super) async fn admit(context: &ReconcileContext, object: &QuorateCluster, n
     let attempt = async {
         let (cluster, objects) = resolve(context, object).await?;
         if let Some(valid) = fallback.as_ref().filter(|_| !object.spec.paused) {
+            let (operator_namespace, open_ports) = (cluster.operator_namespace.clone(), cluster.open_ports.clone());
             let previous = validate(valid, context.default_image.as_deref()).ok();
+            let previous = previous.map(|previous| ValidatedCluster { operator_namespace, open_ports, ..previous });
             rehearse(context, &cluster, previous.as_ref(), &objects).await?;
         }
         Ok(Admitted { cluster, objects, rejection: None })
@@ -79,6 +80,12 @@ pub(crate) async fn resolve(
     let mut cluster = validate(object, context.default_image.as_deref())?;
     cluster.listen = context.listen;
     cluster.volume_node_labels.clone_from(&context.volume_node_labels);
+    cluster.operator_namespace.clone_from(&context.operator_namespace);
+    if cluster.spec.network_policy.enabled {
+        let policy = Api::<NetworkPolicy>::namespaced(client.clone(), &cluster.namespace).get_opt(&cluster.name).await?;
+        let policy = policy.filter(|policy| apply::is_ours(&cluster, "NetworkPolicy", &policy.metadata).is_ok());
+        cluster.open_ports = policy.map(build::open_ports).unwrap_or_default();
+    }
     if !build::has_server(&cluster) {
         return Err(ValidationError::NoServer.into());
     }

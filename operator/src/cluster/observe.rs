@@ -27,10 +27,12 @@ use super::view::{
 };
 use super::volume_retention;
 use super::volumes::{self, VolumeNode};
+use crate::backup::coverage;
 use crate::crd::cluster::{BootstrapSpec, RepairMode, UpdateStrategy, VolumePolicy};
-use crate::crd::maintenance::QuotaExceededAction;
 use crate::crd::status::{ClusterStatus, VolumeStatus};
+use crate::crd::{QuorateBackup, QuorateBackupSchedule};
 use crate::cron::Cron;
+use crate::kubernetes::list_readable;
 use crate::member_client::{ClusterProbe, MemberAddress};
 use crate::names::MemberRole;
 
@@ -59,6 +61,10 @@ pub struct ObservedObjects {
     pub retained: Vec<Ordinal>,
     /// The claims that an earlier installation left without any cluster's data.
     pub abandoned: BTreeMap<Ordinal, Contents>,
+    /// The active backup schedules. Read only if the cluster stops, or deletes its volumes with it.
+    pub schedules: Vec<QuorateBackupSchedule>,
+    /// The backups in the namespace. Read only if the cluster stops and has a schedule.
+    pub backups: Vec<QuorateBackup>,
 }
 
 impl ObservedObjects {
@@ -118,7 +124,15 @@ impl ObservedObjects {
             retained.extend(volume_retention::is_retained(client, claim).await.then_some(*slot));
         }
         let abandoned = abandoned_claims::find(cluster, &claims);
-        Ok(Self { set, pods, claims, ticket, nodes_lost, node_untold, nodes_off, retained, abandoned })
+        let (mut schedules, mut backups, any) = (Vec::new(), Vec::new(), ListParams::default());
+        if cluster.replicas() == 0 || cluster.spec.storage.when_deleted == VolumePolicy::Delete {
+            schedules = list_readable(Api::namespaced(client.clone(), namespace), &any).await?;
+            schedules.retain(|schedule| coverage::is_active(schedule, &cluster.name));
+        }
+        if cluster.replicas() == 0 && !schedules.is_empty() {
+            backups = list_readable(Api::namespaced(client.clone(), namespace), &any).await?;
+        }
+        Ok(Self { set, pods, claims, ticket, nodes_lost, node_untold, nodes_off, retained, abandoned, schedules, backups })
     }
 
     /// What the disks of these volume claims are stamped with, for a cluster that is to go on with those of a deleted namesake.
@@ -197,6 +211,14 @@ impl ObservedObjects {
         template.containers.iter().find(|container| container.name == "quorate")?.image.clone()
     }
 
+    /// Returns the quota in the arguments of the members' pods, or of the StatefulSet without them.
+    pub fn quota(&self) -> Option<i64> {
+        let template = self.set.as_ref().and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+        let pod = self.pods.values().find_map(|pod| pod.spec.as_ref()).or(template)?;
+        let arguments = pod.containers.iter().find(|container| container.name == "quorate")?.args.as_ref()?;
+        arguments.iter().find_map(|argument| argument.strip_prefix("--quota-backend-bytes=")?.parse().ok())
+    }
+
     /// What new volume claims are made from.
     pub fn claim_template(&self) -> Option<&PersistentVolumeClaimSpec> {
         self.set.as_ref()?.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?.spec.as_ref()
@@ -223,8 +245,10 @@ impl ObservedObjects {
     /// Returns the StatefulSet as it can be applied now: an existing one keeps its claim template, which is immutable.
     pub fn applicable_set(&self, cluster: &ValidatedCluster, replicas: u32) -> (serde_json::Value, String) {
         let (mut set, hash) = build::stateful_set(cluster, replicas, &self.claim_size(cluster));
-        if let Some(existing) = self.set.as_ref().filter(|_| !self.has_claim_template(cluster)) {
+        if let Some(existing) = self.set.as_ref().filter(|_| self.claim_template().is_some()) {
             set["spec"]["volumeClaimTemplates"] = json!(existing.spec)["volumeClaimTemplates"].take();
+        }
+        if let Some(existing) = self.set.as_ref().filter(|_| !self.has_claim_template(cluster)) {
             let annotation = json!({build::CLAIM_ANNOTATION: existing.annotations().get(build::CLAIM_ANNOTATION)});
             build::merge(&mut set["metadata"]["annotations"], &annotation);
         }
@@ -340,6 +364,7 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         let mut volume = volume_view(claim, cluster);
         volume.ours |= status.volumes.iter().any(|known| known.uid == volume.uid);
         volume.is_retained = objects.retained.contains(slot);
+        volume.is_disposable = status.disposable_claims.contains(&volume.uid);
         if let Some(contents) = objects.abandoned.get(slot).filter(|_| !volume.ours && !adopts) {
             let is_leaving = abandoned_claims::is_leaving(cluster, claim);
             // A restore creates the first claim itself, possibly from a volume snapshot.
@@ -432,6 +457,21 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         can_form: objects.ticket.as_ref().is_none_or(|ticket| ticket.form),
         is_bootstrap_config_stale: false,
         lacks_client_service: false,
+        schedules: objects
+            .schedules
+            .iter()
+            .map(|one| coverage::progress(one, &objects.backups, status.cluster_id.as_deref()))
+            .collect(),
+        final_revision: status.final_revision.filter(|_| was_stopped_as_planned(status, objects)),
+    }
+}
+
+/// Returns true if the journal shows that no member has served since it recorded `finalRevision`.
+fn was_stopped_as_planned(status: &ClusterStatus, objects: &ObservedObjects) -> bool {
+    match status.operation.as_ref().and_then(operation) {
+        // Only the StatefulSet shows whether this step was taken.
+        Some(Operation { step_id: Some(StepId::StopMembers), kind: Kind::Hibernate, .. }) => objects.set.is_some(),
+        operation => status.replicas == 0 && operation.is_none_or(|operation| operation.kind == Kind::Hibernate),
     }
 }
 
@@ -489,13 +529,12 @@ fn upkeep(cluster: &ValidatedCluster, survey: &ClusterProbe, status: &ClusterSta
         let (on_disk, in_use) = survey.disks.get(slot).copied().unwrap_or((answer.db_size, answer.db_size_in_use));
         Sizes { on_disk, in_use, counted: survey.counted.get(slot).copied(), quota: answer.db_size_quota }
     };
-    let full = spec.quota_exceeded();
     MaintenancePlan {
         full: survey.alarms.iter().any(|alarm| alarm == "NOSPACE"),
         rejects_objects: survey.is_full,
         failed_reclaims: survey.failed_reclaims.clone(),
         is_defragmenting: survey.is_defragmenting,
-        heal_keeping: (full.action == QuotaExceededAction::Heal).then_some(full.keep_revisions),
+        heal_keeping: spec.revisions_kept_when_full(),
         healed: at(&done.healed_at),
         compacted: survey.compacted,
         sizes: survey.answers.iter().map(|(slot, answer)| (*slot, sizes(slot, answer))).collect(),

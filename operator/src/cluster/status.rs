@@ -21,6 +21,7 @@ use crate::crd::status::{ClusterStatus, MemberStatus, OperationStatus, SecretsSt
 use crate::member_client::ClusterProbe;
 use crate::names::{DataStep, EventReason, ImportPhase, MemberPhase, MemberRole, Reason};
 
+pub(super) mod backups;
 mod certificates;
 pub(super) mod fault_tolerance;
 mod import;
@@ -109,6 +110,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
         status.members = members.iter().map(|member| member_status(seen, member, &old.members)).collect();
         status.members.sort_by(|a, b| (a.slot, &a.id).cmp(&(b.slot, &b.id)));
         record_volumes(&mut status, observed, members);
+        status.disposable_claims = plan::last_copy::disposable_claims(observed, members, &plan.step);
     } else {
         let unheard = observed.serves_unheard().is_some();
         for member in &mut status.members {
@@ -133,7 +135,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
     let running =
         observed.slots.values().filter_map(|place| place.pod.as_ref()).filter(|pod| pod.running && !pod.version.is_empty());
     status.version = running.map(|pod| &pod.version).min_by_key(|version| numbers(version)).cloned().or(status.version);
-    status.db_size = survey.answers.values().map(|answer| answer.db_size).max().map(size_text).or(status.db_size);
+    space::record(&mut status, survey);
     if observed.members.is_some() {
         status.alarms = survey.alarms.clone();
     }
@@ -148,6 +150,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
     let findings = findings(&status, seen);
     status.phase = Some(phase(&findings, seen).into());
     date(&mut status.conditions, findings, generation, observed.now);
+    backups::record(&mut status, observed, backups::is_waiting(plan));
     status
 }
 
@@ -328,7 +331,7 @@ fn findings(status: &ClusterStatus, seen: &StatusInput<'_>) -> Vec<ConditionUpda
         finding("Ready", false, stalled.reason, stalled.message.clone())
     } else if asleep {
         let has_stopped = observed.slots.values().all(|place| place.pod.is_none());
-        finding("Ready", has_stopped, Reason::Hibernated, "the cluster is hibernated: spec.replicas is 0")
+        finding("Ready", has_stopped, Reason::Hibernated, "the cluster is hibernated")
     } else if !(is(&available) || is_standby) || observed.members.is_none() {
         finding("Ready", false, available.reason, available.message.clone())
     } else if is(&progressing) {
@@ -458,6 +461,7 @@ fn phase(findings: &[ConditionUpdate], seen: &StatusInput<'_>) -> &'static str {
     } else {
         match &seen.plan.operation {
             Some(operation) => operation.kind.as_str(),
+            None if reason(Reason::HandedOver) && seen.survey.closed => "HandedOver",
             None if is("Degraded", true) => "Degraded",
             None if is("Ready", true) && is("UpToDate", true) => "Ready",
             None => "Pending",
@@ -542,6 +546,7 @@ pub fn news(old: &ClusterStatus, new: &ClusterStatus) -> Vec<(bool, String, Stri
         news.extend(reasons.map(|reason| (!ended.done, reason.to_string(), ended.message.clone())));
     }
     news.extend(import::news(old, new));
+    news.extend(certificates::news(old, new));
     news.extend(fault_tolerance::news(old, new));
     let full = |status: &ClusterStatus| status.alarms.iter().any(|alarm| alarm == "NOSPACE");
     if full(old) && !full(new) {
@@ -558,6 +563,7 @@ pub fn news(old: &ClusterStatus, new: &ClusterStatus) -> Vec<(bool, String, Stri
             "Available" | "QuorumHealthy" | "CertificatesReady" => condition.status == "False",
             "Degraded" => condition.status == "True" && !is_expected(old) && !is_expected(new),
             "Stalled" => condition.status != "False",
+            "BackedUp" => condition.reason == Reason::WritesNotBackedUp.as_str(),
             "Maintained" => condition.status == "False",
             _ => continue,
         };

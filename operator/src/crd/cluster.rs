@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Affinity, Toleration, TopologySpreadConstraint};
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -16,7 +17,7 @@ use super::kubernetes_types;
 use super::maintenance::MaintenanceSpec;
 use super::prefix_quota::PrefixQuota;
 pub use super::reference::NameReference;
-use super::rules::{OWN_FLAGS, amounts, any_object, byte_count, request_within_limit};
+use super::rules::{OWN_FLAGS, TAG, amounts, any_object, byte_count, keeps_revocations, quota_within_volume, request_within_limit};
 use super::status::ClusterStatus;
 pub use super::tls::{BundleReference, IssuerReference, TlsMode, TlsSecrets, TlsSpec};
 pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, UpdateWindow};
@@ -50,6 +51,8 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("!has(self.spec.auth) || !self.spec.auth.enabled || !has(self.spec.tls) || !has(self.spec.tls.mode) || self.spec.tls.mode != 'Disabled'")
         .message("auth needs TLS: the operator authenticates with its certificate"),
+    validation = quota_within_volume(),
+    validation = keeps_revocations(),
     validation = Rule::new("self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message("metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first"),
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))")
@@ -69,9 +72,14 @@ pub struct QuorateClusterSpec {
     #[x_kube(validation = Rule::new("self in [0, 1, 3, 5, 7]")
         .message("use 1, 3, 5 or 7 members (an even number survives no more failures than one member less), or 0 to hibernate"))]
     pub replicas: i32,
+    /// If true, the cluster hibernates as with `replicas: 0`, and `replicas` keeps its size. The members
+    /// first wait for the backups. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernated: Option<bool>,
     /// The server's version, used as the image's tag unless `image` sets another; upgrade by one minor version at a time. Default: the
     /// operator's version when the cluster was created. A newer operator does not change it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = TAG))]
     pub version: Option<String>,
     /// The server's container image.
     #[serde(default)]
@@ -150,6 +158,13 @@ pub struct QuorateClusterSpec {
     /// certificates; the condition CertificatesReady reports an overdue renewal. Default: false.
     #[serde(default)]
     pub paused: bool,
+}
+
+impl QuorateClusterSpec {
+    /// Returns the number of members that should run.
+    pub fn desired_replicas(&self) -> i32 {
+        if self.hibernated == Some(true) { 0 } else { self.replicas }
+    }
 }
 
 fn three() -> i32 {
@@ -265,6 +280,7 @@ pub struct ImageSpec {
     pub repository: Option<String>,
     /// Tag. Default: `spec.version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = TAG))]
     pub tag: Option<String>,
     /// Image digest, such as `sha256:...`. Takes precedence over the tag. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -303,7 +319,8 @@ pub struct StorageSpec {
     /// Default: the default StorageClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
-    /// Whether to retain or delete the volumes when the QuorateCluster is deleted. Default: Retain.
+    /// Whether to retain or delete the volumes when the QuorateCluster is deleted. With a backup
+    /// schedule, `Delete` first waits for the backups, and retains the volumes if they fail. Default: Retain.
     #[serde(default)]
     pub when_deleted: VolumePolicy,
     /// Whether to retain or delete the volume of a member that a scale-in removes. You must delete
@@ -480,7 +497,8 @@ pub struct PodSpec {
 #[x_kube(validation = Rule::new("(has(self.electionTimeout) ? self.electionTimeout : 1000) >= 5 * (has(self.heartbeatInterval) ? self.heartbeatInterval : 100)")
     .message("electionTimeout (default 1000) must be at least five times heartbeatInterval (default 100)"))]
 pub struct ConfigSpec {
-    /// The store's quota, in bytes or as a quantity such as 8Gi. Writes that add data beyond it are rejected. Default:
+    /// The store's quota, in bytes or as a quantity such as 8Gi. Writes that add data beyond it are rejected. It
+    /// must not exceed `storage.size`. Default:
     /// `status.defaultQuotaBytes`, or 2Gi if that is not set.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "super::amount::bytes")]
     #[schemars(schema_with = "byte_count")]
@@ -500,7 +518,7 @@ pub struct ConfigSpec {
     /// Time without a leader after which members start an election, in milliseconds. Must be at
     /// least five times `heartbeatInterval`. Default: 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 50, max = 60000))]
+    #[schemars(range(min = 50, max = 50000))]
     pub election_timeout: Option<i32>,
     /// Log level of the server. Default: info.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -673,8 +691,17 @@ pub struct DisruptionBudgetSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicySpec {
-    /// If true, only members can reach the peer port. The client and metrics ports stay open to
-    /// all. Default: false.
+    /// If true, only members can reach the peer port. The other ports admit the operator, its pods in
+    /// the namespace, and their peers. Default: false.
     #[serde(default)]
     pub enabled: bool,
+    /// The sources that may reach the client port, as in a NetworkPolicy's `from`. Default: all pods
+    /// in the namespace; all sources if an operator up to 0.4.0 created the policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "kubernetes_types::of::<Vec<NetworkPolicyPeer>>")]
+    pub client_peers: Option<Vec<Map<String, Value>>>,
+    /// The sources that may reach the metrics port, such as Prometheus. It has the same default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "kubernetes_types::of::<Vec<NetworkPolicyPeer>>")]
+    pub metrics_peers: Option<Vec<Map<String, Value>>>,
 }

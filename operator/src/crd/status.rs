@@ -45,12 +45,22 @@ pub struct ClusterStatus {
     /// Largest database size among the members, as counted against the quota, such as 24 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub db_size: Option<String>,
+    /// The quota in effect, in bytes: the lowest that a member reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<i64>,
+    /// `dbSize` as a percentage of `quotaBytes`, rounded down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_used_percent: Option<i64>,
     /// The members, as in the cluster's own member list, and their state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
     /// The volume that each member has written to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeStatus>,
+    /// UIDs of the claims that the operator may delete with their data: it removed their members
+    /// itself, or saw them empty. It keeps the PersistentVolume of any other claim.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disposable_claims: Vec<String>,
     /// Number of healthy voters, and the number required for a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<QuorumStatus>,
@@ -63,8 +73,8 @@ pub struct ClusterStatus {
     #[schemars(length(max = 32))]
     pub volume_size: Option<String>,
     /// Quota in bytes that applies without `spec.config.quotaBackendBytes`: 25% of
-    /// `spec.storage.size` at creation, or 50% and at least 2 GiB for existing data. Not set for a
-    /// cluster that operator 0.1.0 created.
+    /// `spec.storage.size` at creation. It can be larger or unset for a cluster that an operator up
+    /// to 0.4.0 created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_quota_bytes: Option<i64>,
     /// The members that run in `spec.preferredLeaderZone`.
@@ -109,6 +119,9 @@ pub struct ClusterStatus {
     /// higher.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
+    /// The last revision that the members reported, while the cluster stops or hibernates. The backups must reach it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_revision: Option<i64>,
     /// Alarms of the store: NOSPACE, CORRUPT.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<String>,
@@ -135,7 +148,7 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revocations_applied_to: Option<String>,
     /// Conditions Ready, Available, Progressing, Degraded, QuorumHealthy, CertificatesReady,
-    /// Paused, Stalled, UpToDate and FaultTolerant. Where they apply, also Maintained and Imported.
+    /// Paused, Stalled, UpToDate and FaultTolerant. Where they apply, also BackedUp, Maintained and Imported.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -426,4 +439,8 @@ pub struct TlsStatus {
     pub rotation: String,
     /// Start time of the current `rotation` stage.
     pub rotation_since: Time,
+    /// When members start to present a certificate of the next CA. Clients that have not loaded
+    /// `ca.crt` since `rotationSince` cannot connect after that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation_deadline: Option<Time>,
 }

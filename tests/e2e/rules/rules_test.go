@@ -198,9 +198,21 @@ var examples = map[string][]example{
 		{"only a node is critical", members + critical(`node="n1"`), 30, 0},
 		{"two zones are critical", members + critical(`zone="a"`) + critical(`zone="b"`), 30, 2},
 	},
+	"QuorateQuotaExceedsVolume": {
+		{"fits", members + condition("QuotaFits", "1x60"), 30, 0},
+		{"exceeds", members + condition("QuotaFits", "0x60"), 30, 1},
+	},
+	"QuorateStoppedWithoutBackup": {
+		{"backed up", members + condition("BackedUp", "1x60"), 30, 0},
+		{"not backed up", members + condition("BackedUp", "0x60"), 30, 1},
+	},
 	"QuorateCertificatesNotReady": {
 		{"ready", members + condition("CertificatesReady", "1x60"), 30, 0},
 		{"not renewed", members + condition("CertificatesReady", "0x60"), 30, 1},
+	},
+	"QuorateCARotationPending": {
+		{"no rotation", members + condition("CertificatesReady", "1x60"), 30, 0},
+		{"announced", members + `  quorate_operator_cluster_ca_rotation_timestamp_seconds{namespace="demo",cluster="kv"} 900000x60`, 30, 1},
 	},
 	"QuorateCertificateExpires": {
 		{"renewed in time", members + certificate("0x20 72000x40", "108000x20 180000x40"), 60, 0},

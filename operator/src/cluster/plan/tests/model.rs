@@ -93,6 +93,7 @@ pub(super) struct Model {
     pub(super) broken: Option<u64>,
     pub(super) rejections: Rejections,
     pub(super) platform: Platform,
+    pub(super) backups: Backups,
     /// The newest template differs from the one before in resources alone; and whether Kubernetes lets pods have them.
     pub(super) resizes: bool,
     pub(super) resize_works: bool,
@@ -126,6 +127,10 @@ pub(super) struct Model {
     pub(super) aside: BTreeMap<u64, Disk>,
     /// The contents of the volumes that repairs have kept.
     pub(super) retained: Vec<Disk>,
+    /// The journal's `disposableClaims`.
+    pub(super) disposable: Vec<String>,
+    /// The members that an administrator removed. Their volumes may hold the only copy of some writes.
+    pub(super) removed_by_hand: Vec<u64>,
     /// Rounds until the first volume is filled; None: the job fails.
     pub(super) fills_in: Option<u64>,
     pub(super) upkeep: MaintenancePlan,
@@ -149,6 +154,7 @@ impl Model {
             broken: None,
             rejections: Rejections::default(),
             platform: Platform::default(),
+            backups: Backups::default(),
             resizes: false,
             resize_works: true,
             replicas,
@@ -175,6 +181,8 @@ impl Model {
             former: None,
             aside: BTreeMap::new(),
             retained: Vec::new(),
+            disposable: Vec::new(),
+            removed_by_hand: Vec::new(),
             fills_in: Some(0),
             upkeep: MaintenancePlan::default(),
             revision: 5000,
@@ -300,6 +308,7 @@ impl Model {
             }
         }
         self.run_pods();
+        self.write_and_back_up();
         if !self.formed {
             let all = (0..self.founders).all(|slot| self.pods.get(&slot).is_some_and(|pod| pod.at_gate));
             if all && self.founders > 0 {
@@ -440,6 +449,7 @@ impl Model {
                 stale: volume.class == MISSING_CLASS && self.class != MISSING_CLASS,
                 is_retained: self.platform.retained.contains(&volume.name),
                 is_abandoned: false,
+                is_disposable: self.disposable.contains(&volume.uid.to_string()),
             });
         }
         let member = |member: &ModelMember| Member {
@@ -471,7 +481,12 @@ impl Model {
             revision: self.revision,
             positions: self.positions(),
             applied: BTreeMap::new(),
-            revisions: BTreeMap::new(),
+            revisions: self
+                .members
+                .iter()
+                .filter(|member| heard && self.alive(member))
+                .map(|member| (member.slot, self.revision))
+                .collect(),
             backed_up_revision: None,
             step_failure: None,
             task: self.task.clone(),
@@ -486,12 +501,15 @@ impl Model {
             can_form: !self.formed,
             lacks_client_service: self.platform.lacks_client_service,
             is_bootstrap_config_stale: self.platform.lacks_bootstrap_config,
+            schedules: self.backups.schedules(),
+            final_revision: self.backups.final_revision,
         }
     }
 
     /// What the status remembers of a look.
     pub(super) fn remember(&mut self, observed: &ClusterView, plan: &Plan) {
         let Some(members) = observed.members.as_ref().filter(|_| !plan.may_go_back(observed)) else { return };
+        self.disposable = last_copy::disposable_claims(observed, members, &plan.step);
         self.last_size = members.iter().filter_map(|member| member.slot).max().map_or(self.last_size, |slot| slot + 1);
         let there = |written: &VolumeOwner| observed.volume(written.slot).is_some_and(|volume| volume.uid == written.volume);
         self.written.retain(|written| members.iter().any(|member| member.id == written.member) || there(written));
@@ -528,6 +546,7 @@ impl Model {
     /// What the status keeps of a round.
     pub(super) fn record(&mut self, observed: &ClusterView, plan: &Plan) {
         self.remember(observed, plan);
+        self.backups.final_revision = final_backup::revision(observed);
         self.keep_task(observed, plan);
         self.operation.clone_from(&plan.operation);
         self.operation.iter_mut().for_each(self.journal);
@@ -605,6 +624,8 @@ impl Model {
                     };
                     let owned = owner.is_some_and(|id| self.members.iter().any(|member| member.id == id));
                     self.require(!owned, "no volume of a member is deleted");
+                    let is_last_copy = owner.is_some_and(|id| self.removed_by_hand.contains(&id));
+                    self.require(!is_last_copy, "the volume of a member that an administrator removed is kept");
                     self.volumes.get_mut(slot).unwrap().terminating = true;
                 }
             }
