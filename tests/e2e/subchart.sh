@@ -249,7 +249,6 @@ finish() {
 conclude() {
   verdict || exit 1
   [ "${E2E_KEEP:-0}" = 1 ] || { lab down && rm -rf --one-file-system "$LAB_RUN"; }
-  exit
 }
 trap finish EXIT
 
@@ -260,6 +259,7 @@ step "a restricted namespace has the Secrets" create_namespace
 if [ "${1:-}" = upgrade ]; then
   upgrade_from_older
   conclude
+  exit
 fi
 
 step "a failed installation is retried, and denies the first request" failed_installation_is_retried_and_never_open

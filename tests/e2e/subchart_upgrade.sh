@@ -20,7 +20,7 @@ upgrade_needs_its_step() {
 peer_urls_change() {
   local i
   for i in 0 1 2; do
-    eventually ctl 0 member update "$(member_id 0 $i)" "--peer-urls=https://$NAME-$i.$NAME-headless.demo.svc:2380" || return
+    eventually ctl 0 member update "$(member_id 0 "$i")" "--peer-urls=https://$NAME-$i.$NAME-headless.demo.svc:2380" || return
   done
 }
 # upgrade_step NAME HELM_ARGUMENT...
