@@ -63,13 +63,14 @@ pub(super) async fn take(store: &Store, directory: &str, tip: Tip) -> Result<Inv
     let bases = history.fulls.iter().filter(is_base);
     let newest = bases.max_by_key(|FullBackup { manifest, .. }| (manifest.revision, manifest.position(), manifest.sequence));
     let mut newest = newest.filter(|full| full.manifest.key == store.key_id() && full.manifest.seen_ms() >= tip.key_since_ms);
+    let mut unreadable = None;
     if let Some(full) = newest
         && let Err(error) = read_header(store, &full.name).await
     {
         tracing::warn!(object = full.name, %error, "cannot read the newest full backup, so a new one is needed");
-        newest = None;
+        (newest, unreadable) = (None, Some(format!("cannot read {}: {error}", full.name)));
     }
-    let obstacle = newest.and_then(|_| catalog.restore_obstacle(tip.file.position));
+    let obstacle = newest.and_then(|_| catalog.restore_obstacle(tip.file.position)).or(unreadable);
     Ok(Inventory {
         tip,
         since: first.map(|first| first.after),

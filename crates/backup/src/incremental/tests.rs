@@ -191,7 +191,8 @@ async fn backup_without_a_header_is_no_base() {
     add_full_backup(&store, member(5, &[(0xa, 5)])).await;
     store.put("f/full.snapshot", Vec::new()).await.unwrap();
     let tip = keeper.tips.borrow().unwrap();
-    assert_eq!(inventory::take(&store, "f/", tip).await.unwrap().full_backup_ms, None);
+    let inventory = inventory::take(&store, "f/", tip).await.unwrap();
+    assert!(inventory.full_backup_ms.is_none() && inventory.obstacle.unwrap().contains("cannot read f/full.snapshot"));
 }
 
 #[tokio::test]
