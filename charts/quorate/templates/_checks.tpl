@@ -117,6 +117,10 @@ Rejects values that contradict the existing StatefulSet or, without one, the exi
 {{- if ne $class (include "quorate.storageClass" . | default "default") -}}
 {{- fail (printf "the storage class cannot change from %s while the StatefulSet exists; global.storageClass overrides persistence.storageClass. To change it for future claims, run `kubectl delete statefulset %s --cascade=orphan` first" $class $name) -}}
 {{- end -}}
+{{- $namespace := .Release.Namespace -}}
+{{- if and .Values.auth.isGenerated (lookup "v1" "Secret" $namespace (printf "%s-auth" $name)) (not (lookup "v1" "Secret" $namespace (include "quorate.authSecret" .))) -}}
+{{- fail (printf "%s has the password of auth.rootPassword. Keep that value, or copy the password to the Secret %s" $name (include "quorate.authSecret" .)) -}}
+{{- end -}}
 {{- if ne (get $annotations "quorate.io/recovery") (include "quorate.recovery" .) -}}
 {{- fail (printf "recovery.id/recovery.member cannot change from %q while the members run. To start a recovery, first delete the StatefulSet %s" (get $annotations "quorate.io/recovery") $name) -}}
 {{- end -}}
