@@ -12,6 +12,8 @@ own() {
     k wait --for=condition=Ready "quoratecluster/$CLUSTER" --timeout=180s
 }
 drop() { helm uninstall "$CLUSTER" -n demo --wait --timeout 90s && within 90 no_pods; }
+# A cluster that has had a schedule keeps its claims once no backup can be taken.
+drop_with_kept_claims() { drop && [ -n "$(volumes)" ] && k delete pvc -l "app.kubernetes.io/instance=$CLUSTER" --timeout=60s; }
 id_of() { resource '.status.clusterID'; }
 # fill FROM TO: a key for each number, by a transaction of a member that serves.
 fill() {

@@ -28,5 +28,9 @@ planned_stops_wait_for_backups() {
     kq wake idle && "${upgrade[@]}" --set replicas=3 && within 240 settled 3 && is '' condition BackedUp && fill 6 9 || { shown quoratecluster idle; return 1; }
   k delete quoratecluster idle --timeout=240s && drop && within 60 is '' volumes && k delete quoratebackupschedule idle &&
     own 'replicas=1,bootstrap.restore.storeRef.name=here,bootstrap.restore.clusterName=idle' && take_keys && is 9 keys_held &&
-    is 268435456 resource .status.quotaBytes && drop && k delete quoratebackups -l quorate.io/schedule=idle || { shown quoratecluster idle; return 1; }
+    is 268435456 resource .status.quotaBytes || { shown quoratecluster idle; return 1; }
+  # The deletion of a hibernated cluster verifies its backup instead.
+  resource_of QuorateBackupSchedule idle '{clusterRef: {name: idle}, storeRef: {name: here}, schedule: "@yearly"}' &&
+    kq hibernate idle && within 180 no_pods && is True condition BackedUp && k delete quoratecluster idle --cascade=foreground --timeout=240s &&
+    drop && within 60 is '' volumes && k delete quoratebackupschedule idle && k delete quoratebackups -l quorate.io/schedule=idle || { shown quoratecluster idle; return 1; }
 }

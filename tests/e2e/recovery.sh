@@ -56,6 +56,6 @@ recovery_defers_to_newer_backups() {
     within 20 has quoratetask/waiting '.status.step | contains("waiting for recover")' &&
     resource_of QuorateRestore ahead "{clusterRef: {name: ahead}, confirm: \"$(id_of)\", source: $(stalled_with backups | grep -o '{.*}')}" &&
     within 360 is Succeeded phase_of quoraterestore ahead && within 30 is 9 keys_held &&
-    k delete quoratetask/{waiting,recover} quoraterestore/ahead qbs/ahead && drop && k delete quoratebackups -l quorate.io/schedule=ahead && return
+    k delete quoratetask/{waiting,recover} quoraterestore/ahead qbs/ahead && drop_with_kept_claims && k delete quoratebackups -l quorate.io/schedule=ahead && return
   shown quoratetask recover
 }

@@ -19,7 +19,7 @@ back_to_a_volume_snapshot() {
   local CLUSTER=again KEYS
   lab exec kubectl apply -k "$SNAPSHOT_CRDS" && within 30 lab exec kubectl get volumesnapshots -A && k apply -f "$here/objects/snapshots.yaml" &&
     own replicas=1 && take_keys && fill 1 20 && scheduled_to_disks && fill 21 40 && restore_of "$(newest_of disks)" back && within 240 is Succeeded phase_of quoraterestore back && is 20 keys_held && added_members_agree || { shown quoraterestore back; return 1; }
-  is disks k get quoratebackup back-safety -o 'jsonpath={.spec.storeRef.name}' && drop && k delete quoraterestore/back quoratebackup/disk quoratebackup/back-safety quoratebackupschedule/disks &&
+  is disks k get quoratebackup back-safety -o 'jsonpath={.spec.storeRef.name}' && drop_with_kept_claims && k delete quoraterestore/back quoratebackup/disk quoratebackup/back-safety quoratebackupschedule/disks &&
     k delete volumesnapshots --all --timeout=30s
 }
 verified() { k get quoratebackup "$1" -o json | jq -r '.status.conditions[]? | select(.type == "Verified") | .status'; }

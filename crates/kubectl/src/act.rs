@@ -277,10 +277,25 @@ pub async fn wake(place: &Place, name: &str, replicas: Option<i32>) -> Result<()
     if cluster.spec.desired_replicas() > 0 {
         return Err(format!("{name} is already running").into());
     }
+    if let Some(manager) = applier_of_replicas(&cluster).filter(|_| cluster.spec.replicas == 0 && replicas.is_none()) {
+        return Err(format!(
+            "{manager} has set the replicas of {name} to 0, and would conflict with a change: set them there, or give --replicas"
+        )
+        .into());
+    }
     let patch = wake_patch(&cluster, replicas).ok_or("the previous number of members is unknown: give it with --replicas")?;
     let replicas = place.patch(name, patch).await?.spec.replicas;
     say(format_args!("starting {replicas} members of {name}"))?;
     Ok(())
+}
+
+/// Returns the field manager that owns `spec.replicas` by server-side apply, as Helm 4 does.
+fn applier_of_replicas(cluster: &QuorateCluster) -> Option<&str> {
+    let mut applied = cluster.managed_fields().iter().filter(|entry| entry.operation.as_deref() == Some("Apply"));
+    applied
+        .find(|entry| entry.fields_v1.as_ref().is_some_and(|fields| fields.0["f:spec"].get("f:replicas").is_some()))?
+        .manager
+        .as_deref()
 }
 
 /// Returns the patch that wakes `cluster`. It changes `replicas` only on request, or if that is 0.
@@ -322,6 +337,17 @@ mod tests {
         assert_eq!(made.spec.source.location.as_deref(), Some("a/b/"));
         assert!(made.spec.source.accept_data_loss);
         assert_eq!(made.metadata.generate_name.as_deref(), Some("kv-"));
+    }
+
+    #[test]
+    fn only_an_apply_of_replicas_conflicts_with_wake() {
+        for (operation, field, expected) in
+            [("Apply", "f:replicas", Some("helm")), ("Update", "f:replicas", None), ("Apply", "f:tls", None)]
+        {
+            let fields = json!([{"manager": "helm", "operation": operation, "fieldsV1": {"f:spec": {field: {}}}}]);
+            let cluster = serde_json::from_value(json!({"metadata": {"managedFields": fields}, "spec": {}})).unwrap();
+            assert_eq!(applier_of_replicas(&cluster), expected);
+        }
     }
 
     #[test]

@@ -1,12 +1,15 @@
 //! Determines how far a schedule has backed up a cluster that is about to stop. Pure.
+//!
+//! A backup's resource outlives its files, and a revision does not show changes to users or leases.
+//! A stop therefore needs a full backup that was taken or verified after the stop was requested.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::SCHEDULE_LABEL;
 use super::retention::{succeeded, verdict};
+use super::{SCHEDULE_LABEL, verify};
 use crate::cluster::step_id::StepId;
-use crate::cluster::view::ScheduleProgress;
+use crate::cluster::view::{ScheduleProgress, Seconds};
 use crate::crd::backup::ScheduleStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateCluster};
 use crate::names::Phase;
@@ -23,32 +26,46 @@ pub fn waiting_since(cluster: &QuorateCluster) -> Option<&Time> {
     cluster.metadata.deletion_timestamp.as_ref().or(waiting.map(|operation| &operation.started_at))
 }
 
-/// Returns the highest revision of `cluster_id` that the schedule's store can restore. `status` is the schedule's.
+/// Returns the highest revision of `cluster_id` that the schedule's store is known to restore, by a backup
+/// that was taken or verified at `since` or later. `status` is the schedule's.
 pub fn revision(
     schedule: &QuorateBackupSchedule,
     status: &ScheduleStatus,
     backups: &[QuorateBackup],
     cluster_id: &str,
+    since: Seconds,
 ) -> Option<i64> {
     let (cluster, store) = (&schedule.spec.cluster_ref, &schedule.spec.store_ref);
     let own = backups.iter().filter(|backup| backup.spec.cluster_ref == *cluster && backup.spec.store_ref == *store);
-    let full = own
-        .filter(|backup| succeeded(backup) && verdict(backup) != Some(false))
-        .filter_map(|backup| backup.status.as_ref().filter(|status| status.cluster_id.as_deref() == Some(cluster_id))?.revision);
-    // A window needs a full backup too, and describes the store of the observed generation.
+    let reached = |backup: &QuorateBackup| {
+        let status = backup.status.as_ref().filter(|status| status.cluster_id.as_deref() == Some(cluster_id))?;
+        let is_sound = succeeded(backup) && verdict(backup).unwrap_or_else(|| verify::is_settled(backup, status));
+        let seen = status.started_at.as_ref().max(status.verified_at.as_ref()).map_or(0, |time| time.0.as_second());
+        status.revision.filter(|_| is_sound && seen >= since)
+    };
+    let full = own.filter_map(reached).max()?;
+    // A window describes the store of the observed generation.
     let is_refuted = status.conditions.iter().any(|condition| condition.type_ == "Verified" && condition.status == "False");
     let is_usable = !is_refuted && status.observed_generation == schedule.metadata.generation;
     let windows = status.windows.iter().filter(|window| is_usable && window.cluster_id == cluster_id);
-    full.chain(windows.map(|window| window.last_revision)).max()
+    windows.map(|window| window.last_revision).chain([full]).max()
 }
 
-/// Returns what the planner needs to know of `schedule`.
-pub fn progress(schedule: &QuorateBackupSchedule, backups: &[QuorateBackup], cluster_id: Option<&str>) -> ScheduleProgress {
+/// Returns true while `backup` is being taken or verified.
+pub fn is_running(backup: &QuorateBackup) -> bool {
+    verify::is_running(backup) || backup.status.as_ref().is_some_and(|status| Phase::of(&status.phase) == Some(Phase::Running))
+}
+
+/// Returns what the planner needs to know of `schedule`, for a stop that was requested at `since`.
+pub fn progress(
+    schedule: &QuorateBackupSchedule,
+    backups: &[QuorateBackup],
+    cluster_id: Option<&str>,
+    since: Seconds,
+) -> ScheduleProgress {
     let (name, status) = (schedule.name_any(), schedule.status.clone().unwrap_or_default());
-    let mut own = backups.iter().filter(|backup| backup.labels().get(SCHEDULE_LABEL) == Some(&name));
-    let is_running =
-        own.any(|backup| backup.status.as_ref().is_some_and(|status| Phase::of(&status.phase) == Some(Phase::Running)));
-    ScheduleProgress { revision: cluster_id.and_then(|id| revision(schedule, &status, backups, id)), is_running, name }
+    let is_running = backups.iter().any(|backup| backup.labels().get(SCHEDULE_LABEL) == Some(&name) && is_running(backup));
+    ScheduleProgress { revision: cluster_id.and_then(|id| revision(schedule, &status, backups, id, since)), is_running, name }
 }
 
 #[cfg(test)]
@@ -65,11 +82,10 @@ mod tests {
         let refuted =
             json!([{"type": "Verified", "status": "False", "reason": "", "message": "", "lastTransitionTime": crate::now()}]);
         let reached = |status: Value, change: Value| {
-            let mut backup =
-                json!({"metadata": {}, "spec": spec, "status": {"phase": "Succeeded", "clusterID": "c", "revision": 5}});
+            let mut backup = json!({"metadata": {}, "spec": spec, "status": {"phase": "Succeeded", "clusterID": "c", "revision": 5, "startedAt": crate::now()}});
             merge(&mut backup, &change);
             let schedule = serde_json::from_value(json!({"metadata": {"name": "n"}, "spec": spec, "status": status})).unwrap();
-            progress(&schedule, &[serde_json::from_value(backup).unwrap()], Some("c")).revision
+            progress(&schedule, &[serde_json::from_value(backup).unwrap()], Some("c"), 1000).revision
         };
         assert_eq!(reached(json!({"windows": window("c")}), json!({})), Some(9));
         for status in [
@@ -85,8 +101,12 @@ mod tests {
             json!({"status": {"clusterID": "other"}}),
             json!({"status": {"conditions": refuted}}),
             json!({"spec": {"storeRef": {"name": "other"}}}),
+            json!({"spec": {"verify": true}}),
+            json!({"status": {"startedAt": "1970-01-01T00:00:01Z"}}),
         ] {
-            assert_eq!(reached(json!({}), change.clone()), None, "{change}");
+            assert_eq!(reached(json!({"windows": window("c")}), change.clone()), None, "{change}");
         }
+        let verified_again = json!({"status": {"startedAt": "1970-01-01T00:00:01Z", "verifiedAt": crate::now()}});
+        assert_eq!(reached(json!({}), verified_again), Some(5));
     }
 }

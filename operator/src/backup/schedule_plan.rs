@@ -88,9 +88,7 @@ pub(super) fn plan<'a>(observed: &Observed<'a>, status: &mut ScheduleStatus) -> 
         Some(_) => (!has_store).then(|| format!("QuorateBackupStore {} does not exist", spec.store_ref.name)),
     };
     summarize(status, missing.as_deref(), generation, now);
-    if needs_final_backup(observed, status) {
-        plan.create = Some(new_backup(schedule, now, backups));
-    }
+    plan_final_backup(observed, status, &mut plan);
     plan.backup_due = wanting(schedule, newest).filter(|_| !is_resting(cluster));
     if let Some((keep, cluster)) = keep_of(spec, now).zip(cluster) {
         // A backup whose object could not be deleted is still usable.
@@ -118,19 +116,26 @@ fn is_resting(cluster: Option<&QuorateCluster>) -> bool {
     })
 }
 
-/// Returns true if the cluster waits for a revision that only a new full backup can reach.
-fn needs_final_backup(&Observed { schedule, backups, cluster, now, .. }: &Observed<'_>, status: &ScheduleStatus) -> bool {
+/// Gives a waiting cluster the backup that it lacks: a new one, or a verification if its members have stopped.
+fn plan_final_backup<'a>(
+    &Observed { schedule, backups, cluster, now, .. }: &Observed<'a>,
+    status: &ScheduleStatus,
+    plan: &mut Plan<'a>,
+) {
     let Some((since, stopping)) = cluster.and_then(|cluster| coverage::waiting_since(cluster).zip(cluster.status.as_ref())) else {
-        return false;
+        return;
     };
-    let reached = stopping.cluster_id.as_ref().and_then(|id| coverage::revision(schedule, status, backups, id));
-    let is_following =
-        status.conditions.iter().any(|condition| condition.type_ == "ContinuousBackup" && condition.status == "True")
-            && reached >= status.incremental().and_then(|incremental| incremental.revision);
+    let reached =
+        stopping.cluster_id.as_ref().and_then(|id| coverage::revision(schedule, status, backups, id, since.0.as_second()));
+    if schedule.spec.suspend || reached >= stopping.final_revision || backups.iter().any(coverage::is_running) {
+        return;
+    }
     let taken = backups.iter().filter(|backup| backup.metadata.creation_timestamp.as_ref() >= Some(since)).count();
-    let may_start =
-        !schedule.spec.suspend && taken < MAX_FINAL_BACKUPS && !backups.iter().any(|backup| postpones_next(backup, now));
-    reached < stopping.final_revision && !is_following && may_start
+    if stopping.replicas == 0 {
+        plan.verify = newest_successful(backups).map(|backup| (backup, since.0));
+    } else if taken < MAX_FINAL_BACKUPS && !backups.iter().any(|backup| postpones_next(backup, now)) {
+        plan.create = Some(new_backup(schedule, now, backups));
+    }
 }
 
 /// Returns true if a restore or recovery has changed the cluster's ID since the last backup. Until the
@@ -186,12 +191,8 @@ fn plan_verification<'a>(
 ) -> Result<(), String> {
     let Some(text) = schedule.spec.verify.as_ref().and_then(|verify| verify.schedule.as_ref()) else { return Ok(()) };
     let cron = Cron::parse(text, schedule.spec.time_zone.as_deref()).map_err(|why| format!("verify.schedule: {why}"))?;
-    let is_busy = |backup: &QuorateBackup| {
-        super::verify::is_running(backup)
-            || backup.status.as_ref().is_some_and(|status| Phase::of(&status.phase) == Some(Phase::Running))
-    };
     plan.verify = proof_due(schedule, &cron, backups, status, now)
-        .filter(|_| plan.create.is_none() && !is_resting(cluster) && !backups.iter().any(is_busy));
+        .filter(|_| plan.create.is_none() && !is_resting(cluster) && !backups.iter().any(coverage::is_running));
     if let Some((_, due)) = plan.verify {
         status.set_last_verification_due_at(Time(due));
     }
@@ -486,23 +487,37 @@ mod tests {
     }
 
     #[test]
-    fn waiting_cluster_gets_two_final_backups_at_most_and_none_while_incremental_backups_work() {
+    fn waiting_cluster_gets_a_new_backup_and_two_at_most() {
         let at = format_time(3_640_000);
         let operation =
             json!({"type": "Hibernate", "step": "", "stepID": "WaitForBackups", "startedAt": at, "stepAt": at, "attempt": 0});
         let waiting = json!({"replicas": 1, "clusterID": "c", "finalRevision": 9, "operation": operation});
-        let done = |revision: i64| json!({"phase": "Succeeded", "clusterID": "c", "revision": revision});
+        let done = |revision: i64| json!({"phase": "Succeeded", "clusterID": "c", "revision": revision, "startedAt": at});
         let created = |backups: &[Value]| created_for(&waiting, backups, json!({}));
         assert_eq!([created(&[]), created(&[done(8)])], [Some("n-61".to_string()), Some("n-61".to_string())]);
         assert_eq!(
             [created(&[done(9)]), created(&[done(7), done(8)]), created(&[json!({"phase": "Running"})])],
             [None, None, None]
         );
-        for (is_flowing, is_created) in [("True", false), ("False", true)] {
-            let condition =
-                json!({"type": "ContinuousBackup", "status": is_flowing, "reason": "", "message": "", "lastTransitionTime": at});
-            let status = json!({"conditions": [condition], "incremental": {"clusterID": "c", "revision": 8}});
-            assert_eq!(created_for(&waiting, &[done(8)], status).is_some(), is_created);
-        }
+        let earlier = json!({"phase": "Succeeded", "clusterID": "c", "revision": 9, "startedAt": format_time(1000)});
+        assert!(created(&[earlier]).is_some(), "its files may be gone");
+    }
+
+    #[test]
+    fn deletion_of_a_hibernated_cluster_verifies_its_newest_backup() {
+        let spec = json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "@yearly"});
+        let status = json!({"phase": "Succeeded", "clusterID": "c", "revision": 9, "startedAt": format_time(1000)});
+        let backups = [serde_json::from_value(json!({"metadata": {"name": "b"}, "spec": spec, "status": status})).unwrap()];
+        let schedule = serde_json::from_value(json!({"metadata": {"name": "n"}, "spec": spec})).unwrap();
+        let cluster = json!({
+            "metadata": {"deletionTimestamp": format_time(5000)}, "spec": {"hibernated": true},
+            "status": {"clusterID": "c", "finalRevision": 9},
+        });
+        let (cluster, now) = (serde_json::from_value(cluster).unwrap(), Timestamp::from_second(6).unwrap());
+        let observed =
+            Observed { schedule: &schedule, backups: &backups, cluster: Some(&cluster), has_store: true, needs_full: false, now };
+        let plan = plan(&observed, &mut ScheduleStatus::default());
+        assert!(plan.create.is_none());
+        assert_eq!(plan.verify.map(|(backup, due)| (backup.name_any(), due.as_second())), Some(("b".into(), 5)));
     }
 }

@@ -9,8 +9,9 @@
 //! ```
 //! The announcement lasts until shortly before the current CA expires, because some clients read
 //! their CAs only at startup. Cross-signing cannot serve them: the CAs allow no intermediate. A
-//! request that begins with `now` ends the current step early. A leaf is valid for at most a third
-//! of its CA's lifetime, so a retirement ends before the new CA is due for rotation.
+//! request that begins with `now` ends the announcement early, and `now-distrust` the retirement.
+//! A leaf is valid for at most a third of its CA's lifetime, so a retirement ends before the new CA
+//! is due for rotation.
 //!
 //! If the current CA's key is lost, an announcement starts. Its certificates are kept meanwhile, and the
 //! next CA signs only those that are missing or about to expire.
@@ -41,6 +42,8 @@ const SKEW: Seconds = 300;
 const SPREAD: Seconds = 600;
 /// The prefix of a request that does not wait for clients.
 const HURRY: &str = "now";
+/// The prefix of a request that also drops the previous CA early.
+const DISTRUST: &str = "now-distrust";
 
 /// A Secret's data.
 pub type Data = BTreeMap<String, Vec<u8>>;
@@ -198,6 +201,8 @@ impl Authority {
                 known.switch(lifetime, now)?;
                 known.asked = asked.into();
             }
+            // A late request to complete the rotation must neither drop the old CA nor start another rotation.
+            Rotation::Retiring if hurry && !asked.starts_with(DISTRUST) => known.asked = asked.into(),
             Rotation::Retiring if hurry && waited >= SPREAD => {
                 (known.previous, known.since, known.asked) = (None, now, asked.into())
             }
@@ -569,10 +574,12 @@ mod tests {
         assert_eq!(advance(Some(announced.clone()), "now-1", NOW + SPREAD).rotation(), Rotation::Announcing);
         let switched = advance(Some(announced), "now-1", NOW + DAY);
         assert_eq!(advance(Some(switched.clone()), "now-1", NOW + 2 * DAY).rotation(), Rotation::Retiring);
-        assert_eq!(advance(Some(switched.clone()), "now-2", NOW + DAY + 1).rotation(), Rotation::Retiring);
-        let ended = advance(Some(switched), "now-2", NOW + 2 * DAY);
+        let late = advance(Some(switched.clone()), "now-late", NOW + 2 * DAY);
+        assert_eq!((late.rotation(), late.asked.as_str()), (Rotation::Retiring, "now-late"));
+        assert_eq!(advance(Some(switched.clone()), "now-distrust", NOW + DAY + 1).rotation(), Rotation::Retiring);
+        let ended = advance(Some(switched), "now-distrust", NOW + 2 * DAY);
         assert!(!ended.bundle().contains(&steady.current.certificate), "a leaked CA is no longer trusted");
-        assert_eq!(advance(Some(ended), "now-2", NOW + 3 * DAY).rotation(), Rotation::Steady);
+        assert_eq!(advance(Some(ended), "now-distrust", NOW + 3 * DAY).rotation(), Rotation::Steady);
     }
 
     /// Years of any authority and leaf that the definition allows: the authority that signs never ends before the next one does, and

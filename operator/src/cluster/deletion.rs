@@ -1,7 +1,7 @@
 //! Deletes the volumes of a cluster with `whenDeleted: Delete` only after its backups reach the last revision.
 //!
-//! While such a cluster has an active schedule, it has a finalizer and does not own its claims. The
-//! operator makes it their owner just before it removes the finalizer. Any other outcome keeps the
+//! Once such a cluster has had an active schedule, it has a finalizer and does not own its claims. The
+//! finalizer outlasts the schedule, which a tool may delete just before the cluster. The operator makes it their owner just before it removes the finalizer. Any other outcome keeps the
 //! volumes, including a foreground deletion, which stops the members without regard to finalizers.
 
 use std::time::Duration;
@@ -25,7 +25,26 @@ pub(super) const FINALIZER: &str = "quorate.io/final-backup";
 
 /// Returns true if a deletion of the cluster must wait for its backups.
 pub(super) fn needs_finalizer(cluster: &ValidatedCluster, objects: &ObservedObjects, status: &ClusterStatus) -> bool {
-    cluster.spec.storage.when_deleted == VolumePolicy::Delete && status.cluster_id.is_some() && !objects.schedules.is_empty()
+    let has_backups = status.cluster_id.is_some() && !objects.schedules.is_empty();
+    cluster.spec.storage.when_deleted == VolumePolicy::Delete && (has_backups || cluster.has_backup_finalizer)
+}
+
+/// Makes the cluster the owner of its claims, or ends that.
+pub(super) async fn own_claims(
+    context: &ReconcileContext,
+    cluster: &ValidatedCluster,
+    objects: &ObservedObjects,
+    owns: bool,
+) -> Result<(), Error> {
+    let own = objects.claims.values().filter(|claim| claim.labels().get(build::UID_LABEL) == Some(&cluster.uid));
+    for claim in own.filter(|claim| is_owner(cluster, claim.owner_references()) != owns) {
+        volumes::tend(&context.client, cluster, claim, owns, false).await?;
+    }
+    Ok(())
+}
+
+fn is_owner(cluster: &ValidatedCluster, owners: &[OwnerReference]) -> bool {
+    owners.iter().any(|owner| owner.uid == cluster.uid)
 }
 
 #[derive(Debug, PartialEq)]
@@ -38,15 +57,25 @@ enum Action {
     Release,
 }
 
+fn deleted_at(object: &QuorateCluster) -> Seconds {
+    object.metadata.deletion_timestamp.as_ref().map_or(0, observe::seconds)
+}
+
 /// `is_orphaned`: the deletion leaves the cluster's objects behind.
 fn decide(object: &QuorateCluster, observed: &ClusterView, is_orphaned: bool) -> Action {
-    let since = object.metadata.deletion_timestamp.as_ref().map_or(0, observe::seconds);
+    // A stopped cluster can only have its backups verified. A running one needs its members for a new backup.
+    let can_succeed = match final_backup::has_stopped(observed) {
+        true => final_backup::revision(observed).is_some() && !object.status.as_ref().is_some_and(status::backups::lacks_writes),
+        false => !has_finalizer(object, "foregroundDeletion"),
+    };
     if object.spec.storage.when_deleted != VolumePolicy::Delete || is_orphaned {
         Action::Release
-    } else if !observed.schedules.is_empty() && final_backup::lagging(observed).next().is_none() {
-        Action::DeleteVolumes
-    } else if final_backup::must_wait(observed, since) && !has_finalizer(object, "foregroundDeletion") {
+    } else if !can_succeed || observed.schedules.is_empty() {
+        Action::KeepVolumes
+    } else if final_backup::is_pending(observed, deleted_at(object)) {
         Action::Wait
+    } else if final_backup::lagging(observed).next().is_none() {
+        Action::DeleteVolumes
     } else {
         Action::KeepVolumes
     }
@@ -96,20 +125,16 @@ async fn advance(
         template: "",
         now,
     };
-    let observed = observe::observed(&input);
-    let is_owned = |owners: &[OwnerReference]| owners.iter().any(|owner| owner.uid == cluster.uid);
-    let is_orphaned = has_finalizer(object, "orphan") || objects.set.as_ref().is_some_and(|set| !is_owned(set.owner_references()));
+    let observed = ClusterView { schedules: objects.schedule_progress(&old, deleted_at(object)), ..observe::observed(&input) };
+    let is_orphaned =
+        has_finalizer(object, "orphan") || objects.set.as_ref().is_some_and(|set| !is_owner(&cluster, set.owner_references()));
     let action = decide(object, &observed, is_orphaned);
-    if action == Action::Wait {
+    if action == Action::Wait && !final_backup::has_stopped(&observed) {
         let mut new = old.clone();
         status::backups::record(&mut new, &observed, true);
         write_status(context, api, object, &old, new).await?;
     }
-    let deletes = action == Action::DeleteVolumes;
-    let own = objects.claims.values().filter(|claim| claim.labels().get(build::UID_LABEL) == Some(&cluster.uid));
-    for claim in own.filter(|claim| is_owned(claim.owner_references()) != deletes) {
-        volumes::tend(&context.client, &cluster, claim, deletes, false).await?;
-    }
+    own_claims(context, &cluster, &objects, action == Action::DeleteVolumes).await?;
     Ok(action)
 }
 

@@ -283,14 +283,18 @@ async fn observe_plan_act(
     let admission::Admitted { mut cluster, mut objects, rejection } = admission::admit(context, object, now).await?;
     let old = object.status.clone().unwrap_or_default();
     let paused = cluster.spec.paused;
+    cluster.has_backup_finalizer = has_finalizer(object, deletion::FINALIZER);
     let needs_finalizer = deletion::needs_finalizer(&cluster, &objects, &old);
     let (mut errors, mut updated) = (Vec::new(), None);
-    if !paused && needs_finalizer != has_finalizer(object, deletion::FINALIZER) {
+    if needs_finalizer != cluster.has_backup_finalizer {
         // A rejected finalizer must not block repairs. Without it, a deletion keeps the volumes.
         match set_finalizer(api, object, deletion::FINALIZER, needs_finalizer).await {
             Err(error) if crate::kubernetes::is_denial(&error) => errors.push(error.into()),
             result => updated = Some(result?),
         }
+    }
+    if paused && needs_finalizer {
+        errors.extend(deletion::own_claims(context, &cluster, &objects, false).await.err());
     }
     let object = updated.as_ref().unwrap_or(object);
     let secrets::SecretState { identity, standing, problems } =

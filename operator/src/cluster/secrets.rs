@@ -36,7 +36,7 @@ pub use self_signed::LOST;
 pub use standing::{CertificateStatus, Flaw};
 
 /// An annotation of the QuorateCluster. A new value starts a CA rotation. One that begins with `now`
-/// also ends its current step without waiting for clients.
+/// also ends its announcement without waiting for clients.
 pub const ROTATE: &str = "quorate.io/rotate-authority";
 const SINCE: &str = "quorate.io/rotation-since";
 

@@ -42,6 +42,8 @@ pub struct ValidatedCluster {
     pub operator_namespace: String,
     /// The ports on which the existing NetworkPolicy admits every source. Closing them unasked would lock clients out.
     pub open_ports: Vec<i32>,
+    /// The cluster has the finalizer that waits for its backups.
+    pub has_backup_finalizer: bool,
 }
 
 /// Why a cluster cannot be built; only a change of its spec helps.
@@ -120,6 +122,7 @@ pub fn validate(cluster: &QuorateCluster, default_image: Option<&str>) -> Result
         volume_node_labels: Vec::new(),
         operator_namespace: String::new(),
         open_ports: Vec::new(),
+        has_backup_finalizer: false,
         has_assigned_user_ids: cluster.status.as_ref().is_some_and(|status| status.assigned_user_ids == Some(true)),
         default_quota_bytes: cluster.status.as_ref().and_then(|status| status.default_quota_bytes),
         preferred_leaders: cluster.status.as_ref().map(|status| status.preferred_leaders.clone()).unwrap_or_default(),

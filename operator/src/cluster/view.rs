@@ -88,7 +88,7 @@ pub struct ScheduleProgress {
     pub name: String,
     /// The highest revision that its store can restore.
     pub revision: Option<i64>,
-    /// One of its full backups is running.
+    /// One of its full backups is being taken or verified.
     pub is_running: bool,
 }
 

@@ -9,7 +9,7 @@ const API: &str = "/apis/quorate.io/v1alpha1/namespaces/ns/quorate";
 const CLAIMS: &str = "/api/v1/namespaces/ns/persistentvolumeclaims";
 const SET: &str = "/apis/apps/v1/namespaces/ns/statefulsets/kv";
 
-/// The objects of a deleted cluster that hibernated at revision 7, which its backups reach.
+/// The objects of a deleted cluster that hibernated at revision 7, whose backup was verified after the deletion.
 fn world() -> Value {
     let labels = json!({build::UID_LABEL: "u"});
     let owners = json!([{"apiVersion": "quorate.io/v1alpha1", "kind": "QuorateCluster", "name": "kv", "uid": "u"}]);
@@ -24,7 +24,7 @@ fn world() -> Value {
         "set": {"metadata": {"name": "kv", "labels": labels, "ownerReferences": owners}, "spec": {"replicas": 0}},
         "claim": {"metadata": {"name": "data-kv-0", "labels": labels}},
         "schedule": {"metadata": {"name": "n"}, "spec": spec},
-        "backup": {"metadata": {"name": "b"}, "spec": spec, "status": {"phase": "Succeeded", "clusterID": "1", "revision": 7}},
+        "backup": {"metadata": {"name": "b"}, "spec": spec, "status": {"phase": "Succeeded", "clusterID": "1", "revision": 7, "verifiedAt": crate::now()}},
     })
 }
 
@@ -51,9 +51,18 @@ async fn after(change: &Value) -> (bool, bool) {
 async fn volumes_are_deleted_only_if_the_backups_reach_the_last_revision() {
     assert_eq!(after(&json!({})).await, (false, true));
     let owners = &world()["set"]["metadata"]["ownerReferences"];
-    for change in [
+    let missed = json!({"type": "BackedUp", "status": "False", "reason": "WritesNotBackedUp", "message": "", "lastTransitionTime": crate::now()});
+    for mut change in [
         json!({"backup": {"status": {"revision": 6}}}),
+        json!({"backup": {"status": {"verifiedAt": "2019-01-01T00:00:00Z"}}}),
         json!({"backup": null, "claim": {"metadata": {"ownerReferences": owners}}}),
+    ] {
+        assert_eq!(after(&change).await, (true, false), "{change}");
+        change["cluster"] = json!({"metadata": {"deletionTimestamp": "2020-01-01T00:00:00Z"}});
+        assert_eq!(after(&change).await, (false, false), "{change}");
+    }
+    for change in [
+        json!({"cluster": {"status": {"conditions": [missed]}}}),
         json!({"schedule": null}),
         json!({"cluster": {"status": {"finalRevision": null}}}),
         json!({"cluster": {"spec": {"storage": {"whenDeleted": "Retain"}}}}),
@@ -99,5 +108,12 @@ async fn active_schedule_replaces_the_ownership_of_the_claims_with_the_finalizer
         })
     };
     assert_eq!(after(&live(false, json!([]))).await, (true, false));
-    assert_eq!(after(&live(true, json!([FINALIZER]))).await, (false, true));
+    assert_eq!(after(&live(true, json!([FINALIZER]))).await, (true, false), "the finalizer outlasts the schedule");
+    assert_eq!(after(&live(true, json!([]))).await, (false, true));
+    let mut paused = live(false, json!([]));
+    build::merge(
+        &mut paused,
+        &json!({"cluster": {"spec": {"paused": true}}, "claim": {"metadata": {"ownerReferences": world()["set"]["metadata"]["ownerReferences"]}}}),
+    );
+    assert_eq!(after(&paused).await, (true, false));
 }

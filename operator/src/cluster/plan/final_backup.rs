@@ -29,7 +29,13 @@ pub fn lagging(observed: &ClusterView) -> impl Iterator<Item = &ScheduleProgress
     observed.schedules.iter().filter(move |schedule| observed.formed && (last.is_none() || schedule.revision < last))
 }
 
+/// Returns true if a stop that was requested at `since` must wait for the backups.
+pub fn is_pending(observed: &ClusterView, since: Seconds) -> bool {
+    let is_running = observed.schedules.iter().any(|schedule| schedule.is_running);
+    is_running || (lagging(observed).next().is_some() && observed.now - since < TIMEOUT)
+}
+
 /// Returns true if the members must keep running for a stop that was requested at `since`.
 pub fn must_wait(observed: &ClusterView, since: Seconds) -> bool {
-    !has_stopped(observed) && lagging(observed).any(|schedule| observed.now - since < TIMEOUT || schedule.is_running)
+    !has_stopped(observed) && is_pending(observed, since)
 }

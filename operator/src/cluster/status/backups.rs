@@ -14,10 +14,19 @@ pub(super) fn is_waiting(plan: &Plan) -> bool {
     plan.operation.as_ref().is_some_and(|operation| operation.step_id == Some(StepId::WaitForBackups))
 }
 
-/// Records the last revision, and sets or removes the condition BackedUp.
+/// Returns true if the members stopped without their last backup.
+pub fn lacks_writes(status: &ClusterStatus) -> bool {
+    status.conditions.iter().any(|condition| condition.reason == Reason::WritesNotBackedUp.as_str())
+}
+
+/// Records the last revision, and sets or removes the condition BackedUp. A stopped cluster gets no
+/// further backup, so missing writes stay reported until it wakes, whatever happens to its schedules.
 pub fn record(status: &mut ClusterStatus, observed: &ClusterView, is_waiting: bool) {
     status.final_revision = final_backup::revision(observed);
     let is_stopping = observed.wish.replicas == 0 && (!observed.wish.paused || final_backup::has_stopped(observed));
+    if is_stopping && final_backup::has_stopped(observed) && lacks_writes(status) {
+        return;
+    }
     if !is_stopping || !observed.formed || observed.schedules.is_empty() {
         return status.conditions.retain(|condition| condition.type_ != CONDITION);
     }

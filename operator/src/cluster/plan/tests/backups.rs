@@ -77,3 +77,19 @@ fn failing_backups_delay_hibernation_until_the_deadline_or_their_end() {
     model.run(50);
     assert!(model.pods.is_empty() && final_backup::lagging(&model.look()).count() == 1);
 }
+
+#[test]
+fn missing_writes_stay_reported_without_the_schedule_until_the_cluster_wakes() {
+    let mut model = hibernating(Backups { is_failing: true, ..Backups::default() });
+    model.run(300);
+    let mut status = ClusterStatus::default();
+    let mut lacks_writes = |model: &Model| {
+        crate::cluster::status::backups::record(&mut status, &model.look(), false);
+        crate::cluster::status::backups::lacks_writes(&status)
+    };
+    assert!(model.pods.is_empty() && lacks_writes(&model));
+    model.backups.has_schedule = false;
+    assert!(lacks_writes(&model));
+    model.wish.replicas = 3;
+    assert!(!lacks_writes(&model));
+}
