@@ -1,7 +1,8 @@
 //! Determines how far a schedule has backed up a cluster that is about to stop. Pure.
 //!
 //! A backup's resource outlives its files, and a revision does not show changes to users or leases.
-//! A stop therefore needs a full backup that was taken or verified after the stop was requested.
+//! A stop therefore needs a full backup that was taken after its request. The deletion of a stopped
+//! cluster also needs a later verification of that backup.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -11,7 +12,7 @@ use super::{SCHEDULE_LABEL, verify};
 use crate::cluster::step_id::StepId;
 use crate::cluster::view::{ScheduleProgress, Seconds};
 use crate::crd::backup::ScheduleStatus;
-use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateCluster};
+use crate::crd::{ClusterStatus, QuorateBackup, QuorateBackupSchedule, QuorateCluster};
 use crate::names::Phase;
 
 /// Returns true if `schedule` takes backups of the cluster `name`.
@@ -26,24 +27,49 @@ pub fn waiting_since(cluster: &QuorateCluster) -> Option<&Time> {
     cluster.metadata.deletion_timestamp.as_ref().or(waiting.map(|operation| &operation.started_at))
 }
 
-/// Returns the highest revision of `cluster_id` that the schedule's store is known to restore, by a backup
-/// that was taken or verified at `since` or later. `status` is the schedule's.
+/// The earliest times of a backup that counts for a stop.
+#[derive(Clone, Copy, Debug)]
+pub struct Since {
+    taken: Seconds,
+    /// When it was last known to be in the store.
+    seen: Seconds,
+}
+
+impl Since {
+    /// Returns the times for a cluster with `status`. A request that is not recorded yet was made `now`.
+    pub fn new(status: &ClusterStatus, deleted_at: Option<&Time>, now: Seconds) -> Self {
+        let stopped_at = status.stop_requested_at.as_ref().map_or(now, seconds);
+        let seen = deleted_at.map_or(stopped_at, seconds);
+        Self { taken: if status.replicas == 0 { stopped_at } else { seen }, seen }
+    }
+}
+
+fn seconds(time: &Time) -> Seconds {
+    time.0.as_second()
+}
+
+/// Returns the highest revision of `cluster_id` that the schedule's store is known to restore. `status` is the schedule's.
 pub fn revision(
     schedule: &QuorateBackupSchedule,
     status: &ScheduleStatus,
     backups: &[QuorateBackup],
     cluster_id: &str,
-    since: Seconds,
+    since: Since,
 ) -> Option<i64> {
     let (cluster, store) = (&schedule.spec.cluster_ref, &schedule.spec.store_ref);
     let own = backups.iter().filter(|backup| backup.spec.cluster_ref == *cluster && backup.spec.store_ref == *store);
-    let reached = |backup: &QuorateBackup| {
+    let sound = own.filter(|backup| succeeded(backup) && verdict(backup).unwrap_or(!backup.spec.verify));
+    let counted = sound.filter_map(|backup| {
         let status = backup.status.as_ref().filter(|status| status.cluster_id.as_deref() == Some(cluster_id))?;
-        let is_sound = succeeded(backup) && verdict(backup).unwrap_or_else(|| verify::is_settled(backup, status));
-        let seen = status.started_at.as_ref().max(status.verified_at.as_ref()).map_or(0, |time| time.0.as_second());
-        status.revision.filter(|_| is_sound && seen >= since)
-    };
-    let full = own.filter_map(reached).max()?;
+        let taken = seconds(status.started_at.as_ref()?);
+        let seen = status.verified_at.as_ref().map_or(taken, seconds).max(taken);
+        (taken >= since.taken && seen >= since.seen).then_some((status.revision?, taken))
+    });
+    let (full, taken) = counted.max()?;
+    // Taking a backup lists the incremental files. A verification also passes without them.
+    if taken < since.seen {
+        return Some(full);
+    }
     // A window describes the store of the observed generation.
     let is_refuted = status.conditions.iter().any(|condition| condition.type_ == "Verified" && condition.status == "False");
     let is_usable = !is_refuted && status.observed_generation == schedule.metadata.generation;
@@ -56,12 +82,12 @@ pub fn is_running(backup: &QuorateBackup) -> bool {
     verify::is_running(backup) || backup.status.as_ref().is_some_and(|status| Phase::of(&status.phase) == Some(Phase::Running))
 }
 
-/// Returns what the planner needs to know of `schedule`, for a stop that was requested at `since`.
+/// Returns what the planner needs to know of `schedule`, for a stop.
 pub fn progress(
     schedule: &QuorateBackupSchedule,
     backups: &[QuorateBackup],
     cluster_id: Option<&str>,
-    since: Seconds,
+    since: Since,
 ) -> ScheduleProgress {
     let (name, status) = (schedule.name_any(), schedule.status.clone().unwrap_or_default());
     let is_running = backups.iter().any(|backup| backup.labels().get(SCHEDULE_LABEL) == Some(&name) && is_running(backup));
@@ -85,7 +111,7 @@ mod tests {
             let mut backup = json!({"metadata": {}, "spec": spec, "status": {"phase": "Succeeded", "clusterID": "c", "revision": 5, "startedAt": crate::now()}});
             merge(&mut backup, &change);
             let schedule = serde_json::from_value(json!({"metadata": {"name": "n"}, "spec": spec, "status": status})).unwrap();
-            progress(&schedule, &[serde_json::from_value(backup).unwrap()], Some("c"), 1000).revision
+            progress(&schedule, &[serde_json::from_value(backup).unwrap()], Some("c"), Since { taken: 1000, seen: 2000 }).revision
         };
         assert_eq!(reached(json!({"windows": window("c")}), json!({})), Some(9));
         for status in [
@@ -106,7 +132,8 @@ mod tests {
         ] {
             assert_eq!(reached(json!({"windows": window("c")}), change.clone()), None, "{change}");
         }
-        let verified_again = json!({"status": {"startedAt": "1970-01-01T00:00:01Z", "verifiedAt": crate::now()}});
-        assert_eq!(reached(json!({}), verified_again), Some(5));
+        let verified = |started: &str| json!({"status": {"startedAt": started, "verifiedAt": crate::now()}});
+        assert_eq!(reached(json!({"windows": window("c")}), verified("1970-01-01T00:20:00Z")), Some(5));
+        assert_eq!(reached(json!({}), verified("1970-01-01T00:00:01Z")), None, "it precedes the stop");
     }
 }

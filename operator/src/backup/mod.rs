@@ -1,7 +1,8 @@
 //! Backups: a Job for each and one that proves it, schedules that make them, the long-lived agent that keeps what changes in between,
 //! and what they share with restores.
 
-pub mod coverage;
+mod account;
+pub(crate) mod coverage;
 pub mod incremental;
 pub mod listing;
 pub mod reconcile;

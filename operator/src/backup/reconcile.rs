@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ListParams, Patch, PatchParams};
@@ -234,12 +233,7 @@ async fn begin(
         return volume_snapshot::take(context, backup, snapshots, &subject).await;
     }
     let names: Vec<_> = members.iter().map(|member| member.name.as_str()).collect();
-    let mut cluster = image::with_proven(client, cluster).await?;
-    // Kubernetes rejects a pod whose account is missing. The generated account has no permissions to lose.
-    let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), &namespace);
-    if cluster.spec.pod.service_account_name.is_none() && accounts.get_opt(&cluster.name).await?.is_none() {
-        cluster.spec.pod.service_account_name = Some("default".into());
-    }
+    let cluster = super::account::with_usable(client, &object, image::with_proven(client, cluster).await?).await?;
     make_job(context, backup, status, job_name, (&cluster, &store.spec), &names).await
 }
 

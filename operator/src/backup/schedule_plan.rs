@@ -125,8 +125,9 @@ fn plan_final_backup<'a>(
     let Some((since, stopping)) = cluster.and_then(|cluster| coverage::waiting_since(cluster).zip(cluster.status.as_ref())) else {
         return;
     };
-    let reached =
-        stopping.cluster_id.as_ref().and_then(|id| coverage::revision(schedule, status, backups, id, since.0.as_second()));
+    let deleted_at = cluster.and_then(|cluster| cluster.metadata.deletion_timestamp.as_ref());
+    let counted = coverage::Since::new(stopping, deleted_at, since.0.as_second());
+    let reached = stopping.cluster_id.as_ref().and_then(|id| coverage::revision(schedule, status, backups, id, counted));
     if schedule.spec.suspend || reached >= stopping.final_revision || backups.iter().any(coverage::is_running) {
         return;
     }

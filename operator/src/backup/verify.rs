@@ -218,7 +218,7 @@ async fn begin(
         return Ok(Some(VerificationState::Open(format!("there is no QuorateCluster {}", backup.spec.cluster_ref.name))));
     };
     let cluster = match in_effect(&object, context.default_image.as_deref()) {
-        Ok(cluster) => image::with_proven(client, cluster).await?,
+        Ok(cluster) => super::account::with_usable(client, &object, image::with_proven(client, cluster).await?).await?,
         Err(why) => return Ok(Some(VerificationState::Open(format!("QuorateCluster {}: {why}", object.name_any())))),
     };
     let inputs = references::read(client, namespace, &store.spec, None).await?;

@@ -15,6 +15,7 @@ use super::requests::PendingRequests;
 use super::validate::ValidatedCluster;
 use super::view::{ClusterView, Seconds};
 use super::{BUSY, Error, QUIET, ReconcileContext, admission, build, error, secrets, status, volumes, write_status};
+use crate::backup::coverage::Since;
 use crate::crd::cluster::VolumePolicy;
 use crate::crd::{ClusterStatus, QuorateCluster};
 use crate::kubernetes::{has_finalizer, set_finalizer};
@@ -125,13 +126,18 @@ async fn advance(
         template: "",
         now,
     };
-    let observed = ClusterView { schedules: objects.schedule_progress(&old, deleted_at(object)), ..observe::observed(&input) };
+    let since = Since::new(&old, object.metadata.deletion_timestamp.as_ref(), now);
+    let observed = ClusterView { schedules: objects.schedule_progress(&old, since), ..observe::observed(&input) };
     let is_orphaned =
         has_finalizer(object, "orphan") || objects.set.as_ref().is_some_and(|set| !is_owner(&cluster, set.owner_references()));
     let action = decide(object, &observed, is_orphaned);
-    if action == Action::Wait && !final_backup::has_stopped(&observed) {
+    if action == Action::Wait {
         let mut new = old.clone();
-        status::backups::record(&mut new, &observed, true);
+        match final_backup::has_stopped(&observed) {
+            // This tells the schedules to verify a backup instead of taking one.
+            true => new.replicas = 0,
+            false => status::backups::record(&mut new, &observed, true),
+        }
         write_status(context, api, object, &old, new).await?;
     }
     own_claims(context, &cluster, &objects, action == Action::DeleteVolumes).await?;

@@ -211,8 +211,8 @@ impl ObservedObjects {
         template.containers.iter().find(|container| container.name == "quorate")?.image.clone()
     }
 
-    /// Returns how far each schedule has backed up the cluster, for a stop that was requested at `since`.
-    pub fn schedule_progress(&self, status: &ClusterStatus, since: Seconds) -> Vec<super::view::ScheduleProgress> {
+    /// Returns how far each schedule has backed up the cluster for its stop.
+    pub fn schedule_progress(&self, status: &ClusterStatus, since: coverage::Since) -> Vec<super::view::ScheduleProgress> {
         self.schedules
             .iter()
             .map(|schedule| coverage::progress(schedule, &self.backups, status.cluster_id.as_deref(), since))
@@ -465,17 +465,8 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         can_form: objects.ticket.as_ref().is_none_or(|ticket| ticket.form),
         is_bootstrap_config_stale: false,
         lacks_client_service: false,
-        schedules: objects.schedule_progress(status, hibernating_since(status, look.now)),
+        schedules: objects.schedule_progress(status, coverage::Since::new(status, None, look.now)),
         final_revision: status.final_revision.filter(|_| was_stopped_as_planned(status, objects)),
-    }
-}
-
-/// Returns when the hibernation began, or 0 once it is complete. Its condition has recorded the outcome by then.
-fn hibernating_since(status: &ClusterStatus, now: Seconds) -> Seconds {
-    match status.operation.as_ref().and_then(operation) {
-        Some(Operation { kind: Kind::Hibernate, started, .. }) => started,
-        _ if status.replicas > 0 => now,
-        _ => 0,
     }
 }
 

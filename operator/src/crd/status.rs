@@ -122,6 +122,9 @@ pub struct ClusterStatus {
     /// The last revision that the members reported, while the cluster stops or hibernates. The backups must reach it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_revision: Option<i64>,
+    /// When the operator saw the request to stop. Only a later backup has the last changes to users and leases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_requested_at: Option<Time>,
     /// Alarms of the store: NOSPACE, CORRUPT.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<String>,

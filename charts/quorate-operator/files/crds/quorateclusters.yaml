@@ -5825,6 +5825,11 @@ spec:
                 description: True if the cluster has served under a spec without authentication, so that enabling it could lock clients out.
                 nullable: true
                 type: boolean
+              stopRequestedAt:
+                description: When the operator saw the request to stop. Only a later backup has the last changes to users and leases.
+                format: date-time
+                nullable: true
+                type: string
               summary:
                 description: Healthy voters and total voters, such as 3/3.
                 nullable: true

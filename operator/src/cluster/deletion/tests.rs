@@ -7,6 +7,7 @@ use super::*;
 
 const API: &str = "/apis/quorate.io/v1alpha1/namespaces/ns/quorate";
 const CLAIMS: &str = "/api/v1/namespaces/ns/persistentvolumeclaims";
+const STOP: &str = "2018-01-01T00:00:00Z";
 const SET: &str = "/apis/apps/v1/namespaces/ns/statefulsets/kv";
 
 /// The objects of a deleted cluster that hibernated at revision 7, whose backup was verified after the deletion.
@@ -19,12 +20,12 @@ fn world() -> Value {
             "apiVersion": "quorate.io/v1alpha1", "kind": "QuorateCluster",
             "metadata": {"name": "kv", "namespace": "ns", "uid": "u", "finalizers": [FINALIZER], "deletionTimestamp": crate::now()},
             "spec": {"replicas": 0, "tls": {"mode": "Disabled"}, "storage": {"whenDeleted": "Delete"}},
-            "status": {"clusterID": "1", "finalRevision": 7},
+            "status": {"clusterID": "1", "finalRevision": 7, "stopRequestedAt": STOP},
         },
         "set": {"metadata": {"name": "kv", "labels": labels, "ownerReferences": owners}, "spec": {"replicas": 0}},
         "claim": {"metadata": {"name": "data-kv-0", "labels": labels}},
         "schedule": {"metadata": {"name": "n"}, "spec": spec},
-        "backup": {"metadata": {"name": "b"}, "spec": spec, "status": {"phase": "Succeeded", "clusterID": "1", "revision": 7, "verifiedAt": crate::now()}},
+        "backup": {"metadata": {"name": "b"}, "spec": spec, "status": {"phase": "Succeeded", "clusterID": "1", "revision": 7, "startedAt": STOP, "verifiedAt": crate::now()}},
     })
 }
 
@@ -54,6 +55,7 @@ async fn volumes_are_deleted_only_if_the_backups_reach_the_last_revision() {
     let missed = json!({"type": "BackedUp", "status": "False", "reason": "WritesNotBackedUp", "message": "", "lastTransitionTime": crate::now()});
     for mut change in [
         json!({"backup": {"status": {"revision": 6}}}),
+        json!({"backup": {"status": {"startedAt": "2017-01-01T00:00:00Z"}}}),
         json!({"backup": {"status": {"verifiedAt": "2019-01-01T00:00:00Z"}}}),
         json!({"backup": null, "claim": {"metadata": {"ownerReferences": owners}}}),
     ] {
@@ -81,7 +83,8 @@ async fn recorded_revision_counts_only_if_no_member_has_served_since() {
         json!({"cluster": {"status": {"replicas": replicas, "operation": operation}}, "set": set})
     };
     let no_set = json!({"metadata": {"labels": null}});
-    assert_eq!(after(&journal(1, "Hibernate", "StopMembers", json!({}))).await, (false, true));
+    assert_eq!(after(&journal(1, "Hibernate", "StopMembers", json!({}))).await, (true, false), "the stop is recorded first");
+    assert_eq!(after(&journal(0, "Hibernate", "StopMembers", json!({}))).await, (false, true));
     for change in [
         journal(1, "Hibernate", "StopMembers", no_set.clone()),
         journal(1, "Hibernate", "WaitForBackups", json!({})),

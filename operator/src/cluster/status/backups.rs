@@ -19,12 +19,13 @@ pub fn lacks_writes(status: &ClusterStatus) -> bool {
     status.conditions.iter().any(|condition| condition.reason == Reason::WritesNotBackedUp.as_str())
 }
 
-/// Records the last revision, and sets or removes the condition BackedUp. A stopped cluster gets no
-/// further backup, so missing writes stay reported until it wakes, whatever happens to its schedules.
+/// Records the last revision, and sets or removes the condition BackedUp. The missing writes of a
+/// stopped cluster stay reported when its last schedule is suspended or deleted.
 pub fn record(status: &mut ClusterStatus, observed: &ClusterView, is_waiting: bool) {
     status.final_revision = final_backup::revision(observed);
     let is_stopping = observed.wish.replicas == 0 && (!observed.wish.paused || final_backup::has_stopped(observed));
-    if is_stopping && final_backup::has_stopped(observed) && lacks_writes(status) {
+    status.stop_requested_at = is_stopping.then(|| status.stop_requested_at.take().unwrap_or(super::time(observed.now)));
+    if is_stopping && observed.schedules.is_empty() && final_backup::has_stopped(observed) && lacks_writes(status) {
         return;
     }
     if !is_stopping || !observed.formed || observed.schedules.is_empty() {
