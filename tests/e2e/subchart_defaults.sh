@@ -4,7 +4,9 @@
 in_pod() { k exec -i "$NAME-$1" -- quoratectl "${@:2}"; }
 generated_password() { k get secret "$NAME-root-password" -o 'jsonpath={.data.password}' | base64 -d; }
 # Prints the identity and the version of each object that the pods created.
-generated_objects() { k get "secret/$NAME-"{root-password,peer-tls} "configmap/$NAME-formed" -o 'jsonpath={..uid} {..resourceVersion}'; }
+generated_objects() {
+  k get "secret/$NAME-"{root-password,peer-tls} "configmap/$NAME-formed" -o 'jsonpath={.items[*].metadata.uid} {.items[*].metadata.resourceVersion}'
+}
 has_marker() { eventually is "$2" ctl "$1" --user "root:$(generated_password)" get marker --print-value-only; }
 # The member accepts the connection, but sends no HTTP response.
 peer_port_is_closed() {

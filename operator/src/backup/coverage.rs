@@ -58,7 +58,9 @@ pub fn revision(
 ) -> Option<i64> {
     let (cluster, store) = (&schedule.spec.cluster_ref, &schedule.spec.store_ref);
     let own = backups.iter().filter(|backup| backup.spec.cluster_ref == *cluster && backup.spec.store_ref == *store);
-    let sound = own.filter(|backup| succeeded(backup) && verdict(backup).unwrap_or(!backup.spec.verify));
+    // A verification that could not run may have replaced a refutation.
+    let needs_verdict = |backup: &QuorateBackup| backup.spec.verify || backup.status.as_ref().is_some_and(verify::is_open);
+    let sound = own.filter(|backup| succeeded(backup) && verdict(backup).unwrap_or(!needs_verdict(backup)));
     let counted = sound.filter_map(|backup| {
         let status = backup.status.as_ref().filter(|status| status.cluster_id.as_deref() == Some(cluster_id))?;
         let taken = seconds(status.started_at.as_ref()?);
@@ -128,6 +130,7 @@ mod tests {
             json!({"status": {"conditions": refuted}}),
             json!({"spec": {"storeRef": {"name": "other"}}}),
             json!({"spec": {"verify": true}}),
+            json!({"status": {"conditions": [{"type": "Verified", "status": "Unknown", "reason": "", "message": "", "lastTransitionTime": crate::now()}]}}),
             json!({"status": {"startedAt": "1970-01-01T00:00:01Z"}}),
         ] {
             assert_eq!(reached(json!({"windows": window("c")}), change.clone()), None, "{change}");

@@ -133,10 +133,13 @@ async fn advance(
     let action = decide(object, &observed, is_orphaned);
     if action == Action::Wait {
         let mut new = old.clone();
-        match final_backup::has_stopped(&observed) {
-            // This tells the schedules to verify a backup instead of taking one.
-            true => new.replicas = 0,
-            false => status::backups::record(&mut new, &observed, true),
+        // By `replicas`, the schedules choose between taking a backup and verifying one.
+        if final_backup::has_stopped(&observed) {
+            // A terminating member can report a higher revision than the journal has.
+            (new.replicas, new.final_revision) = (0, final_backup::revision(&observed));
+        } else {
+            new.replicas = new.replicas.max(1);
+            status::backups::record(&mut new, &observed, true);
         }
         write_status(context, api, object, &old, new).await?;
     }

@@ -7,6 +7,8 @@ use super::super::view::{ClusterView, ScheduleProgress, Seconds};
 
 /// How long a stop waits for backups that are not running, in seconds.
 pub const TIMEOUT: Seconds = 600;
+/// How long a stop waits for a running backup, in seconds. Its Job has ended by then, even if its status is stuck.
+const RUNNING_TIMEOUT: Seconds = TIMEOUT + 6 * 3600;
 
 /// Returns the last revision of a cluster that stops or has stopped, for the journal. `None` means unknown.
 pub fn revision(observed: &ClusterView) -> Option<i64> {
@@ -32,7 +34,7 @@ pub fn lagging(observed: &ClusterView) -> impl Iterator<Item = &ScheduleProgress
 /// Returns true if a stop that was requested at `since` must wait for the backups.
 pub fn is_pending(observed: &ClusterView, since: Seconds) -> bool {
     let is_running = observed.schedules.iter().any(|schedule| schedule.is_running);
-    is_running || (lagging(observed).next().is_some() && observed.now - since < TIMEOUT)
+    (is_running && observed.now - since < RUNNING_TIMEOUT) || (lagging(observed).next().is_some() && observed.now - since < TIMEOUT)
 }
 
 /// Returns true if the members must keep running for a stop that was requested at `since`.

@@ -79,6 +79,13 @@ fn failing_backups_delay_hibernation_until_the_deadline_or_their_end() {
 }
 
 #[test]
+fn backup_that_never_ends_does_not_block_the_stop_forever() {
+    let model = hibernating(Backups { is_failing: true, is_running: true, ..Backups::default() });
+    let observed = model.look();
+    assert!(final_backup::must_wait(&observed, observed.now - 3600) && !final_backup::must_wait(&observed, observed.now - 86_400));
+}
+
+#[test]
 fn missing_writes_stay_reported_without_the_schedule_until_the_cluster_wakes() {
     let mut model = hibernating(Backups { is_failing: true, ..Backups::default() });
     model.run(300);
