@@ -21,7 +21,8 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::access::{self, StoreObject};
-use crate::backup::{SCHEDULE_LABEL, coverage, reconcile, schedule, store};
+use crate::backup::{SCHEDULE_LABEL, reconcile, schedule, store};
+use crate::cluster::coverage;
 use crate::cluster::{self, ReconcileContext};
 use crate::crd::{
     QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser,

@@ -24,6 +24,7 @@ pub mod agent;
 pub mod api_server_proxy;
 pub mod args;
 pub mod backup;
+mod backup_state;
 pub mod cluster;
 pub mod conditions;
 pub mod controller;

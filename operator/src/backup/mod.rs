@@ -2,7 +2,6 @@
 //! and what they share with restores.
 
 mod account;
-pub(crate) mod coverage;
 pub mod incremental;
 pub mod listing;
 pub mod reconcile;
@@ -13,13 +12,10 @@ pub mod store;
 pub mod verify;
 mod volume_snapshot;
 
-use kube::Resource;
-use kube::runtime::events::{Event, EventType};
+pub(crate) use crate::cluster::event::record;
+use crate::cluster::{agent_job, coverage, validate::ValidatedCluster};
 
-use crate::cluster::{NOTE_LENGTH, ReconcileContext, agent_job, validate::ValidatedCluster};
-
-/// The label of backups that names their schedule.
-pub const SCHEDULE_LABEL: &str = "quorate.io/schedule";
+pub use crate::backup_state::SCHEDULE_LABEL;
 
 /// The annotation of a safety backup that names the UID of its restore.
 pub const SAFETY_OF: &str = "quorate.io/safety-of";
@@ -37,20 +33,4 @@ enum Outcome {
 /// The cluster's folder in a store, with a slash at the end. It holds the cluster's UID, so that namesakes never meet.
 fn folder(store: &crate::crd::backup::QuorateBackupStoreSpec, cluster: &ValidatedCluster) -> String {
     agent_job::pod::object_name(store, &format!("{}/{}/{}/", cluster.namespace, cluster.name, cluster.uid))
-}
-
-/// Tells of something in an event.
-pub(crate) async fn record(
-    context: &ReconcileContext,
-    about: &impl Resource<DynamicType = ()>,
-    warning: bool,
-    reason: &str,
-    note: &str,
-) {
-    let type_ = if warning { EventType::Warning } else { EventType::Normal };
-    let note = Some(crate::cut(note, NOTE_LENGTH).to_string());
-    let event = Event { type_, reason: reason.into(), note, action: reason.into(), secondary: None };
-    if let Err(error) = context.recorder.publish(&event, &about.object_ref(&())).await {
-        tracing::debug!(%error, "cannot record an event");
-    }
 }

@@ -6,6 +6,8 @@ use kube::ResourceExt;
 use quorate_backup::retention::{Candidate, Keep};
 
 use super::verify;
+use crate::backup_state::phase;
+pub use crate::backup_state::{succeeded, verdict};
 use crate::cluster::maintenance::duration;
 use crate::crd::backup::QuorateBackupScheduleSpec;
 use crate::crd::{QuorateBackup, QuorateCluster};
@@ -36,25 +38,6 @@ pub fn keep_of(spec: &QuorateBackupScheduleSpec, now: Timestamp) -> Option<Keep>
         monthly,
         zone: spec.time_zone.as_deref().and_then(|zone| TimeZone::get(zone).ok()),
     })
-}
-
-fn phase(backup: &QuorateBackup) -> Option<Phase> {
-    backup.status.as_ref().and_then(|status| Phase::of(&status.phase))
-}
-
-/// True for one that is in the store.
-pub fn succeeded(backup: &QuorateBackup) -> bool {
-    phase(backup) == Some(Phase::Succeeded)
-}
-
-/// What its verification said last. A proof that could not be made takes nothing from an earlier one.
-pub fn verdict(backup: &QuorateBackup) -> Option<bool> {
-    let status = backup.status.as_ref()?;
-    match status.conditions.iter().find(|condition| condition.type_ == "Verified")?.status.as_str() {
-        "True" => Some(true),
-        "False" => Some(false),
-        _ => status.verified_at.is_some().then_some(true),
-    }
 }
 
 /// One that is waited for: it will be taken, or fail, without anybody's doing.

@@ -22,27 +22,17 @@ use crate::cluster::{Error, ReconcileContext};
 use crate::conditions::set_condition_to;
 use crate::crd::backup::BackupStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
-use crate::names::{Phase, Reason};
+use crate::names::Reason;
 use crate::now;
 use quorate_backup::Verified;
 use quorate_backup::restore::ROOM;
 
-/// The annotations of a QuorateBackup of which each other value asks for another verification. The second is deprecated.
-const VERIFY: [&str; 2] = ["quorate.io/verify", "quorate.io/prove"];
+use crate::backup_state::{VERIFY, asked};
+pub use crate::backup_state::{is_open, is_running, is_settled};
 
 /// Annotations that ask for one.
 pub fn asking(value: &str) -> BTreeMap<&'static str, &str> {
     VERIFY.map(|name| (name, value)).into()
-}
-
-/// What asks for a verification: the annotations' value, or nothing but the spec. None: nobody does.
-fn asked(backup: &QuorateBackup) -> Option<String> {
-    let [new, old] = VERIFY.map(|name| backup.annotations().get(name));
-    match (new, old) {
-        (Some(new), Some(old)) if new != old => Some(format!("{new} {old}")),
-        (Some(value), _) | (None, Some(value)) => Some(value.clone()),
-        (None, None) => backup.spec.verify.then(String::new),
-    }
 }
 
 /// The name of the Job of a proof. A backup's name leaves room for ten letters.
@@ -64,22 +54,6 @@ enum VerificationState {
     Refuted(String),
     /// Nobody knows; why.
     Open(String),
-}
-
-/// True once nothing is left to be done.
-pub fn is_settled(backup: &QuorateBackup, status: &BackupStatus) -> bool {
-    let Some(asked) = asked(backup).filter(|_| Phase::of(&status.phase) == Some(Phase::Succeeded)) else { return true };
-    status.verification_request() == asked && status.conditions.iter().any(|c| c.type_ == "Verified" && c.status != "Unknown")
-}
-
-/// Returns true while a verification of `backup` is running or about to start.
-pub fn is_running(backup: &QuorateBackup) -> bool {
-    backup.status.as_ref().is_some_and(|status| !is_settled(backup, status) && !is_open(status))
-}
-
-/// True while a proof waits to be made again.
-pub fn is_open(status: &BackupStatus) -> bool {
-    status.conditions.iter().any(|c| c.type_ == "Verified" && c.status == "Unknown")
 }
 
 /// Does what is next; the status says what was found.

@@ -9,13 +9,13 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Api, ResourceExt};
 
+use super::coverage::Since;
 use super::observe::{self, ObserveInput, ObservedObjects};
 use super::plan::final_backup;
 use super::requests::PendingRequests;
 use super::validate::ValidatedCluster;
 use super::view::{ClusterView, Seconds};
 use super::{BUSY, Error, QUIET, ReconcileContext, admission, build, error, secrets, status, volumes, write_status};
-use crate::backup::coverage::Since;
 use crate::crd::cluster::VolumePolicy;
 use crate::crd::{ClusterStatus, QuorateCluster};
 use crate::kubernetes::{has_finalizer, set_finalizer};
@@ -99,7 +99,7 @@ pub(super) async fn reconcile(
         let note =
             "the volume claims are kept, because the backups may lack the last writes: delete them if you do not need the data";
         tracing::warn!(cluster = object.name_any(), namespace = object.namespace(), "{note}");
-        crate::backup::record(context, object, true, EventReason::VolumesKept.as_str(), note).await;
+        super::event::record(context, object, true, EventReason::VolumesKept.as_str(), note).await;
     }
     set_finalizer(api, object, FINALIZER, false).await?;
     Ok(QUIET)

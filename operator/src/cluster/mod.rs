@@ -17,9 +17,11 @@ pub(crate) mod build;
 pub mod certificates;
 pub mod container;
 mod contents;
+pub(crate) mod coverage;
 mod deletion;
 pub(crate) mod dry_run;
 mod error;
+pub(crate) mod event;
 mod eviction;
 #[cfg(test)]
 pub(crate) mod fake;

@@ -15,6 +15,7 @@ use serde_json::json;
 use super::abandoned_claims::{self, Contents};
 use super::build::{self, BootstrapConfig, STAMP_LABEL, TEMPLATE_ANNOTATION, UID_LABEL};
 use super::container;
+use super::coverage;
 use super::import_state;
 use super::maintenance::{self, MaintenancePlan, Sizes};
 use super::requests::PendingRequests;
@@ -27,7 +28,6 @@ use super::view::{
 };
 use super::volume_retention;
 use super::volumes::{self, VolumeNode};
-use crate::backup::coverage;
 use crate::crd::cluster::{BootstrapSpec, RepairMode, UpdateStrategy, VolumePolicy};
 use crate::crd::status::{ClusterStatus, VolumeStatus};
 use crate::crd::{QuorateBackup, QuorateBackupSchedule};

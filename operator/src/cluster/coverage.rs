@@ -7,10 +7,9 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::retention::{succeeded, verdict};
-use super::{SCHEDULE_LABEL, verify};
-use crate::cluster::step_id::StepId;
-use crate::cluster::view::{ScheduleProgress, Seconds};
+use super::step_id::StepId;
+use super::view::{ScheduleProgress, Seconds};
+use crate::backup_state::{self, SCHEDULE_LABEL, succeeded, verdict};
 use crate::crd::backup::ScheduleStatus;
 use crate::crd::{ClusterStatus, QuorateBackup, QuorateBackupSchedule, QuorateCluster};
 use crate::names::Phase;
@@ -59,7 +58,7 @@ pub fn revision(
     let (cluster, store) = (&schedule.spec.cluster_ref, &schedule.spec.store_ref);
     let own = backups.iter().filter(|backup| backup.spec.cluster_ref == *cluster && backup.spec.store_ref == *store);
     // A verification that could not run may have replaced a refutation.
-    let needs_verdict = |backup: &QuorateBackup| backup.spec.verify || backup.status.as_ref().is_some_and(verify::is_open);
+    let needs_verdict = |backup: &QuorateBackup| backup.spec.verify || backup.status.as_ref().is_some_and(backup_state::is_open);
     let sound = own.filter(|backup| succeeded(backup) && verdict(backup).unwrap_or(!needs_verdict(backup)));
     let counted = sound.filter_map(|backup| {
         let status = backup.status.as_ref().filter(|status| status.cluster_id.as_deref() == Some(cluster_id))?;
@@ -81,7 +80,8 @@ pub fn revision(
 
 /// Returns true while `backup` is being taken or verified.
 pub fn is_running(backup: &QuorateBackup) -> bool {
-    verify::is_running(backup) || backup.status.as_ref().is_some_and(|status| Phase::of(&status.phase) == Some(Phase::Running))
+    backup_state::is_running(backup)
+        || backup.status.as_ref().is_some_and(|status| Phase::of(&status.phase) == Some(Phase::Running))
 }
 
 /// Returns what the planner needs to know of `schedule`, for a stop.
