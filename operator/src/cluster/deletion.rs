@@ -1,8 +1,10 @@
 //! Deletes the volumes of a cluster with `whenDeleted: Delete` only after its backups reach the last revision.
 //!
 //! Once such a cluster has had an active schedule, it has a finalizer and does not own its claims. The
-//! finalizer outlasts the schedule, which a tool may delete just before the cluster. The operator makes it their owner just before it removes the finalizer. Any other outcome keeps the
-//! volumes, including a foreground deletion, which stops the members without regard to finalizers.
+//! finalizer outlasts the schedule, which a tool may delete just before the cluster. If the backups reach
+//! the last revision, the operator makes the cluster the claims' owner and then removes the finalizer.
+//! Any other outcome keeps the volumes. That includes the foreground deletion of a running cluster,
+//! which stops the members without regard to finalizers.
 
 use std::time::Duration;
 
