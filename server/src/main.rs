@@ -12,10 +12,11 @@ use std::process::ExitCode;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// `cargo install` builds jemalloc without `scripts/jemalloc.sh`, which sets the same number of arenas.
+/// Transparent huge pages would make 2 MiB resident for each page in use.
 #[expect(unsafe_code, reason = "jemalloc reads this symbol as a C string")]
 #[unsafe(export_name = "malloc_conf")]
 #[used]
-static ALLOCATOR_OPTIONS: &[u8; 10] = b"narenas:4\0";
+static ALLOCATOR_OPTIONS: &[u8; 20] = b"narenas:4,thp:never\0";
 
 /// Writes to standard output. Whoever reads it may have enough and close it, as `head` does; that is no failure.
 fn print(text: &str) -> ExitCode {

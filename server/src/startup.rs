@@ -1,11 +1,13 @@
 //! Startup: builds the modules' parts, hands each its channels, opens the listeners, and takes everything down in order.
 
 mod announce;
+mod available_memory;
 mod check;
 mod cluster_view;
 pub mod connection_limits;
 mod contradictions;
 mod database_files;
+mod download_queue;
 mod first_state;
 mod held_ports;
 mod http_access;
@@ -18,6 +20,7 @@ mod listeners;
 mod member;
 mod memory_budget;
 mod metrics_observer;
+mod node_settings;
 mod observers;
 mod public_space;
 mod restored_alone;
@@ -31,9 +34,11 @@ mod tls;
 mod traces;
 
 pub(crate) use announce::notify_ready;
+pub(crate) use available_memory::limit_or_available;
 pub use check::check;
 pub use held_ports::HeldPorts;
-pub(crate) use memory_budget::{client_account, disk_settings, limit_or_available};
+pub(crate) use memory_budget::MemoryBudget;
+pub(crate) use node_settings::disk_settings;
 pub use sockets::peer_dial;
 
 use self::member::Member;
@@ -131,7 +136,8 @@ pub struct Extensions {
 
 /// Starts everything; returns when clients are served.
 pub async fn start(config: &Config, extensions: Extensions) -> Result<Server, ExitError> {
-    memory::keep_freed_for(memory_budget::keeps_freed_for(config));
+    let budget = MemoryBudget::of(config);
+    memory::keep_freed_for(budget.keeps_freed_for);
     let sign_in = Arc::new(sign_in::sign_in(config)?);
     let password = root_password::read(config)?;
     if let Some(backup) = &config.backup {
@@ -167,7 +173,7 @@ pub async fn start(config: &Config, extensions: Extensions) -> Result<Server, Ex
         join::leave(joined.peers).await;
         waiting = joined.clients;
     }
-    memory_budget::charge_leases(config, &limits.client_memory, member.node.handle().shared().clone());
+    budget.charge_leases(config.features.lease_checkpoint, &limits.client_memory, member.node.handle().shared().clone());
     // Peers' streams never end by themselves: they have listeners of their own, closed after the clients'.
     let peer_listeners = ListenerSet::new(member.thread.clone());
     listeners::open(

@@ -14,6 +14,7 @@ use tokio::sync::{Notify, watch};
 
 use self::binding::Applicant;
 pub use self::binding::Binding;
+use crate::buffers::Buffers;
 use crate::catalog::{self, CONTINUOUS, Catalog, FullBackup, Identity, Manifest};
 use crate::incremental::Guard;
 use crate::retention::{Candidate, Keep};
@@ -52,6 +53,8 @@ pub struct Member {
     pub url: String,
     /// Those of the other voters.
     pub peer_urls: Vec<String>,
+    /// The part of its memory limit that it leaves to the agent.
+    pub agent_bytes: usize,
 }
 
 /// What an agent tells its member.
@@ -200,7 +203,8 @@ async fn admit_and_back_up(
     orders: &Orders,
     is_taking_full: &Cell<bool>,
 ) -> Result<Ending, Error> {
-    let ((store, directory), stop) = (settings.open()?, &orders.stop);
+    let ((mut store, directory), stop) = (settings.open()?, &orders.stop);
+    store.buffers = Buffers::within(member.agent_bytes);
     let (mut binding, mut stopping, may_be_copy) = (lock(status).binding.clone(), stop.clone(), Cell::new(false));
     let (retention_ms, peer_urls) = (millis(settings.retention), &member.peer_urls);
     let applicant = Applicant { store: &store, directory: &directory, url: &member.url, retention_ms, peer_urls };

@@ -259,7 +259,7 @@ impl IncrementalWriter<'_> {
                         let told = told.map(|told| told.map_err(quorate_client::Error::from));
                         message = Some(told.unwrap_or(Err(quorate_client::Error::Timeout)));
                     }
-                    () = sleep_until(pending.due(self.interval, last.revision)) => {}
+                    () = sleep_until(pending.due(self.interval, self.store.buffers.file, last.revision)) => {}
                     _ = stop.wait_for(|stop| *stop) => return self.write(&mut pending).await,
                 }
             }
@@ -280,7 +280,9 @@ impl IncrementalWriter<'_> {
                     return Err(why);
                 }
             }
-            if is_urgent || pending.due(self.interval, last.revision).is_some_and(|due| due <= Instant::now()) {
+            if is_urgent
+                || pending.due(self.interval, self.store.buffers.file, last.revision).is_some_and(|due| due <= Instant::now())
+            {
                 let has_jumped = pending.clock_error.is_none() && witness.has_jumped(now_ms(), Instant::now());
                 self.write(&mut pending).await?;
                 self.confirm(member, &mut witness, has_jumped).await?;
@@ -331,7 +333,7 @@ impl IncrementalWriter<'_> {
         let (mut pending, mut ancestry) = (Pending::default(), Vec::new());
         while let Some(delta) = stream.message().await.map_err(quorate_client::Error::from)? {
             let is_urgent = self.add(delta, &mut pending, &mut ancestry, &witness, None).await?;
-            if is_urgent || pending.due(self.interval, i64::MAX).is_some_and(|due| due <= Instant::now()) {
+            if is_urgent || pending.due(self.interval, self.store.buffers.file, i64::MAX).is_some_and(|due| due <= Instant::now()) {
                 self.write(&mut pending).await?;
             }
         }

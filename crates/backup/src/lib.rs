@@ -8,6 +8,7 @@
 //! objects whose names were handed in, or that [`catalog`] reports as expired, are deleted.
 
 pub mod bucket;
+mod buffers;
 pub mod catalog;
 pub mod check;
 mod compression;

@@ -32,6 +32,7 @@ use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 use quorate_client::proto::{backup, segment};
 
 use super::bucket::{self, Place, StoreFlags};
+use super::buffers::Buffers;
 use super::catalog::{self, Manifest};
 use super::compression::Decompressor;
 use super::encryption::{Decryptor, Encryptor, Keys};
@@ -67,6 +68,7 @@ pub struct Store {
     listed_objects: AtomicU64,
     read_bytes: AtomicU64,
     packs: PackCache,
+    pub(crate) buffers: Buffers,
 }
 
 fn path(name: &str) -> Result<ObjectPath, Error> {
@@ -96,6 +98,7 @@ impl Store {
             listed_objects: 0.into(),
             read_bytes: 0.into(),
             packs: PackCache::default(),
+            buffers: Buffers::default(),
         }
     }
 
@@ -150,7 +153,9 @@ impl Store {
         Ok(match &self.place {
             Place::Folder { root, .. } => Upload::staged(StagedFile::create(root.join(name.as_ref()))?, keys),
             Place::Other(objects) => Upload::written(objects.clone(), name, keys),
-            Place::Service { large, .. } => Upload::in_parts(large.clone(), name, keys, Parts::of(about), self.patience()),
+            Place::Service { large, .. } => {
+                Upload::in_parts(large.clone(), name, keys, Parts::of(about, self.buffers), self.patience())
+            }
         })
     }
 
@@ -462,7 +467,7 @@ mod tests {
         let endpoint = standin.serve().await;
         let (store, content) = (bucket(&flags(&endpoint), None), content(1_234_567));
         let Place::Service { large, .. } = &store.place else { panic!() };
-        let parts = Parts { size: 65_536, planned: 7 };
+        let parts = Parts { size: 65_536, planned: 7, memory: 8 << 20 };
         let mut upload = Upload::in_parts(large.clone(), path("lab/x").unwrap(), None, parts, QUICK);
         for piece in content.chunks(50_000) {
             upload.write(piece).await.unwrap();
@@ -497,7 +502,7 @@ mod tests {
         let Place::Service { large, .. } = &store.place else { panic!() };
         let key = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&key, [7; 32]).unwrap();
-        let (keys, parts) = (Keys::read(key.path()).unwrap(), Parts { size: 100, planned: 100 });
+        let (keys, parts) = (Keys::read(key.path()).unwrap(), Parts { size: 100, planned: 100, memory: 1 << 20 });
         let mut upload = Upload::in_parts(large.clone(), path("lab/x").unwrap(), Some(keys.into()), parts, QUICK);
         upload.write(&content(5000)).await.unwrap();
         assert!(upload.finish().await.unwrap_err().to_string().contains("InvalidArgument"));

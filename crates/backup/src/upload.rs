@@ -15,20 +15,21 @@ use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 
 use super::bucket::Service;
+use super::buffers::Buffers;
 use super::encryption::{Encryptor, Keys};
 use super::error::describe;
 use super::patience::{Patience, is_transient, time_for};
 use super::store::{StagedFile, put_idempotent};
 use super::{Error, io};
 
-/// The least that a part holds, bytes; smaller objects are sent whole.
+/// The usual size of a part, bytes; smaller objects are sent whole.
 pub const PART: usize = 8 << 20;
 /// Parts that an object is planned for. Services take 10,000; the rest is for objects that turn out larger.
 const PLANNED: usize = 9_000;
 /// How much larger parts are that come after those.
 const BEYOND: usize = 8;
-/// What is under way at the same time, bytes, and parts at most. The parts of 200 GB still go up side by side.
-const UNDER_WAY: (usize, usize) = (96 << 20, 4);
+/// The parts that are sent at the same time, if the memory allows it.
+const MAX_UNDER_WAY: usize = 4;
 /// The longest that a service may take to join the parts.
 const JOINING: Duration = Duration::from_secs(600);
 /// Limits one abort request, and the period in which it is retried. Both fit in a pod's grace period.
@@ -44,21 +45,24 @@ pub struct Parts {
     pub size: usize,
     /// Parts of this size; later ones are larger.
     pub planned: usize,
+    /// The memory of the parts that are being filled or sent.
+    pub memory: usize,
 }
 
 impl Parts {
     /// For an object of about this size.
-    pub fn of(about: u64) -> Self {
+    pub fn of(about: u64, buffers: Buffers) -> Self {
         let least = usize::try_from(about).unwrap_or(usize::MAX).div_ceil(PLANNED);
-        Self { size: least.next_multiple_of(1 << 20).max(PART), planned: PLANNED }
+        Self { size: least.next_multiple_of(1 << 20).max(buffers.part), planned: PLANNED, memory: buffers.upload }
     }
 
     fn size_of(&self, part: usize) -> usize {
         if part < self.planned { self.size } else { self.size * BEYOND }
     }
 
+    /// Returns how many parts may be under way while `part` is filled.
     fn at_once(&self, part: usize) -> usize {
-        (UNDER_WAY.0 / self.size_of(part)).clamp(1, UNDER_WAY.1)
+        (self.memory / self.size_of(part)).saturating_sub(1).min(MAX_UNDER_WAY)
     }
 }
 
@@ -176,6 +180,8 @@ impl InParts {
         while !content.is_empty() {
             let room = self.parts.size_of(self.next) - self.held.len();
             let (now, later) = content.split_at(room.min(content.len()));
+            // Growing in steps would copy the part, and hold it twice.
+            self.held.reserve_exact(room);
             self.held.extend_from_slice(now);
             content = later;
             // The last part may be full as well, so it is sent when more comes.
@@ -196,9 +202,6 @@ impl InParts {
                 self.id.insert(id).clone()
             }
         };
-        while self.under_way.len() >= self.parts.at_once(self.next) {
-            self.arrive().await?;
-        }
         let part = Bytes::from(std::mem::take(&mut self.held));
         self.tail.extend_from_slice(&part[part.len().saturating_sub(TAIL_BYTES)..]);
         self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES));
@@ -209,6 +212,9 @@ impl InParts {
                 patience.ask(time_for(part.len()), || service.put_part(&name, &id, at, PutPayload::from(part.clone()))).await?;
             Ok((at, sent))
         });
+        while self.under_way.len() > self.parts.at_once(self.next) {
+            self.arrive().await?;
+        }
         Ok(())
     }
 
@@ -294,7 +300,7 @@ mod tests {
         for (about, found) in
             [(0, 0), (1 << 30, 1 << 30), (200 << 30, 200 << 30), (200 << 30, 350u64 << 30), (0, 130 << 30), (5 << 40, 5 << 40)]
         {
-            let parts = Parts::of(about);
+            let parts = Parts::of(about, Buffers::default());
             let (mut count, mut held) = (0, 0u64);
             while held < found {
                 held += parts.size_of(count) as u64;
@@ -303,6 +309,8 @@ mod tests {
             assert!(count <= 10_000, "{count} parts of {found}");
             assert!(parts.size <= PART.max((found / 8_000) as usize));
         }
-        assert_eq!((Parts::of(0).at_once(0), Parts::of(200 << 30).at_once(0), Parts::of(5 << 40).at_once(0)), (4, 4, 1));
+        assert_eq!([0, 200 << 30, 5 << 40].map(|about| Parts::of(about, Buffers::default()).at_once(0)), [4, 4, 0]);
+        let small = Parts::of(0, Buffers::within(20 << 20));
+        assert_eq!((small.size, small.at_once(0)), (5 << 20, 0));
     }
 }

@@ -10,6 +10,7 @@ use tonic::Status;
 
 use super::{ApiContext, Method, call_info::CallInfo, status::ApiError};
 use crate::auth::{AccessKind, Identity, entry_of};
+use crate::engine::EngineError;
 use crate::lease::LeaseTable;
 use crate::net::Remote;
 
@@ -171,8 +172,13 @@ impl ApiContext {
             return Ok(());
         }
         for id in leases {
-            let keys = LeaseTable::keys(&self.context.store, *id).map_err(|error| Status::unknown(error.to_string()))?;
-            keys.iter().try_for_each(|key| table.permits(&who, right, key, &[])).map_err(ApiError::from)?;
+            let mut permitted = Ok(());
+            let read = LeaseTable::for_each_key(&self.context.store, *id, |key| {
+                permitted = permitted.clone().and_then(|()| table.permits(&who, right, &key, &[]));
+                Ok(())
+            });
+            read.map_err(|error: EngineError| Status::unknown(error.to_string()))?;
+            permitted.map_err(ApiError::from)?;
         }
         Ok(())
     }

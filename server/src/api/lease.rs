@@ -58,6 +58,8 @@ pub enum LeaseError {
     TimedOut,
     /// This server is stopping.
     Stopped,
+    /// The lease's keys do not fit in the leader's memory.
+    TooManyKeys,
 }
 
 impl From<LeaseError> for Status {
@@ -69,6 +71,7 @@ impl From<LeaseError> for Status {
             LeaseError::NoLeader => ApiError::NoLeader,
             LeaseError::TimedOut => ApiError::TimedOut,
             LeaseError::Stopped => ApiError::Stopped,
+            LeaseError::TooManyKeys => return Status::resource_exhausted(crate::node::ProposeError::TooManyKeys.to_string()),
         }
         .into()
     }

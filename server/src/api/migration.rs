@@ -18,9 +18,6 @@ use crate::state::{ApplyResult, IMPORT_LEVEL, STANDBY_LEVEL, TAKEOVER_LEVEL};
 
 /// The longest that leases are held at a time.
 const LONGEST_HOLD: i64 = 24 * 3600;
-/// The largest replayed transaction, unless `--max-request-bytes` is larger. Any of its values fits in a
-/// message of a snapshot transfer.
-const MAX_REPLAY_BYTES: usize = 30 << 20;
 const OUTDATED_CLIENT: &str = "this standby needs the quoratectl of its own release: upgrade quoratectl";
 /// Bytes written at once.
 const BUFFER: usize = 1 << 20;
@@ -107,7 +104,8 @@ impl pb::migration_server::Migration for Migration {
                     return Err(Status::failed_precondition("this cluster follows no other cluster"));
                 }
                 let mut charge = Charge::current();
-                let txn = receive_txn(pieces, MAX_REPLAY_BYTES.max(self.0.limits.max_request_bytes), &mut charge).await?;
+                let txn =
+                    receive_txn(pieces, self.0.limits.max_replay_bytes.max(self.0.limits.max_request_bytes), &mut charge).await?;
                 let admitted =
                     self.0.admit_under(&caller, quota::txn_cost(&txn), false, || super::write_priority::puts_of(&txn)).await?;
                 let op = entry::command::Op::Txn(decode::accepted_txn(txn)?);
@@ -210,7 +208,7 @@ async fn receive_txn(
     let mut bytes = Vec::new();
     while let Some(piece) = pieces.message().await? {
         if bytes.len() + piece.txn.len() > max_bytes {
-            let advice = "give this cluster the source's --max-request-bytes";
+            let advice = "give this cluster the source's --max-request-bytes, or raise its --memory-limit";
             return Err(Status::invalid_argument(format!("the transaction is larger than {max_bytes} bytes: {advice}")));
         }
         bytes.extend_from_slice(&piece.txn);

@@ -141,6 +141,8 @@ pub struct Limits {
     pub max_txn_ops: usize,
     /// Space quota in bytes (`--quota-backend-bytes`, its default filled in); negative turns it off.
     pub quota_bytes: i64,
+    /// The largest replayed transaction of a migration, unless `max_request_bytes` is larger.
+    pub max_replay_bytes: usize,
     /// With this many leases, the member rejects grants (from `--memory-limit`).
     pub max_leases: usize,
     /// One election timeout (`--election-timeout`).

@@ -213,7 +213,7 @@ impl From<ProposeError> for ApiError {
             ProposeError::Stopped => ApiError::Stopped,
             ProposeError::NotLeader => ApiError::NotLeader,
             ProposeError::BadTransferee => ApiError::BadLeaderTransferee,
-            ProposeError::TooLarge => ApiError::RequestTooLarge,
+            ProposeError::TooManyKeys => ApiError::RequestTooLarge,
             ProposeError::Unhealthy => ApiError::Unhealthy,
         }
     }

@@ -167,7 +167,7 @@ impl World {
             lease_checkpoints: false,
             catch_up_entries: 5000,
             no_sync: true,
-            entry_cache: 1 << 20,
+            memory: crate::node::RaftMemory::default(),
             sweep: CompactionThrottle { rows: 1000, pause: Duration::from_millis(1) },
             meter: Arc::new(()),
             checks: Default::default(),
@@ -190,6 +190,7 @@ impl World {
         let counters = Arc::<Counters>::default();
         let (serving, is_serving) = signal::channel(true);
         let mut limits = Limits {
+            max_replay_bytes: 30 << 20,
             max_request_bytes: 1536 * 1024,
             max_txn_ops: 128,
             quota_bytes: 2 << 30,

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::BackupState;
 use crate::config::BackupSettings;
-use crate::env::scheduling;
+use crate::env::{memory, scheduling};
 use crate::telemetry::log;
 
 /// The name that `ps` shows.
@@ -41,7 +41,12 @@ impl Assignment {
     pub(super) fn new(settings: &BackupSettings, state: &BackupState, endpoint: String) -> Self {
         Self {
             settings: super::agent_settings(settings),
-            member: continuous::Member { endpoint, url: state.url().into(), peer_urls: state.peer_urls() },
+            member: continuous::Member {
+                endpoint,
+                url: state.url().into(),
+                peer_urls: state.peer_urls(),
+                agent_bytes: state.agent_bytes,
+            },
             binding: state.bindings().borrow().clone(),
             member_pid: process::getpid().as_raw_pid(),
             logs_debug: tracing::enabled!(tracing::Level::DEBUG),
@@ -74,6 +79,7 @@ fn run(status: &Mutex<Status>) -> Result<(), Box<dyn std::error::Error>> {
         return Err("the member has exited".into());
     }
     log::install(if logs_debug { tracing::Level::DEBUG } else { tracing::Level::INFO }, log::Format::Json, &[log::Output::Stderr])?;
+    memory::keep_freed_for(Duration::ZERO);
     let _ = std::fs::write("/proc/self/comm", PROCESS_NAME);
     if let Err(error) = lower_priority() {
         tracing::warn!(%error, "cannot lower the priority of the backup agent");

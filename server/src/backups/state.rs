@@ -24,6 +24,8 @@ const MAX_UPLOAD_LAG_MS: i64 = 15_000;
 pub struct BackupState {
     /// This member's `--backup-url`, without credentials.
     url: String,
+    /// The memory that an agent may take.
+    pub(super) agent_bytes: usize,
     binding: watch::Sender<Option<Binding>>,
     /// Every other voter is known to run a release after 0.4.0.
     are_peers_current: watch::Sender<bool>,
@@ -71,12 +73,18 @@ pub struct ActiveBackups {
 }
 
 impl BackupState {
-    pub fn new(settings: &BackupSettings) -> Self {
-        Self::at(super::url(settings))
+    pub fn new(settings: &BackupSettings, agent_bytes: usize) -> Self {
+        Self { agent_bytes, ..Self::at(super::url(settings)) }
     }
 
     fn at(url: String) -> Self {
-        Self { url, binding: watch::Sender::default(), are_peers_current: watch::Sender::default(), known: Mutex::default() }
+        Self {
+            url,
+            agent_bytes: 0,
+            binding: watch::Sender::default(),
+            are_peers_current: watch::Sender::default(),
+            known: Mutex::default(),
+        }
     }
 
     pub(super) fn url(&self) -> &str {

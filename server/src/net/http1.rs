@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 /// The time for the next request's head. It is also the idle timeout, as in etcd.
 pub(super) const HEAD_TIMEOUT: Duration = Duration::from_secs(300);
-/// The size of hyper's buffers. It limits a request's head.
+/// The size of hyper's buffers, and the limit for a request's head.
 const MAX_BUFFER_BYTES: usize = 80 << 10;
 /// hyper's initial buffers and a handler.
 const OVERHEAD_BYTES: usize = 24 << 10;
@@ -53,7 +53,11 @@ where
         }
     });
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(MAX_BUFFER_BYTES);
+    builder
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEAD_TIMEOUT)
+        .max_buf_size(MAX_BUFFER_BYTES)
+        .max_header_size(MAX_BUFFER_BYTES);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service).with_upgrades());
     let mut is_closing = false;
     loop {

@@ -3,6 +3,7 @@
 use super::refusal::Refusal;
 use super::{Inner, MAX_MESSAGE};
 use crate::lease::LeaseTable;
+use crate::mvcc::ReadError;
 use crate::node::{LeaderLeaseState, NodeHandle, ProposeError, Renewal};
 use crate::types::LeaseId;
 use bytes::Bytes;
@@ -35,6 +36,7 @@ pub(super) async fn keys_of(node: &NodeHandle, id: LeaseId) -> Result<Vec<Bytes>
     let read = quorate_http2::admission::run_blocking(move || LeaseTable::keys(&store, id));
     match read.await {
         Ok(Ok(keys)) => Ok(keys),
+        Ok(Err(ReadError::SelectionTooLarge)) => Err(ProposeError::TooManyKeys),
         Ok(Err(e)) => {
             tracing::error!(error = %e, "cannot read the keys of a lease");
             Err(ProposeError::Stopped)
@@ -115,7 +117,7 @@ impl LeaseForwarder {
             };
             match answered {
                 Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(ProposeError::Stopped)) => return Err(ProposeError::Stopped),
+                Ok(Err(e @ (ProposeError::Stopped | ProposeError::TooManyKeys))) => return Err(e),
                 Ok(Err(e)) if Instant::now() + PAUSE >= deadline => return Err(e),
                 Ok(Err(_)) => tokio::time::sleep(PAUSE).await,
                 Err(_) => return Err(ProposeError::TimedOut),
@@ -180,6 +182,7 @@ impl LeaseForwarder {
 fn refused(status: Status) -> ProposeError {
     match Refusal::of(&status) {
         Some(Refusal::NotLeader) => ProposeError::NotLeader,
+        _ if status.message() == ProposeError::TooManyKeys.to_string() => ProposeError::TooManyKeys,
         _ => ProposeError::TimedOut,
     }
 }

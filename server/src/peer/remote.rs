@@ -10,7 +10,7 @@ use super::outbox::{Outbox, Overflow};
 use super::refusal::{Refusal, causes, status_of, text_of};
 use super::snapshot_sender::SnapshotTarget;
 use super::{Inner, etcd_log};
-use crate::node::PeerLink;
+use crate::node::{NodeHandle, PeerLink};
 use crate::types::MemberId;
 use arc_swap::ArcSwap;
 use bytes::{Bytes, BytesMut};
@@ -31,10 +31,9 @@ use tonic::transport::Channel;
 
 /// Control messages that may wait: a few heartbeats of many rounds.
 const CONTROL_MESSAGES: usize = 1024;
-const CONTROL_BYTES: usize = 4 << 20;
-/// Entries that may wait: what raft itself lets be in flight to one follower, within the bytes.
+const CONTROL_BYTES: usize = 1 << 20;
+/// Entries that may wait: what raft itself lets be in flight to one follower, within the node's memory for entries.
 const APPEND_MESSAGES: usize = 4096;
-const APPEND_BYTES: usize = 64 << 20;
 /// Raft messages put into one envelope, in bytes.
 const ENVELOPE: usize = 1 << 20;
 /// Pauses between attempts to connect, doubled from the first to the last.
@@ -107,11 +106,12 @@ pub(crate) struct RemotePeer {
 impl RemotePeer {
     /// Makes a link and its tasks; must be called on the transport's home.
     pub fn open(inner: Arc<Inner>, id: MemberId, urls: Vec<String>) -> Arc<Self> {
+        let append_bytes = inner.node.get().map(NodeHandle::memory).unwrap_or_default().entries;
         let link = Arc::new(Self {
             id,
             urls: ArcSwap::from_pointee(urls),
             control: PeerChannel::new(ChannelKind::Control, Outbox::new(CONTROL_BYTES, CONTROL_MESSAGES, Overflow::DropOldest)),
-            append: PeerChannel::new(ChannelKind::Append, Outbox::new(APPEND_BYTES, APPEND_MESSAGES, Overflow::Refuse)),
+            append: PeerChannel::new(ChannelKind::Append, Outbox::new(append_bytes, APPEND_MESSAGES, Overflow::Refuse)),
             calls: Mutex::default(),
             stamps: Mutex::default(),
             proposals: Mutex::default(),

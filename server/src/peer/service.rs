@@ -201,7 +201,7 @@ impl Reader {
             self.count.received(line.last_frame_bytes());
             // Who says nothing asks whether we are there.
             let asks = envelope.messages.is_empty() && envelope.proposals.is_empty();
-            if !envelope.messages.is_empty() && !self.deliver(envelope.messages) {
+            if !envelope.messages.is_empty() && !self.deliver(envelope.messages).await {
                 return Ok(());
             }
             let returned = self.forwarded(envelope.batch, envelope.proposals).map_err(io::Error::other)?;
@@ -225,7 +225,7 @@ impl Reader {
 
     /// Hands messages to the node; false when this line is over. The check and the hand-over are one step, so that nothing of an
     /// older line comes after a newer one's first message.
-    fn deliver(&self, messages: Vec<Bytes>) -> bool {
+    async fn deliver(&self, messages: Vec<Bytes>) -> bool {
         let mut decoded = match decode_raft_messages(messages) {
             Ok(decoded) => decoded,
             Err(e) => {
@@ -236,6 +236,8 @@ impl Reader {
         };
         // The line's own name counts: a message cannot speak for another member.
         decoded.extract_if(.., |message| message.from != self.from).for_each(|_| self.count.failed_receive());
+        // A longer wait would delay the acknowledgements that keep the connection open.
+        self.node.wait_for_room(&decoded, ACK_PAUSE).await;
         if self.node.shared().is_removed(self.from) {
             // Its next line is told why.
             return false;

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-/// Rows put into one chunk, in bytes.
+/// The most bytes of rows in one chunk.
 const CHUNK: usize = 1 << 20;
 /// Chunks on their way that the receiver has not written yet.
 const UNACKNOWLEDGED: usize = 4;
@@ -103,7 +103,8 @@ impl SnapshotTarget {
         let mut end = SnapshotEnd::default();
         let mut waiting = 0;
         let mut pace = self.inner.snapshot_rate.map(|rate| SendThrottle::new(rate, tokio::time::Instant::now()));
-        let size = pace.as_ref().map_or(CHUNK, SendThrottle::chunk);
+        // The transfer takes the memory of the entries that this follower cannot get meanwhile. A chunk exists twice.
+        let size = pace.as_ref().map_or(CHUNK, SendThrottle::chunk).min(node.memory().entries / (2 * UNACKNOWLEDGED));
         while from.is_some() || waiting > 0 {
             while waiting < UNACKNOWLEDGED
                 && let Some(at) = from.take()

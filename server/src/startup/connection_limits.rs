@@ -4,7 +4,8 @@
 //! need is not given to connections; however low the limit, each kind has a few places, and the metrics port its own: probes come by it.
 
 use super::database_files::{self, file_limit};
-use super::memory_budget;
+use super::memory_budget::MemoryBudget;
+use super::node_settings::disk_settings;
 use crate::config::Config;
 use crate::net::{ConnectionLimit, MemoryAccount};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -42,8 +43,8 @@ pub(super) struct ConnectionLimits {
 
 /// Shares out what this process may open now.
 pub(super) fn places(config: &Config) -> ConnectionLimits {
-    let files = file_limit();
-    let (clients, peers) = shares(files, memory_budget::disk_settings(config).rocks.max_open_files.unsigned_abs().into());
+    let (files, budget) = (file_limit(), MemoryBudget::of(config));
+    let (clients, peers) = shares(files, disk_settings(config).rocks.max_open_files.unsigned_abs().into());
     if clients <= CLIENTS {
         tracing::warn!(
             limit = files,
@@ -56,8 +57,8 @@ pub(super) fn places(config: &Config) -> ConnectionLimits {
         clients: limit(clients),
         peers: limit(peers),
         metrics: limit(METRICS),
-        client_memory: memory_budget::client_account(config.memory_limit_bytes),
-        peer_memory: memory_budget::peer_account(config.memory_limit_bytes),
+        client_memory: budget.client_account(),
+        peer_memory: budget.peer_account(),
     }
 }
 

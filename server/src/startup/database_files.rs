@@ -17,10 +17,10 @@ pub(super) fn file_limit() -> u64 {
 }
 
 /// Returns the descriptors for a store of `quota_bytes`, whose checkpoints have `checkpoint_bytes`.
-/// Beyond [`MIN_FILES`], connections keep 75% of `file_limit`, and open files take at most 10% of `memory_bytes`.
+/// Beyond [`MIN_FILES`], connections keep 75% of `file_limit`, and open files take at most `memory_bytes`.
 pub(super) fn max_open_files(file_limit: u64, memory_bytes: u64, quota_bytes: Option<u64>, checkpoint_bytes: u64) -> i32 {
     let needed = quota_bytes.unwrap_or(u64::MAX) / (checkpoint_bytes / FILES_PER_FULL_FILE).max(1);
-    let affordable = (file_limit / 4).min(memory_bytes / 10 / OPEN_FILE_BYTES);
+    let affordable = (file_limit / 4).min(memory_bytes / OPEN_FILE_BYTES);
     let files = needed.min(affordable).max(MIN_FILES).min(file_limit / 2).max(ROCKSDB_MIN_FILES);
     i32::try_from(files).unwrap_or(i32::MAX)
 }
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn open_files_of_a_large_store_fit_a_small_memory_limit() {
-        let files = |memory_mib: u64| max_open_files(65_536, memory_mib << 20, None, 2 << 20);
+        let files = |memory_mib: u64| max_open_files(65_536, (memory_mib << 20) / 10, None, 2 << 20);
         assert_eq!([64, 256, 2048].map(files), [1310, 5242, 16_384]);
     }
 }

@@ -5,12 +5,12 @@
 
 use crate::api::{ImportError, ImportFolder, StateImport};
 use crate::data_dir::{self, DiskSettings};
+use crate::engine::schema::sys;
 use crate::membership::version_monitor;
 use crate::mvcc::ReadError;
 use crate::node::{NodeHandle, ProposeError};
 use crate::peer::{Dial, MemberVersion};
 use crate::snapshot::{RestoreOptions, etcd_auth_rows};
-use bytes::Bytes;
 use quorate_proto::entry::{self, Command, ImportBegin, ImportRows, ImportSeal, ImportStep, ImportedRow, ImportedVersion, import};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,8 +18,10 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// KeyValue bytes in one command, give or take one.
+/// The memory of the rows in one command, give or take one.
 const PORTION: usize = 1 << 20;
+/// The memory of a row beside its bytes.
+const ROW_BYTES: usize = 64;
 /// The minimum time for which a command is retried while the cluster has no leader.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Pause between two tries.
@@ -130,7 +132,7 @@ impl Inner {
             let op = entry::command::Op::Import(entry::Import { op: Some(op.clone()) });
             match self.node.propose(Command { op: Some(op) }).await {
                 Ok(answer) => return answer.result.map(drop).map_err(failed),
-                Err(e @ (ProposeError::Stopped | ProposeError::TooLarge)) => return Err(failed(e)),
+                Err(e @ ProposeError::Stopped) => return Err(failed(e)),
                 Err(e) if Instant::now() >= until => return Err(failed(e)),
                 Err(_) => tokio::time::sleep(PAUSE).await,
             }
@@ -157,14 +159,25 @@ fn read(
                 send(std::mem::take(&mut next))?;
                 bytes = 0;
             }
-            bytes += kv.len();
+            bytes += ROW_BYTES + kv.len();
             next.versions.push(ImportedVersion { main: revision.main, sub: revision.sub, deletion, kv: kv.clone() });
             Ok(())
         })
         .map_err(failed)?;
     send(next).map_err(failed)?;
-    let side = |(key, value): (Bytes, Bytes)| ImportedRow { key, value };
-    let side = store.side_rows().map_err(failed)?.into_iter().map(side).collect();
-    send(ImportRows { side, ..ImportRows::default() }).map_err(failed)?;
+    (next, bytes) = (ImportRows::default(), 0);
+    for tag in sys::SIDE {
+        let copied = store.for_each_sys(sys::tag_range(tag), |key, value| {
+            if bytes >= PORTION {
+                send(std::mem::take(&mut next))?;
+                bytes = 0;
+            }
+            bytes += ROW_BYTES + key.len() + value.len();
+            next.side.push(ImportedRow { key, value });
+            Ok::<_, ReadError>(())
+        });
+        copied.map_err(failed)?;
+    }
+    send(next).map_err(failed)?;
     Ok((store.revision(), store.compact_revision()))
 }

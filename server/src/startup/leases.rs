@@ -27,6 +27,7 @@ fn lease_error(e: ProposeError) -> LeaseError {
         ProposeError::NoLeader => LeaseError::NoLeader,
         ProposeError::LeaderChanged => LeaseError::LeaderChanged,
         ProposeError::Stopped => LeaseError::Stopped,
+        ProposeError::TooManyKeys => LeaseError::TooManyKeys,
         _ => LeaseError::TimedOut,
     }
 }

@@ -1,8 +1,10 @@
 //! Member: the node in the data directory, opened or made, and what speaks for it to the other members.
 
 use super::join::{self, ClientListeners, JoinResult};
+use super::memory_budget::MemoryBudget;
+use super::node_settings::node_settings;
 use super::sockets::Sockets;
-use super::{ExitError, initial_corruption_check, memory_budget};
+use super::{ExitError, initial_corruption_check};
 use crate::config::{self, Config};
 use crate::data_dir::stand_alone;
 use crate::env::files::RealFiles;
@@ -35,7 +37,7 @@ pub(super) async fn open(
     clients: &ClientListeners<'_>,
     skips_initial_check: bool,
 ) -> Result<(NodeBuilder, Option<JoinResult>), ExitError> {
-    let settings = memory_budget::node_settings(config, metrics);
+    let settings = node_settings(config, metrics);
     let peers = (sockets.peer.as_slice(), sockets.peer_tls.clone());
     let joined = join::founding(config, &settings.disk, sockets.dial.clone(), peers, clients).await?;
     if config.force_new_cluster && joined.is_none() {
@@ -63,7 +65,11 @@ pub(super) async fn open(
 /// Runs it. Clients' connections live on `net`.
 pub(super) fn run(config: &Config, opened: NodeBuilder, dial: &Arc<dyn Dial>, net: &NetThreads) -> Result<Member, ExitError> {
     let identity = opened.identity();
-    let hub_options = HubOptions { progress_interval: config.watch_progress_notify_interval, ..Default::default() };
+    let hub_options = HubOptions {
+        progress_interval: config.watch_progress_notify_interval,
+        queue_bytes: MemoryBudget::of(config).watch_queue,
+        ..Default::default()
+    };
     let hub = Arc::new(WatchHub::start(opened.store().clone(), hub_options).map_err(|e| ExitError::new(5, e))?);
     let version = MemberVersion {
         feature_level: crate::state::FEATURE_LEVEL,

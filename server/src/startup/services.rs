@@ -4,7 +4,9 @@ use super::cluster_view::{Certificates, ClusterObserver};
 use super::import::Importer;
 use super::leases::LeaseRpcAdapter;
 use super::member::Member;
-use super::{memory_budget, snapshots, status_pages};
+use super::memory_budget::MemoryBudget;
+use super::node_settings::disk_settings;
+use super::{snapshots, status_pages};
 use crate::api;
 use crate::auth::SignIn;
 use crate::backups::BackupState;
@@ -55,7 +57,7 @@ impl Services {
         certificates: Certificates,
         more: Router,
     ) -> Self {
-        let node = member.node.handle();
+        let (node, budget) = (member.node.handle(), MemoryBudget::of(config));
         if !config.reject_when_unavailable {
             node.hide_outages();
         }
@@ -75,12 +77,7 @@ impl Services {
             led: led.clone(),
             membership: Arc::new(member.membership.clone()),
             snapshots: Arc::new(snapshots::Snapshots::new(node.clone(), config)),
-            imports: Arc::new(Importer::new(
-                node.clone(),
-                member.dial.clone(),
-                member.version.clone(),
-                memory_budget::disk_settings(config),
-            )),
+            imports: Arc::new(Importer::new(node.clone(), member.dial.clone(), member.version.clone(), disk_settings(config))),
             serving: is_serving,
             counters: counters.clone(),
             metrics: metrics.clone(),
@@ -89,14 +86,14 @@ impl Services {
             space: space.clone(),
             audit_log,
         };
-        context.store.set_max_selection_bytes(memory_budget::selection_bytes(config.memory_limit_bytes));
-        let (routes, kv) = api::routes(context, limits(config));
+        context.store.set_max_selection_bytes(budget.selection);
+        let (routes, kv) = api::routes(context, limits(config, &budget));
         let grpc = routes.into_axum_router();
         status_pages::observe(config, metrics, node, &member.hub, &counters, &member.peers);
         status_pages::observe_certificates(metrics, certificates.clone());
         let space = super::public_space::PublicSpace::new(config, node, space);
         space.clone().export(metrics);
-        let backups = config.backup.as_ref().map(|settings| Arc::new(BackupState::new(settings)));
+        let backups = config.backup.as_ref().map(|settings| Arc::new(BackupState::new(settings, budget.backup_agent)));
         if let Some(backups) = backups.clone() {
             backups.export(metrics);
         }
@@ -127,12 +124,13 @@ impl Services {
     }
 }
 
-fn limits(config: &Config) -> api::Limits {
+fn limits(config: &Config, budget: &MemoryBudget) -> api::Limits {
     api::Limits {
         max_request_bytes: config.max_request_bytes,
         max_txn_ops: config.max_txn_ops,
         quota_bytes: config.quota_bytes.map_or(-1, |q| q as i64),
-        max_leases: memory_budget::max_leases(config),
+        max_replay_bytes: budget.replayed_revision,
+        max_leases: budget.max_leases(config.features.lease_checkpoint),
         election_timeout: config.election_timeout,
         slow_call: config.warning_unary_request_duration,
         slow_read: config.warning_apply_duration,

@@ -3,6 +3,8 @@
 //! A snapshot normally starts with a checkpoint, and a failed checkpoint stops the member. A member
 //! that cannot write its files therefore serves the snapshot from its memory and its open files.
 
+use super::download_queue::DownloadQueue;
+use super::memory_budget::MemoryBudget;
 use crate::api::{OpenSnapshot, SnapshotError, SnapshotFormat, SnapshotSource};
 use crate::config::Config;
 use crate::node::NodeHandle;
@@ -14,13 +16,16 @@ pub(super) struct Snapshots {
     node: NodeHandle,
     member_dir: PathBuf,
     wal_dir: PathBuf,
+    downloads: DownloadQueue,
+    window_bytes: usize,
 }
 
 impl Snapshots {
     pub(super) fn new(node: NodeHandle, config: &Config) -> Self {
         let member_dir = config.data_dir.join("member");
         let wal_dir = config.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
-        Self { node, member_dir, wal_dir }
+        let budget = MemoryBudget::of(config);
+        Self { node, member_dir, wal_dir, downloads: DownloadQueue::new(budget.downloads), window_bytes: budget.download_window }
     }
 
     /// Returns an error with the reason if a checkpoint would fail or wait for disk space.
@@ -45,7 +50,7 @@ impl Snapshots {
         let view = self.node.pin().await?;
         let cluster = self.node.status().cluster_id;
         match format {
-            SnapshotFormat::Etcd => export_for_etcd(view, cluster, storage_version).await,
+            SnapshotFormat::Etcd => export_for_etcd(view, cluster, storage_version, self.window_bytes).await,
             SnapshotFormat::Quorate => export(view, cluster).await,
             SnapshotFormat::QuorateWithSummary => {
                 let summary = view.summary().await?;
@@ -74,8 +79,9 @@ fn check_directories(member_dir: &Path, wal_dir: &Path) -> Result<(), String> {
 #[tonic::async_trait]
 impl SnapshotSource for Snapshots {
     async fn open(&self, format: SnapshotFormat, storage_version: String) -> Result<OpenSnapshot, SnapshotError> {
+        let turn = self.downloads.wait_for_turn().await;
         let Export { total_bytes, blobs } =
             self.start_export(format, storage_version).await.map_err(|e| SnapshotError(e.to_string()))?;
-        Ok(OpenSnapshot { total_bytes, blobs })
+        Ok(OpenSnapshot { total_bytes, blobs: turn.relay(blobs) })
     }
 }

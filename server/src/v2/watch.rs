@@ -13,7 +13,7 @@ use tonic::{Code, Status, Streaming};
 use super::error::{Error, ErrorCode};
 use super::node::{CHANGE, Event, NodePath, PREFIX, Stored};
 use super::request::KeyRequest;
-use super::store::{ChangeRecord, Store, now, removed, stored};
+use super::store::{ChangeRecord, Store, max_buffered_bytes, now, removed, stored};
 
 /// Events that wait for a client.
 const AHEAD: usize = 1;
@@ -38,7 +38,7 @@ impl Store {
         let (ask, asked) = mpsc::channel(1);
         let wish = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         ask.try_send(wish).map_err(|_| Status::internal("a queue of one is full"))?;
-        let mut client = WatchClient::new(self.router.clone()).max_decoding_message_size(usize::MAX);
+        let mut client = WatchClient::new(self.router.clone()).max_decoding_message_size(max_buffered_bytes());
         let mut answers = client.watch(self.call(ReceiverStream::new(asked))).await?.into_inner();
         let created = answers.message().await?.ok_or_else(|| Status::unavailable("the watch ended"))?;
         if created.canceled {

@@ -193,7 +193,7 @@ impl Cluster {
             lease_checkpoints: self.tuning.lease_checkpoints,
             catch_up_entries: self.tuning.catch_up_entries,
             no_sync: false,
-            entry_cache: 1 << 20,
+            memory: quorate::node::RaftMemory::default(),
             sweep: CompactionThrottle { rows: 1000, pause: Duration::from_millis(1) },
             meter: Arc::new(()),
             checks: self.tuning.checks,

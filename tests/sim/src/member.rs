@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use quorate::data_dir::{BootstrapPlan, StartError};
 use quorate::env::clock::{Clock, ManualClock};
 use quorate::mvcc::{RevisionEvents, Store, Thresholds};
+use quorate::node::RaftMemory;
 use quorate::node::sim::{Incarnation, MemDisk, SteppedNode, SteppedSettings, Waiting};
 use quorate::node::{EventSink, PeerLink, PeerSink};
 use quorate::peer::unlisted::UnlistedPeers;
@@ -210,7 +211,7 @@ pub fn settings() -> SteppedSettings {
         pre_vote: true,
         catch_up_entries: 40,
         freeze_bytes: 6 << 10,
-        entry_cache: 4 << 10,
+        memory: RaftMemory { entry_cache: 4 << 10, ..RaftMemory::default() },
         segments: (8 << 10, 32 << 10),
         sweep_rows: 8,
         check_history: Some(Duration::from_millis(2500)),
@@ -340,6 +341,7 @@ impl Member {
             &SteppedSettings {
                 lease_checkpoints,
                 thresholds,
+                memory: RaftMemory { entries: crate::thresholds::entry_bytes(&mut rng), ..settings().memory },
                 max_epochs: self.max_epochs,
                 names_epochs: self.names_epochs,
                 election: Duration::from_micros(self.election_timeout),

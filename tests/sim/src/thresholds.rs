@@ -2,6 +2,7 @@
 
 use crate::rng::Rng;
 use quorate::mvcc::{HoldLimits, Thresholds};
+use quorate::node::RaftMemory;
 use quorate::state::ancestry::MAX_EPOCHS;
 use quorate::watch::HubOptions;
 use std::time::Duration;
@@ -18,14 +19,18 @@ pub fn for_store(rng: &mut Rng) -> Thresholds {
     let max_idle = Duration::from_millis(rng.between(50, 1500));
     let short_holds = HoldLimits { max_idle, max_wait: 2 * max_idle, max_written_bytes: rng.between(100, 2000) };
     Thresholds {
-        max_buffered_events: draw(rng, default.max_buffered_events, 1, 3),
-        max_small_lease_keys: draw(rng, default.max_small_lease_keys, 0, 2),
+        max_event_bytes: draw(rng, default.max_event_bytes, 0, 600),
         max_applied_response_bytes: draw(rng, default.max_applied_response_bytes, 0, 150),
         first_read_pairs: draw(rng, default.first_read_pairs, 1, 3),
         interval_keys: draw(rng, default.interval_keys as usize, 1, 4) as i64,
         index_rows_per_revision: draw(rng, default.index_rows_per_revision, 5, 500),
         holds: if rng.chance(50) { short_holds } else { default.holds },
     }
+}
+
+/// Draws the memory of one process's unapplied entries.
+pub fn entry_bytes(rng: &mut Rng) -> usize {
+    draw(rng, RaftMemory::default().entries, 2 << 10, 12 << 10)
 }
 
 /// Draws the number of epochs that one member records.
@@ -41,7 +46,7 @@ pub fn for_hub(rng: &mut Rng) -> HubOptions {
         progress_interval: Duration::from_millis(900),
         seed: rng.draw(),
         chunk_bytes: draw(rng, default.chunk_bytes, 8, 120),
-        queue_bytes: draw(rng, default.queue_bytes, 50, 600),
+        queue_bytes: draw(rng, default.queue_bytes, 100, 1500),
         message_bytes: draw(rng, default.message_bytes, 20, 400),
     }
 }

@@ -5,8 +5,6 @@ use std::time::{Duration, Instant};
 use quorate_client::proto::backup as bp;
 use quorate_client::proto::segment::MAX_CLOCK_SKEW_MS;
 
-/// The memory after which a file is written before its time, also inside a revision.
-const MAX_BYTES: usize = 8 << 20;
 /// The memory of a delta and of a row, besides keys and values.
 const DELTA_BYTES: usize = 512;
 const ROW_BYTES: usize = 64;
@@ -111,9 +109,9 @@ impl Pending {
         }
     }
 
-    /// Returns when to write the file: after `interval`, or at once if it is large or delays a compaction.
-    pub fn due(&self, interval: Duration, stored_revision: i64) -> Option<Instant> {
-        let is_urgent = self.bytes >= MAX_BYTES || self.deltas.last().is_some_and(|last| last.compacted > stored_revision);
+    /// Returns when to write the file: after `interval`, or at once if it delays a compaction or has `max_bytes`, also inside a revision.
+    pub fn due(&self, interval: Duration, max_bytes: usize, stored_revision: i64) -> Option<Instant> {
+        let is_urgent = self.bytes >= max_bytes || self.deltas.last().is_some_and(|last| last.compacted > stored_revision);
         self.since.map(|since| if is_urgent { since } else { since + interval })
     }
 }
@@ -121,6 +119,8 @@ impl Pending {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const MAX_BYTES: usize = 8 << 20;
 
     fn delta(revision: i64, row: i64, time_ms: i64, bytes: usize) -> bp::Delta {
         let rows = vec![bp::Row { main: row, kv: vec![0; bytes].into(), ..bp::Row::default() }];
@@ -142,14 +142,14 @@ mod tests {
     #[test]
     fn file_is_due_at_once_for_a_compaction_or_inside_a_large_revision() {
         let (interval, mut pending, now) = (Duration::from_secs(5), Pending::default(), Instant::now());
-        assert_eq!(pending.due(interval, 9), None);
+        assert_eq!(pending.due(interval, MAX_BYTES, 9), None);
         pending.add(delta(10, 10, 0, 1), None, now);
-        assert_eq!(pending.due(interval, 9), Some(now + interval));
+        assert_eq!(pending.due(interval, MAX_BYTES, 9), Some(now + interval));
         pending.add_heartbeat(&bp::Delta { revision: 10, compacted: 10, ..bp::Delta::default() }, None);
-        assert_eq!(pending.due(interval, 9), Some(now));
+        assert_eq!(pending.due(interval, MAX_BYTES, 9), Some(now));
         let mut pending = Pending::default();
         pending.add(delta(10, 11, 0, MAX_BYTES), None, now);
-        assert_eq!(pending.due(interval, 10), Some(now));
+        assert_eq!(pending.due(interval, MAX_BYTES, 10), Some(now));
     }
 
     #[test]

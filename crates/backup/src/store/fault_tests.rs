@@ -46,7 +46,8 @@ fn files(directory: &Path) -> Vec<String> {
 /// Uploads `content` in parts of 100 bytes.
 async fn upload_in_parts(store: &Store, name: &str, content: &[u8]) -> Result<(), Error> {
     let Place::Service { large, .. } = &store.place else { panic!() };
-    let mut upload = Upload::in_parts(large.clone(), path(name)?, None, Parts { size: 100, planned: 100 }, store.patience);
+    let mut upload =
+        Upload::in_parts(large.clone(), path(name)?, None, Parts { size: 100, planned: 100, memory: 1 << 20 }, store.patience);
     upload.write(content).await?;
     upload.finish().await
 }

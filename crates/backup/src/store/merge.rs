@@ -31,7 +31,7 @@ fn key(file: &Segment) -> (i64, u64) {
 
 impl Store {
     /// Merges the loose incremental files of one history. `directory` ends in a slash. The newest
-    /// `keep_loose` files of each chain stay loose, and at least one. Holds up to 16 MiB of files.
+    /// `keep_loose` files of each chain stay loose, and at least one. Holds up to two packs.
     ///
     /// Returns the number of objects that remain in `directory`. Stops without an error if the store
     /// rejects a deletion, and skips a file that it does not return. After an error, every file is
@@ -133,7 +133,7 @@ impl Merge<'_> {
                 None => u64::MAX,
             });
             let is_same_epoch = run.first().is_none_or(|first| first.position.epoch == file.position.epoch);
-            if bytes > MAX_DATA_BYTES as u64 || run.len() == MAX_FILES || !is_same_epoch {
+            if bytes > MAX_DATA_BYTES.min(self.store.buffers.file) as u64 || run.len() == MAX_FILES || !is_same_epoch {
                 break;
             }
             run.push(*file);

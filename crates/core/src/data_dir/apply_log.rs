@@ -5,11 +5,25 @@ use super::open::check_consistent;
 use super::raft_types::from_log;
 use super::start_error::StartError;
 use crate::engine::EngineError;
-use crate::state::StateMachine;
+use crate::mvcc::Store;
+use crate::state::{ApplyHost, StateMachine};
 use crate::wal::{LogEntry, Replay};
 use prost::Message as _;
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeV2, EntryType};
+
+/// Writes the rows of a large entry while it is applied.
+struct Checkpointing;
+
+impl ApplyHost for Checkpointing {
+    fn awaits(&self, _: u64, _: u64) -> bool {
+        false
+    }
+
+    fn make_room(&self, store: &Store) -> Result<(), EngineError> {
+        if store.freeze_rows() { store.checkpoint(false).map(drop) } else { Ok(()) }
+    }
+}
 
 /// Applies what a log holds beyond the rows, durably as far as memory has to be given back.
 /// Never checkpoints the last entry, so that it becomes durable together with the caller's changes.
@@ -18,7 +32,7 @@ pub fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), Star
         if machine.settle(false) {
             machine.store().checkpoint(true)?;
         }
-        apply(machine, entry?)?;
+        apply_with(machine, entry?, &Checkpointing)?;
     }
     Ok(check_consistent(machine)?)
 }
@@ -26,10 +40,14 @@ pub fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), Star
 /// Applies an entry as the apply thread would, but leaves Raft's configuration as it is. Returns the
 /// steps that an accepted membership change makes to that configuration.
 pub fn apply(machine: &mut StateMachine, entry: LogEntry) -> Result<Vec<ConfChangeSingle>, EngineError> {
+    apply_with(machine, entry, &())
+}
+
+fn apply_with(machine: &mut StateMachine, entry: LogEntry, host: &dyn ApplyHost) -> Result<Vec<ConfChangeSingle>, EngineError> {
     let entry = from_log(entry);
     if entry.get_entry_type() == EntryType::EntryNormal {
         machine.begin_entry(entry.index, entry.term, &entry.context);
-        machine.apply(entry.index, entry.term, entry.data, &())?;
+        machine.apply(entry.index, entry.term, entry.data, host)?;
         return Ok(Vec::new());
     }
     let corrupt = |e: prost::DecodeError| EngineError::Corrupt(format!("a configuration change: {e}"));

@@ -45,7 +45,7 @@ pub fn hash_content(machine: &StateMachine, seed: u64) -> Result<u64, StartError
             } else {
                 add(&key, &row);
             }
-            Ok(())
+            Ok::<_, EngineError>(())
         })?;
     }
     for key in [sys::LEASE_HOLD, sys::IMPORT].map(sys::single) {

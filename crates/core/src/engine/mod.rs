@@ -210,6 +210,12 @@ pub trait Engine: Send + Sync + 'static {
     fn is_expired(&self) -> bool {
         false
     }
+    /// Returns true if every write fails.
+    fn is_read_only(&self) -> bool {
+        false
+    }
+    /// Sizes the block cache for a store of `store_bytes`.
+    fn fit_cache(&self, _store_bytes: u64) {}
     /// Returns true if no read waits for a disk.
     fn is_in_memory(&self) -> bool {
         false

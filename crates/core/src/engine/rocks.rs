@@ -1,12 +1,14 @@
 //! The durable rows in RocksDB: its own write-ahead log is off (raft's log is the only one), flushes are atomic over all families,
 //! so that what is on disk is always a prefix of the batches written.
 
+mod block_cache;
 mod bulk_load;
 mod listing;
 mod reclaim;
 mod table_properties;
 mod view;
 
+use self::block_cache::BlockCaches;
 use super::rocksdb_errors::{fail, fail_io};
 use super::rocksdb_manifest::{self, ManifestPreview};
 use super::slow_reads::SlowReads;
@@ -26,10 +28,9 @@ use std::sync::{Arc, Once};
 /// Budgets, in bytes, all scaled by the caller from the memory limit.
 #[derive(Clone, Copy, Debug)]
 pub struct RocksOptions {
-    /// Blocks, indexes and filters kept in memory.
+    /// Blocks, indexes and filters kept in memory, once the store is large.
     pub block_cache: usize,
-    /// Memtable size of one family, for rows that do not come as a file: above what a checkpoint leaves there, so that few flushes but our own
-    /// write files.
+    /// RocksDB's memtables of all families, for rows that do not come as a file. As much again may be flushing.
     pub write_buffer: usize,
     /// Flushes and compactions at a time. RocksDB keeps a place for a flush; of the others a reclaim holds one for as long as it takes,
     /// and files of checkpoints that nobody joins meanwhile hold up the next checkpoint: three, not two. (Measured while 1.2 GB were
@@ -70,6 +71,8 @@ pub struct RocksEngine {
 /// The open database, which an engine shares with its views.
 struct Database {
     rocks: DB,
+    /// `None` in a read-only database, whose caches keep their first size.
+    caches: Option<BlockCaches>,
     views: view::Views,
     slow_reads: SlowReads,
     has_corrupt_block: AtomicBool,
@@ -81,11 +84,12 @@ struct Database {
 }
 
 impl Database {
-    fn new(rocks: DB, dir: &Path, _preview: Option<ManifestPreview>) -> Arc<Self> {
+    fn new(rocks: DB, caches: Option<BlockCaches>, dir: &Path, _preview: Option<ManifestPreview>) -> Arc<Self> {
         let folder = Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) };
         let (views, slow_reads) = (view::Views::default(), SlowReads::new());
         Arc::new(Self {
             rocks,
+            caches,
             views,
             slow_reads,
             has_corrupt_block: AtomicBool::new(false),
@@ -152,7 +156,7 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
     let mut opts = Options::default();
     opts.set_write_buffer_size(o.write_buffer);
     opts.set_arena_block_size(256 << 10);
-    opts.set_max_write_buffer_number(4);
+    opts.set_max_write_buffer_number(2);
     opts.set_level_compaction_dynamic_level_bytes(true);
     opts.set_paranoid_checks(true);
     opts.set_compression_options(WINDOW_BITS, LZ4_LEVEL, 0, 0);
@@ -213,15 +217,11 @@ fn file_options(family: ColumnFamilyId, o: &RocksOptions, writer: Writer) -> Opt
 }
 
 /// Returns the column families with their block caches.
-///
-/// Values get a small cache of their own, because a list reads each of them once. In a shared cache
-/// they would displace the keys, and fill the whole budget even in a small store.
-fn families(o: &RocksOptions) -> impl Iterator<Item = ColumnFamilyDescriptor> {
-    let [values, keys] = [o.block_cache / 4, o.block_cache / 4 * 3].map(Cache::new_lru_cache);
-    ColumnFamilyId::ALL.into_iter().map(move |family| {
-        let cache = if family == ColumnFamilyId::Log { &values } else { &keys };
-        ColumnFamilyDescriptor::new(family.name(), family_options(family, o, cache, Writer::Database))
-    })
+fn families(o: &RocksOptions, caches: &BlockCaches) -> impl Iterator<Item = ColumnFamilyDescriptor> {
+    let describe = |family: ColumnFamilyId| {
+        ColumnFamilyDescriptor::new(family.name(), family_options(family, o, caches.of(family), Writer::Database))
+    };
+    ColumnFamilyId::ALL.map(describe).into_iter()
 }
 
 /// RocksDB's own value; LZ4 has none.
@@ -256,7 +256,8 @@ fn read_only(dir: &Path, o: RocksOptions) -> Result<(DB, Option<ManifestPreview>
     options.set_paranoid_checks(true);
     let view = rocksdb_manifest::torn(dir).map_err(fail_io(dir))?.map(|torn| torn.view()).transpose().map_err(fail_io(dir))?;
     let at = view.as_ref().map_or(dir, |view| &view.path);
-    let db = DB::open_cf_descriptors_read_only(&options, at, families(&o), false).map_err(|e| in_dir(e, dir, view.as_ref()))?;
+    let db = DB::open_cf_descriptors_read_only(&options, at, families(&o, &BlockCaches::new(o.block_cache)), false)
+        .map_err(|e| in_dir(e, dir, view.as_ref()))?;
     Ok((db, view))
 }
 
@@ -330,6 +331,7 @@ impl RocksEngine {
         db.create_if_missing(true);
         db.create_missing_column_families(true);
         db.set_atomic_flush(true);
+        db.set_db_write_buffer_size(o.write_buffer);
         db.set_max_background_jobs(o.background_jobs);
         db.set_bytes_per_sync(WRITEBACK_BYTES);
         limit_open_files(&mut db, &o);
@@ -344,7 +346,8 @@ impl RocksEngine {
         // Nothing is written to this one. After a full disk RocksDB waits for as much free space as the largest write buffer takes.
         let mut unused = Options::default();
         unused.set_write_buffer_size(64 << 10);
-        let families = std::iter::once(ColumnFamilyDescriptor::new("default", unused)).chain(families(&o));
+        let caches = BlockCaches::new(o.block_cache);
+        let families = std::iter::once(ColumnFamilyDescriptor::new("default", unused)).chain(families(&o, &caches));
         if rocksdb_manifest::torn(dir).map_err(fail_io(dir))?.is_some() {
             let locked = || EngineError::Locked(format!("{}: another process has this database open", dir.display()));
             let _alone = rocksdb_manifest::alone(dir).map_err(fail_io(dir))?.ok_or_else(locked)?;
@@ -354,7 +357,7 @@ impl RocksEngine {
             }
         }
         let db = DB::open_cf_descriptors(&db, dir, families).map_err(fail)?;
-        let (db, staging) = (Database::new(db, dir, None), Staging::open(dir));
+        let (db, staging) = (Database::new(db, Some(caches), dir, None), Staging::open(dir));
         let engine = Self { db, options: o, staging, bulk_load: Mutex::default(), snapshot: None };
         engine.start_compactions();
         Ok(engine)
@@ -366,7 +369,7 @@ impl RocksEngine {
     /// `Corrupt` when it is damaged or no folder of rows.
     pub fn open_read_only(dir: &Path, o: RocksOptions) -> Result<Self, EngineError> {
         let (db, preview) = read_only(dir, o)?;
-        let db = Database::new(db, dir, preview);
+        let db = Database::new(db, None, dir, preview);
         Ok(Self { db, options: o, staging: None, bulk_load: Mutex::default(), snapshot: None })
     }
 
@@ -440,7 +443,7 @@ const AT_ONCE: usize = 8;
 /// A list of larger rows does not fill the block cache, because few of them share a block.
 const MAX_CACHED_ROW_BYTES: usize = 2 << 10;
 
-/// Bytes read ahead of a long walk.
+/// The most that a long walk reads ahead in each of its files.
 const READ_AHEAD: usize = 2 << 20;
 /// Bytes read ahead of any other pass over values.
 const MIN_READ_AHEAD: usize = 64 << 10;
@@ -509,7 +512,7 @@ impl Engine for RocksEngine {
         let mut read = ReadOptions::default();
         read.fill_cache(false);
         if self.snapshot.is_some() && upper.is_none() {
-            read.set_readahead_size(READ_AHEAD);
+            read.set_readahead_size((self.options.block_cache / 32).clamp(MIN_READ_AHEAD, READ_AHEAD));
         } else if family == ColumnFamilyId::Log {
             read.set_readahead_size(MIN_READ_AHEAD);
         }
@@ -568,6 +571,14 @@ impl Engine for RocksEngine {
 
     fn view(&self) -> Arc<dyn Engine> {
         Arc::new(view::View::of(self))
+    }
+
+    fn is_read_only(&self) -> bool {
+        self.db.caches.is_none()
+    }
+
+    fn fit_cache(&self, store_bytes: u64) {
+        self.db.caches.iter().for_each(|caches| caches.fit(store_bytes));
     }
 
     fn has_corrupt_block(&self) -> bool {

@@ -33,14 +33,15 @@ paths! {
     ProposalResubmitted,
     /// A follower's catch-up used up a turn's WAL reads.
     CatchUpDeferred,
+    ReplayedFromDisk,
+    EntriesRefused,
     /// An equal log entry identified an epoch without an ID.
     DescentProvedByEntry,
     /// A snapshot replaced a database that the leader's history was not known to continue.
     UnknownDescentReplaced,
     WalSegmentRecycled,
     DeletionInParts,
-    LargeTransaction,
-    LargeLeaseRevocation,
+    AttachmentsRestored,
     /// A large write froze rows before it published its revision.
     RowsFrozenDuringWrite,
     /// A large write dropped its buffered events.

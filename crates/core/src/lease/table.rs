@@ -5,7 +5,7 @@
 
 use crate::engine::EngineError;
 use crate::engine::schema::sys;
-use crate::mvcc::{Attachment, Store};
+use crate::mvcc::{Attachment, ReadError, Store};
 use crate::types::LeaseId;
 use bytes::Bytes;
 use prost::Message;
@@ -78,7 +78,7 @@ impl LeaseTable {
             let row = LeaseRow::decode(row).map_err(|e| EngineError::Corrupt(format!("a stored lease is damaged: {e}")))?;
             let LeaseRow { id, ttl, remaining_ttl: remaining, granted_at_ms, left, left_term } = row;
             table.insert(Lease { id, ttl, remaining, granted_at_ms, left, left_term });
-            Ok(())
+            Ok::<_, EngineError>(())
         })?;
         Ok(table)
     }
@@ -151,10 +151,24 @@ impl LeaseTable {
         }
     }
 
-    /// The keys attached to a lease, in order.
-    pub fn keys(store: &Store, id: LeaseId) -> Result<Vec<Bytes>, EngineError> {
-        let (lower, upper) = sys::lease_key_range(id);
-        let rows = store.sys_scan(&lower, &upper, usize::MAX)?;
-        Ok(rows.into_iter().map(|(row, _)| sys::lease_key_of(&row)).collect())
+    /// Passes the keys attached to a lease to `visit`, in order and in bounded memory. `visit` may detach them.
+    pub fn for_each_key<E: From<EngineError>>(
+        store: &Store,
+        id: LeaseId,
+        mut visit: impl FnMut(Bytes) -> Result<(), E>,
+    ) -> Result<(), E> {
+        store.for_each_sys(sys::lease_key_range(id), |row, _| visit(sys::lease_key_of(&row)))
+    }
+
+    /// Returns the keys attached to a lease, in order, if one response may hold them.
+    pub fn keys(store: &Store, id: LeaseId) -> Result<Vec<Bytes>, ReadError> {
+        let (mut keys, mut bytes) = (Vec::new(), 0);
+        Self::for_each_key(store, id, |key| {
+            // The response has a second copy.
+            bytes += 2 * (size_of::<Bytes>() + key.len());
+            keys.push(key);
+            store.check_selection(bytes)
+        })?;
+        Ok(keys)
     }
 }

@@ -4,11 +4,10 @@
 //! before the `hist` row that remembers what it replaced, and a flush may cut in between any two batches. Whatever prefix survives
 //! a crash, replaying from the durable applied position reads around the newer rows and writes the same bytes again.
 
-use super::StoreVersion;
-use super::corrupt;
 use super::interval_counts::IntervalCounts;
 use super::memtable::{Memtable, Row};
 use super::old_versions::OldVersions;
+use super::{StoreVersion, corrupt, detachments};
 use crate::engine::schema::latest::Latest;
 use crate::engine::schema::{hist, kv_bytes, log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
@@ -99,6 +98,9 @@ impl StoreVersion {
         last.put(ColumnFamilyId::Sys, sys::single(sys::LIVE), Bytes::copy_from_slice(&live.to_be_bytes()));
         if !delta.is_part() {
             last.put(ColumnFamilyId::Sys, sys::single(sys::INTERVAL_COUNTS), counts.encode(delta.revision()));
+            base.fit_cache(usage.unsigned_abs());
+        } else if !delta.sys().is_empty() {
+            detachments::mark(base, &mut last, true)?;
         }
         // Where the store falls behind, RocksDB holds up this one.
         let began = Instant::now();

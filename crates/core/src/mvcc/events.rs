@@ -24,6 +24,13 @@ pub struct Event {
     pub lease: LeaseId,
 }
 
+impl Event {
+    /// Returns the memory that this event keeps alive.
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + self.kv.0.len() + self.prev.as_ref().map_or(0, |prev| prev.0.len())
+    }
+}
+
 /// All events of one main revision, in order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RevisionEvents {

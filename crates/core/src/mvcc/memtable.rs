@@ -10,7 +10,7 @@ use super::VersionRef;
 use super::import::UNKNOWN;
 use super::key_hash::{Hashed, hash};
 use super::sorted_keys::SortedKeys;
-use crate::engine::schema::{KvBytes, kv_bytes};
+use crate::engine::schema::{KvBytes, kv_bytes, sys};
 use crate::types::{KeyRange, LeaseId, Revision};
 use bytes::Bytes;
 use hashbrown::HashTable;
@@ -61,6 +61,14 @@ impl Row {
 /// Rough bytes of memory a row costs beside its KeyValue and the copy of its key.
 const ROW_COST: usize = 184;
 
+/// The same for a row of `sys`, beside its key and value.
+const SYS_ROW_COST: usize = 112;
+
+/// Returns true if this change of `sys` takes a key off its lease.
+fn is_detachment(key: &[u8], value: Option<&Bytes>) -> bool {
+    value.is_none() && key.first() == Some(&sys::LEASE_KEY)
+}
+
 /// Where a chain of rows ends.
 const NONE: u32 = u32::MAX;
 
@@ -79,12 +87,15 @@ pub struct Memtable {
     sys: BTreeMap<Bytes, Option<Bytes>>,
     /// Rows that changed the number of live keys, ascending.
     turns: Vec<u32>,
+    /// The memory of what [`Memtable::take_rows`] takes, and of the rest.
     row_bytes: usize,
     sys_bytes: usize,
     usage: i64,
     live: i64,
-    /// It has rows of an entry that was not over, and nothing else.
+    /// It was frozen in the middle of an entry, and has only rows and detachments.
     is_part: bool,
+    /// It holds what such a part has left behind.
+    follows_part: bool,
     /// The published revision when it was frozen.
     revision: i64,
 }
@@ -129,7 +140,8 @@ impl Memtable {
     }
 
     pub fn put_sys(&mut self, key: Bytes, value: Option<Bytes>) {
-        self.sys_bytes += key.len() + value.as_ref().map_or(0, |v| v.len()) + 64;
+        let bytes = if is_detachment(&key, value.as_ref()) { &mut self.row_bytes } else { &mut self.sys_bytes };
+        *bytes += key.len() + value.as_ref().map_or(0, Bytes::len) + SYS_ROW_COST;
         self.sys.insert(key, value);
     }
 
@@ -190,11 +202,22 @@ impl Memtable {
         self.log.first().map(|r| r.rev)
     }
 
-    /// Takes its rows. What must become durable together with the applied position stays: `sys` rows, and what all rows count for.
+    pub fn last(&self) -> Option<Revision> {
+        self.log.last().map(|row| row.rev)
+    }
+
+    /// Takes its rows and detachments. What must become durable together with the applied position stays: the other
+    /// `sys` rows, and what all rows count for.
     pub fn take_rows(&mut self) -> Self {
         let Self { usage, live, sys_bytes, .. } = *self;
-        let rest = Self { sys: std::mem::take(&mut self.sys), sys_bytes, usage, live, ..Self::default() };
-        Self { sys_bytes: 0, usage: 0, live: 0, is_part: true, ..std::mem::replace(self, rest) }
+        let (detachments, sys) =
+            std::mem::take(&mut self.sys).into_iter().partition(|(key, value)| is_detachment(key, value.as_ref()));
+        let rest = Self { sys, sys_bytes, usage, live, follows_part: true, ..Self::default() };
+        Self { sys: detachments, sys_bytes: 0, usage: 0, live: 0, is_part: true, ..std::mem::replace(self, rest) }
+    }
+
+    pub fn follows_part(&self) -> bool {
+        self.follows_part
     }
 
     pub fn set_revision(&mut self, revision: i64) {
@@ -215,7 +238,7 @@ impl Memtable {
         self.row_bytes + self.sys_bytes
     }
 
-    /// Those of its rows alone.
+    /// Those of its rows and detachments alone.
     pub fn row_bytes(&self) -> usize {
         self.row_bytes
     }
@@ -231,7 +254,7 @@ impl Memtable {
         turns.filter(|row| range.contains(&row.key)).map(Row::live).sum()
     }
 
-    /// True when it has rows of an entry that was not over, and nothing else.
+    /// Returns true if it was frozen in the middle of an entry.
     pub fn is_part(&self) -> bool {
         self.is_part
     }

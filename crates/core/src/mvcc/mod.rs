@@ -11,12 +11,13 @@
 //! [`read_hold`] delays sweeps for responses in transit and for backups, and [`view`] serves long reads. [`thresholds`] select the code paths.
 //! [`interval_counts`] spares counts most of their walk, [`counts`] carries them from page to page.
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
-//! durable rows; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
+//! durable rows, and [`detachments`] repairs those after a crash; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
 
 mod changed_revisions;
 mod checkpoint;
 mod compact;
 mod counts;
+mod detachments;
 pub mod encode;
 mod events;
 mod hash;
@@ -47,6 +48,7 @@ mod write;
 
 pub use changed_revisions::ChangedRevisions;
 pub use compact::CompactionScan;
+pub(crate) use detachments::DETACHED_FORMAT;
 pub use events::{Event, EventPage, EventSink, RevisionEvents};
 pub use hash::HashKv;
 pub use history::{History, HistoryRow};
@@ -146,9 +148,16 @@ struct Memtables {
     frozen: Vec<Arc<Memtable>>,
     /// Frozen deltas dropped so far: a durable cursor older than the last drop misses rows.
     dropped: u64,
+    /// The last row that this process has frozen.
+    last_frozen: Revision,
 }
 
 impl Memtables {
+    fn new(counts: IntervalCounts) -> Self {
+        let counts = Arc::new(counts);
+        Self { active: Memtable::default(), counts, frozen: Vec::new(), dropped: 0, last_frozen: Revision::default() }
+    }
+
     /// Returns all memtables, oldest first.
     fn deltas(&self) -> impl DoubleEndedIterator<Item = &Memtable> {
         self.frozen.iter().map(|delta| delta.as_ref()).chain([&self.active])
@@ -266,15 +275,8 @@ impl StoreVersion {
         stats: Arc<Stats>,
         selections: Arc<selection::SelectionLimit>,
     ) -> Result<Self, EngineError> {
-        let applied = base.get(ColumnFamilyId::Sys, &sys::single(sys::APPLIED))?;
-        let revision = match applied {
-            Some(row) => {
-                let row: quorate_proto::state::Applied =
-                    prost::Message::decode(row).map_err(|e| EngineError::Corrupt(format!("applied position: {e}")))?;
-                row.revision
-            }
-            None => 1,
-        };
+        let applied = detachments::read_applied(base.as_ref())?;
+        let revision = applied.as_ref().map_or(1, |applied| applied.revision);
         let number = |tag: u8, none: i64| -> Result<i64, EngineError> {
             let Some(row) = base.get(ColumnFamilyId::Sys, &sys::single(tag))? else { return Ok(none) };
             let bytes = row.as_ref().try_into().map_err(|_| EngineError::Corrupt(format!("sys row {tag:#04x}")))?;
@@ -287,9 +289,9 @@ impl StoreVersion {
             Some(counts) => counts,
             None => IntervalCounts::of_rows(base.cursor(ColumnFamilyId::Latest, &[], None)?.row().is_none(), revision),
         };
-        let layers = Memtables { active: Memtable::default(), counts: Arc::new(counts), frozen: Vec::new(), dropped: 0 };
-        Ok(Self {
-            layers: RwLock::new(layers),
+        base.fit_cache(usage.unsigned_abs());
+        let store = Self {
+            layers: RwLock::new(Memtables::new(counts)),
             read_holds: ReadHolds::new(compacted, thresholds.holds),
             published: AtomicI64::new(revision),
             opened_at: revision,
@@ -301,7 +303,11 @@ impl StoreVersion {
             base_usage: AtomicI64::new(usage),
             base_live: AtomicI64::new(live),
             ..Self::empty(base, policy, thresholds, stats, selections)
-        })
+        };
+        if applied.is_some_and(|applied| applied.format & DETACHED_FORMAT != 0) {
+            store.restore_attachments()?;
+        }
+        Ok(store)
     }
 
     /// Returns the state of a fresh store, without reading `base`.
@@ -312,10 +318,9 @@ impl StoreVersion {
         stats: Arc<Stats>,
         selections: Arc<selection::SelectionLimit>,
     ) -> Self {
-        let counts = Arc::new(IntervalCounts::of_rows(true, 1));
         Self {
             base,
-            layers: RwLock::new(Memtables { active: Memtable::default(), counts, frozen: Vec::new(), dropped: 0 }),
+            layers: RwLock::new(Memtables::new(IntervalCounts::of_rows(true, 1))),
             policy,
             thresholds,
             read_holds: ReadHolds::new(-1, thresholds.holds),
@@ -333,7 +338,7 @@ impl StoreVersion {
             selections,
             frozen_gate: Mutex::default(),
             counts: Mutex::default(),
-            pairs: kv_cache::KvCache::new(2 * policy.freeze_bytes),
+            pairs: kv_cache::KvCache::new(policy.freeze_bytes),
             hashes: Mutex::default(),
             stats,
             retired: AtomicBool::new(false),

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use super::corrupt;
 use crate::engine::schema::hist::{self, Superseded};
 use crate::engine::{ColumnFamilyId, Cursor, Engine, EngineError};
+use crate::types::Revision;
 
 /// Rows to step over before a seek is cheaper.
 const MAX_STEPS: usize = 4;
@@ -24,8 +25,8 @@ impl<'a> OldVersions<'a> {
     }
 
     /// Returns the newest superseded version of `key` at or before `at`. Keys must ascend between calls.
-    pub fn find(&mut self, key: &[u8], at: i64) -> Result<Option<Superseded>, EngineError> {
-        let target = hist::seek_key(key, at);
+    pub fn find(&mut self, key: &[u8], at: Revision) -> Result<Option<Superseded>, EngineError> {
+        let target = hist::key(key, at);
         let cursor = match &mut self.cursor {
             Some(cursor) => cursor,
             empty => empty.insert(self.base.cursor(

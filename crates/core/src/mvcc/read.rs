@@ -14,6 +14,8 @@ use quorate_proto::mvccpb::KeyValue;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+type SysPage = (Vec<(Bytes, Bytes)>, Option<Bytes>);
+
 impl StoreVersion {
     /// The newest version of `key` at or before `at`, a deletion included.
     pub(crate) fn get_at(&self, key: &[u8], at: i64) -> Result<Option<VersionRef>, EngineError> {
@@ -75,16 +77,19 @@ impl StoreVersion {
         at: i64,
         old_versions: &mut OldVersions<'_>,
     ) -> Result<Option<VersionRef>, EngineError> {
-        // After a crash the durable rows may be ahead of the revision that the replayed log has reached. A request must not see what
-        // it is about to write as what was there before it.
-        let at = at.min(self.revision());
-        if row.rev.main <= at {
+        let (published, end_of) = (self.revision(), |main| Revision::new(main, i64::MAX));
+        let mut last = end_of(at.min(published));
+        // The writer also sees its unpublished rows. It must not see those that it has yet to write, which a crash leaves behind.
+        if at > published && row.rev > last {
+            last = self.layers.read().last_frozen.clamp(last, end_of(at));
+        }
+        if row.rev <= last {
             let numbers = Some((row.create, row.version, row.lease));
             return Ok(Some(VersionRef { rev: row.rev, tombstone: row.tombstone, numbers, kv: None, kv_bytes: row.kv_bytes }));
         }
-        let Some(old) = old_versions.find(key, at)? else { return Ok(None) };
+        let Some(old) = old_versions.find(key, last)? else { return Ok(None) };
         // What superseded it has no row any more: it was a deletion, and a sweep that has not come as far as this row removed it.
-        if old.next.main <= at && !mutation::is(Mutation::HalfSweptRead) {
+        if old.next <= last && !mutation::is(Mutation::HalfSweptRead) {
             return Ok(None);
         }
         Ok(Some(VersionRef { rev: old.rev, tombstone: old.tombstone, numbers: None, kv: None, kv_bytes: old.kv_bytes }))
@@ -184,6 +189,12 @@ impl StoreVersion {
 
     /// Rows of `[lower, upper)` in order, at most `max`.
     pub(crate) fn sys_scan(&self, lower: &Bytes, upper: &Bytes, max: usize) -> Result<Vec<(Bytes, Bytes)>, EngineError> {
+        Ok(self.sys_page(lower, upper, max, usize::MAX)?.0)
+    }
+
+    /// Returns the first rows of `[lower, upper)`, and where the next page starts. A page has at most `max` rows, and
+    /// reads about `max_bytes` from the database.
+    pub(super) fn sys_page(&self, lower: &Bytes, upper: &Bytes, max: usize, max_bytes: usize) -> Result<SysPage, EngineError> {
         let mut changed: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
         // Deltas are read before the durable rows: one that is dropped in between has its rows there already.
         {
@@ -202,10 +213,13 @@ impl StoreVersion {
         let mut out: BTreeMap<Bytes, Bytes> = BTreeMap::new();
         let mut cursor = self.base.cursor(ColumnFamilyId::Sys, lower, Some(upper))?;
         let deleted = changed.values().filter(|v| v.is_none()).count();
+        let (mut bytes, mut next) = (0, None);
         while let Some((k, v)) = cursor.row() {
-            if out.len() >= max.saturating_add(deleted) {
+            if out.len() >= max.saturating_add(deleted) || bytes >= max_bytes {
+                next = Some(Bytes::copy_from_slice(k));
                 break;
             }
+            bytes += k.len() + v.len();
             out.insert(Bytes::copy_from_slice(k), Bytes::copy_from_slice(v));
             cursor.advance()?;
         }
@@ -215,7 +229,9 @@ impl StoreVersion {
                 None => out.remove(&k),
             };
         }
-        Ok(out.into_iter().take(max).collect())
+        let rows: Vec<_> = out.into_iter().take_while(|(key, _)| next.as_ref().is_none_or(|next| key < next)).take(max).collect();
+        let after_last = rows.last().filter(|_| rows.len() == max).map(|(key, _)| [key, &[0][..]].concat().into());
+        Ok((rows, after_last.or(next)))
     }
 }
 

@@ -3,7 +3,7 @@
 //! In: rows in order. Out: the same rows in the delta, with the version each supersedes, the attachments of keys to leases brought up
 //! to date. What a row says of its key's past must agree with what is there: a gap is an error and never a wrong answer later. Only a history
 //! that was compacted elsewhere and is put where there is none may begin with any version of a key, or with its deletion.
-//! Nobody else may use the store meanwhile. A delta may be frozen inside a main revision only after that revision is published.
+//! Nobody else may use the store meanwhile.
 
 use super::history::HistoryRow;
 use super::import::UNKNOWN;

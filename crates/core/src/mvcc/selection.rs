@@ -30,11 +30,13 @@ impl Default for SelectionLimit {
 }
 
 impl SelectionLimit {
+    pub fn check(&self, bytes: usize) -> Result<(), ReadError> {
+        if bytes > self.max_bytes.load(Ordering::Relaxed) { Err(ReadError::SelectionTooLarge) } else { Ok(()) }
+    }
+
     /// Lets a selection grow to `bytes`. A reader's large selection first waits for its `turn`.
     fn admit<'a>(&'a self, bytes: usize, caches: Caches, turn: &mut Option<MutexGuard<'a, ()>>) -> Result<(), ReadError> {
-        if bytes > self.max_bytes.load(Ordering::Relaxed) {
-            return Err(ReadError::SelectionTooLarge);
-        }
+        self.check(bytes)?;
         if bytes > MAX_CONCURRENT_BYTES && caches != Caches::Apply {
             turn.get_or_insert_with(|| self.turn.lock());
         }
@@ -152,7 +154,7 @@ impl StoreVersion {
                 bytes += built_bytes(q, found.kv.as_ref());
                 versions.push(found.rev, found.kv);
             }
-            self.selections.admit(bytes, caches, &mut turn)
+            self.selections.admit(bytes + versions.bytes(), caches, &mut turn)
         })?;
         Ok(Selection { versions, count, more, bytes })
     }

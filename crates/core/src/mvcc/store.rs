@@ -102,6 +102,11 @@ impl Store {
         &self.thresholds
     }
 
+    /// Returns the memory that the events of one entry may take. It is at most that of a memtable.
+    pub(crate) fn max_event_bytes(&self) -> usize {
+        self.thresholds.max_event_bytes.min(self.policy.freeze_bytes)
+    }
+
     /// The durable rows.
     pub fn base(&self) -> Arc<dyn Engine> {
         self.rows.load().base.clone()
@@ -363,19 +368,20 @@ impl Store {
     }
 
     /// Passes each `sys` row in `range` to `visit`, in order and in bounded memory. `visit` may change the store.
-    pub fn for_each_sys(
+    pub fn for_each_sys<E: From<EngineError>>(
         &self,
-        (mut lower, upper): (Bytes, Bytes),
-        mut visit: impl FnMut(Bytes, Bytes) -> Result<(), EngineError>,
-    ) -> Result<(), EngineError> {
+        (lower, upper): (Bytes, Bytes),
+        mut visit: impl FnMut(Bytes, Bytes) -> Result<(), E>,
+    ) -> Result<(), E> {
         const PAGE_ROWS: usize = 4096;
-        loop {
-            let page = self.sys_scan(&lower, &upper, PAGE_ROWS)?;
-            let next = page.get(PAGE_ROWS - 1).map(|(key, _)| [key, &[0][..]].concat());
-            page.into_iter().try_for_each(|(key, value)| visit(key, value))?;
-            let Some(next) = next else { return Ok(()) };
-            lower = next.into();
+        const PAGE_BYTES: usize = 256 << 10;
+        let mut next = Some(lower);
+        while let Some(lower) = next.filter(|lower| *lower < upper) {
+            let rows;
+            (rows, next) = self.rows.load_full().sys_page(&lower, &upper, PAGE_ROWS, PAGE_BYTES)?;
+            rows.into_iter().try_for_each(|(key, value)| visit(key, value))?;
         }
+        Ok(())
     }
 
     // === who copies the history ===
@@ -445,7 +451,12 @@ impl Store {
         super::read_hold::is_nearly_full(self.quota_usage(), self.quota.load(Ordering::Relaxed))
     }
 
-    /// Limits the memory in which a range is sorted, or filtered without values. The default is no limit.
+    /// Fails if one response may not take `bytes` to select its pairs.
+    pub fn check_selection(&self, bytes: usize) -> Result<(), ReadError> {
+        self.rows.load().selections.check(bytes)
+    }
+
+    /// Limits the memory in which one response selects its pairs. The default is no limit.
     pub fn set_max_selection_bytes(&self, bytes: usize) {
         self.rows.load().selections.max_bytes.store(bytes, Ordering::Relaxed);
     }
@@ -504,7 +515,12 @@ impl Store {
         self.rows.load().compact(rev)
     }
 
-    /// True when the active delta has reached its size.
+    /// See [`StoreVersion::has_rows_to_freeze`].
+    pub(crate) fn has_rows_to_freeze(&self) -> bool {
+        self.rows.load().has_rows_to_freeze()
+    }
+
+    /// Returns true if a checkpoint is due.
     pub fn wants_freeze(&self) -> bool {
         self.rows.load().wants_freeze()
     }

@@ -89,19 +89,20 @@ impl StoredPairs {
 
     /// Makes every read of this list return `error`.
     pub(crate) fn fail(&mut self, error: ReadError) {
-        self.pairs = Listed::Failed(error);
+        (self.pairs, self.selected_bytes) = (Listed::Failed(error), 0);
     }
 
-    /// Returns the memory of the selected pairs without values, which exist only in this list.
+    /// Returns the memory of the selected versions, and of the pairs without values, which exist only in this list.
     #[must_use]
     pub fn selected_bytes(&self) -> usize {
-        self.selected_bytes
+        self.selected_bytes + if let Listed::Selected(versions) = &self.pairs { versions.bytes() } else { 0 }
     }
 
-    /// Adds a version to those that began [`StoredPairs::empty`].
+    /// Adds a version to those that began [`StoredPairs::empty`], unless the list has failed.
     pub(crate) fn push(&mut self, found: VersionRef) {
-        let Listed::Selected(versions) = &mut self.pairs else { unreachable!("a walk over keys has no list") };
-        versions.push(found.rev, found.kv);
+        if let Listed::Selected(versions) = &mut self.pairs {
+            versions.push(found.rev, found.kv);
+        }
     }
 
     /// The next pairs, about `bytes` of them; none at the end.
@@ -230,6 +231,11 @@ fn is_single(query: &Range) -> bool {
 }
 
 impl RangeResult {
+    /// Returns [`StoredPairs::selected_bytes`] of the stored pairs.
+    pub(crate) fn selected_bytes(&self) -> usize {
+        self.stored.as_ref().map_or(0, |stored| stored.selected_bytes())
+    }
+
     /// Returns true if the result is one large pair for which `keep` has no room.
     pub(crate) fn has_unaffordable_pair(&self, keep: Keep) -> bool {
         matches!(&self.kvs[..], [pair] if pair.0.len() >= MIN_STORED_PAIR_BYTES && !keep(pair.0.len()))

@@ -8,10 +8,8 @@ use super::HoldLimits;
 /// The thresholds of one store.
 #[derive(Clone, Copy, Debug)]
 pub struct Thresholds {
-    /// Events that one revision buffers for watchers. Watchers read a larger one from the history.
-    pub max_buffered_events: usize,
-    /// A lease with more keys is revoked in bounded memory.
-    pub max_small_lease_keys: usize,
+    /// The memory of the events that one entry buffers for watchers. Watchers read further ones from the history.
+    pub max_event_bytes: usize,
     /// Bytes of key-values that apply loads for one entry's responses. The rest is read later.
     pub max_applied_response_bytes: usize,
     /// Key-values in the first read of a stored list, when their size is still unknown.
@@ -25,8 +23,7 @@ pub struct Thresholds {
 
 impl Thresholds {
     pub const DEFAULT: Self = Self {
-        max_buffered_events: 16_384,
-        max_small_lease_keys: 1000,
+        max_event_bytes: 4 << 20,
         max_applied_response_bytes: 1 << 20,
         first_read_pairs: 4,
         interval_keys: 256,

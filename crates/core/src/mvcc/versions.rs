@@ -40,6 +40,11 @@ impl Versions {
         self.len
     }
 
+    /// Returns the memory of the list, without its pairs.
+    pub fn bytes(&self) -> usize {
+        self.steps.len()
+    }
+
     /// The next `most` of them; none at the end.
     pub fn read(&mut self, most: usize) -> Vec<VersionRef> {
         let mut out = Vec::with_capacity(most.min(self.len - self.next.read));

@@ -30,6 +30,7 @@ impl StoreVersion {
             frozen: layers.frozen.iter().filter(|memtable| is_needed(memtable)).cloned().collect(),
             counts: layers.counts.clone(),
             dropped: 0,
+            last_frozen: layers.last_frozen,
         };
         let [usage, live] = [&self.base_usage, &self.base_live].map(|total| total.load(Ordering::Relaxed));
         drop(layers);

@@ -27,9 +27,10 @@ pub struct Attachment {
 }
 
 /// A part of a deletion has one key for every `PART` bytes of the memtable limit, and at most
-/// `LARGEST_PART` keys. This bounds how far a part can overfill the memtable.
+/// `LARGEST_PART` keys of about `PART_KEY_BYTES` together. This bounds how far a part can overfill the memtable.
 const PART: usize = 4096;
 const LARGEST_PART: usize = 2048;
+const PART_KEY_BYTES: usize = 256 << 10;
 
 /// The changes of one request. Only the apply thread makes one; nothing of it is visible to readers before [`WriteTxn::finish`].
 pub struct WriteTxn {
@@ -56,10 +57,16 @@ impl StoreVersion {
         self.layers.write().active.put_sys(key, value);
     }
 
-    /// True when the active delta has reached its size.
+    /// Returns true if a checkpoint is due: the active memtable is full, or rows are ahead of the applied position.
     pub(crate) fn wants_freeze(&self) -> bool {
-        let layers = self.layers.read();
-        !layers.active.is_empty() && layers.active.bytes() >= self.freeze_at()
+        let active = &self.layers.read().active;
+        active.follows_part() || (!active.is_empty() && active.bytes() >= self.freeze_at())
+    }
+
+    /// Returns true if the active memtable is full, and [`StoreVersion::freeze_rows`] would take at least half of it.
+    pub(crate) fn has_rows_to_freeze(&self) -> bool {
+        let active = &self.layers.read().active;
+        active.bytes() >= self.freeze_at() && active.row_bytes() >= (self.freeze_at() / 2).max(1)
     }
 
     fn freeze_at(&self) -> usize {
@@ -77,15 +84,10 @@ impl StoreVersion {
         self.freeze_by(std::mem::take)
     }
 
-    /// Freezes the rows of the active delta in the middle of an entry that changes more than a delta may hold. They become durable ahead of the
-    /// applied position, as after a checkpoint that was cut short. False when that was not done: where they are few, and where nobody
-    /// writes them meanwhile and there would be no room for the freeze at the entry's end.
+    /// Freezes the rows of the active memtable in the middle of an entry. They become durable ahead of the applied
+    /// position, as after an interrupted checkpoint. Without a checkpointer, it returns false instead of taking the last place.
     pub(crate) fn freeze_rows(&self) -> bool {
-        let may = {
-            let layers = self.layers.read();
-            let are_many = layers.active.row_bytes() >= self.freeze_at() / 2;
-            are_many && (self.policy.has_keeper || layers.frozen.len() + 1 < MAX_FROZEN)
-        };
+        let may = self.policy.has_keeper || self.layers.read().frozen.len() + 1 < MAX_FROZEN;
         if may {
             paths::hit(Path::RowsFrozenDuringWrite);
         }
@@ -107,6 +109,7 @@ impl StoreVersion {
             // The next one will be about as large.
             layers.active.reserve(full.keys());
             full.set_revision(self.revision());
+            layers.last_frozen = full.last().unwrap_or(layers.last_frozen);
             layers.frozen.push(Arc::new(full));
         }
         true
@@ -161,6 +164,11 @@ impl WriteTxn {
     /// An empty list, for versions that this transaction supersedes.
     pub fn stored_pairs(&self) -> Box<StoredPairs> {
         StoredPairs::empty(&self.store, self.main - 1)
+    }
+
+    /// See [`super::Store::check_selection`].
+    pub fn check_selection(&self, bytes: usize) -> Result<(), ReadError> {
+        self.store.selections.check(bytes)
     }
 
     /// Executes a range that sees this transaction's writes. The pairs of a list that `keep` has no room
@@ -250,12 +258,13 @@ impl WriteTxn {
             return Ok((self.delete(found.into_iter().collect())?, None));
         }
         let most = (self.store.policy.freeze_bytes / PART).clamp(1, LARGEST_PART);
-        let (mut doomed, mut next) = (Vec::new(), None);
+        let (mut doomed, mut key_bytes, mut next) = (Vec::new(), 0, None);
         Scan::from(&self.store, range, self.main, from).each(|key, found| {
-            if doomed.len() == most {
+            if doomed.len() == most || key_bytes > PART_KEY_BYTES {
                 next = Some(Bytes::copy_from_slice(key));
                 return false;
             }
+            key_bytes += key.len();
             doomed.push((Deletion::of(key, self.main), found));
             true
         })?;

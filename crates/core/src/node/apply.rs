@@ -9,12 +9,13 @@ use super::hasher::HashWorker;
 use super::inbox::{ApplyTask, CheckpointTask, LoopEvent};
 use crate::data_dir::ancestry_of;
 use crate::data_dir::open::check_consistent;
-use crate::data_dir::raft_types::configuration;
+use crate::data_dir::raft_types::{configuration, from_log};
 use crate::engine::EngineError;
 use crate::env::paths::{self, Path};
 use crate::mvcc::{EventSink, Store};
 use crate::queue::{Receiver, Sender};
 use crate::state::{Applied, ApplyHost, EntryResult, LeaseChange, StateMachine, brief};
+use crate::wal::Replay;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use quorate_proto::entry::Batch;
@@ -29,6 +30,8 @@ use std::time::Duration;
 const LEASE_BATCH: usize = 1024;
 /// The batches of a new leader's leases that delay the next entry, by about 1 ms each.
 const INHERITED_BATCHES: usize = 8;
+/// A checkpoint follows this many entries even if they wrote nothing, because the WAL's index grows with each.
+const MAX_ENTRIES_PER_CHECKPOINT: u64 = 100_000;
 
 /// The loop's way to the applier.
 pub(super) struct ApplyTasks {
@@ -75,6 +78,8 @@ pub(super) struct Applier {
     /// Rows that are ahead of the applied index come from entries that were committed by this term. The WAL
     /// may lack those entries, because a restarted leader's snapshot can have such rows too.
     pub startup_term: Option<u64>,
+    /// The applied index at the last freeze.
+    pub frozen_index: u64,
 }
 
 /// What an entry meets while it is applied.
@@ -95,10 +100,11 @@ impl ApplyHost for Host<'_> {
         self.inner.meter.applied(op, well, now.saturating_sub(self.last.replace(now)));
     }
 
-    fn make_room(&self, store: &Store) {
+    fn make_room(&self, store: &Store) -> Result<(), EngineError> {
         if store.freeze_rows() {
             let _ = self.checkpointer.send(CheckpointTask::Checkpoint(None));
         }
+        Ok(())
     }
 }
 
@@ -143,41 +149,61 @@ impl Applier {
     /// Does any task but an install, which waits for the checkpointer; false when it is to stop.
     pub fn step(&mut self, task: ApplyTask) -> bool {
         match task {
-            ApplyTask::Entries(entries) => {
-                let last = entries.last().map(|e| e.index);
-                if !self.apply(entries.into_iter().map(|e| (e, None))) {
-                    // The next start goes on with the entry that was not applied.
-                    return true;
-                }
-                // The index was moved before; see the loop's side.
-                std::sync::atomic::fence(Ordering::SeqCst);
-                if let Some(index) = last
-                    && self.inner.applied_wanted.load(Ordering::SeqCst)
-                {
-                    let _ = self.inner.inbox.send(LoopEvent::Applied(index));
-                }
-                self.settle(false);
-            }
+            ApplyTask::Entries(entries) => entries.into_iter().for_each(|entry| self.apply_queued(entry)),
+            ApplyTask::Replay(replay) => self.replay(&replay),
             ApplyTask::Install(_) => unreachable!("an install is done in two halves"),
-            ApplyTask::Freeze => self.settle(true),
+            ApplyTask::Freeze => self.settle(),
             ApplyTask::InheritLeases => self.inherit_leases(),
             ApplyTask::DropDeadlines(deadlines) => drop(deadlines),
             ApplyTask::KeepDatabase(index) => {
-                self.settle(true);
+                self.settle();
                 let _ = self.checkpointer.send(CheckpointTask::KeepDatabase(index));
             }
             ApplyTask::StoreCatchUpTarget(target) => drop(self.checkpointer.send(CheckpointTask::StoreCatchUpTarget(target))),
             ApplyTask::View(whom) => {
-                self.settle(true);
+                self.settle();
                 let _ = self.checkpointer.send(CheckpointTask::View(whom));
             }
             ApplyTask::Stop => {
-                self.settle(true);
+                self.settle();
                 let _ = self.checkpointer.send(CheckpointTask::Stop);
                 return false;
             }
         }
         true
+    }
+
+    /// Applies one entry on this thread, and waits for a checkpoint if the memtables are full.
+    fn apply_queued(&mut self, entry: Entry) {
+        let index = entry.index;
+        if !self.apply(std::iter::once((entry, None))) {
+            // The next start goes on with the entry that was not applied.
+            return;
+        }
+        // The index was moved before; see the loop's side.
+        std::sync::atomic::fence(Ordering::SeqCst);
+        if self.inner.applied_wanted.load(Ordering::SeqCst) {
+            let _ = self.inner.inbox.send(LoopEvent::Applied(index));
+        }
+        let store = self.machine.store();
+        if self.wants_freeze() && (store.policy().has_keeper || !store.freeze_waits()) {
+            self.settle();
+        }
+    }
+
+    fn wants_freeze(&self) -> bool {
+        self.machine.store().wants_freeze() || self.machine.position().index >= self.frozen_index + MAX_ENTRIES_PER_CHECKPOINT
+    }
+
+    fn replay(&mut self, replay: &Replay) {
+        paths::hit(Path::ReplayedFromDisk);
+        for entry in replay.entries_after(self.machine.position().index) {
+            match entry {
+                Ok(entry) => self.apply_queued(from_log(entry)),
+                // The next start checks the WAL, and reports any damage.
+                Err(error) => cannot_apply(&EngineError::Io(error.to_string())),
+            }
+        }
     }
 
     /// Sets the deadlines of some of a new leader's leases. The rest queues behind the entries that commit meanwhile.
@@ -204,7 +230,7 @@ impl Applier {
         };
         paths::hit(Path::AppliedOnRaftThread);
         self.apply(entries.into_iter().zip(batches.into_iter().map(Some)));
-        Ok(self.machine.store().wants_freeze())
+        Ok(self.wants_freeze())
     }
 
     /// False when the loop ended in between.
@@ -219,8 +245,9 @@ impl Applier {
         }
     }
 
-    fn settle(&mut self, force: bool) {
-        if self.machine.settle(force) {
+    fn settle(&mut self) {
+        self.frozen_index = self.machine.position().index;
+        if self.machine.settle(true) {
             let _ = self.checkpointer.send(CheckpointTask::Checkpoint(Some(self.machine.position())));
         }
     }
@@ -237,7 +264,7 @@ impl Applier {
     /// Goes on from a snapshot that the checkpointer has taken up.
     pub fn installed(&mut self, snapshot: &Snapshot) {
         let index = snapshot.get_metadata().index;
-        self.startup_term = None;
+        (self.startup_term, self.frozen_index) = (None, index);
         if let Err(e) = self.machine.reload() {
             tracing::error!(error = %e, "cannot read a received snapshot; stopping this member");
             give_up(&e);

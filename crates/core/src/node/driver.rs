@@ -11,19 +11,20 @@
 
 mod history;
 mod last_voter;
+mod memory;
 mod message_check;
 mod reads;
 mod state;
 #[cfg(test)]
 mod tests;
 
-use super::backlog::Backlog;
 use super::commit_broadcast::CommitBroadcast;
 use super::log_store::{LogStore, weight};
 use super::peer_histories::PeerHistories;
 use super::read_index::{self, ReadIndexQueue, last_heartbeats};
 use crate::data_dir::raft_types::to_log;
 use crate::env::mutation::{self, Mutation};
+use crate::env::paths::{self, Path};
 use crate::state::ancestry::Ancestry;
 use crate::wal::{Group, HardState as LogHardState, SnapshotMark};
 use bytes::Bytes;
@@ -42,6 +43,10 @@ pub(super) struct DriverSettings {
     pub pre_vote: bool,
     /// Index of the last entry the machine has applied durably.
     pub applied: u64,
+    /// The applier reads the entries up to here from the WAL, and Raft hands out the later ones.
+    pub replay_end: u64,
+    /// See [`super::RaftMemory::entries`].
+    pub max_entry_bytes: usize,
     /// The ancestry up to the end of the log.
     pub ancestry: Ancestry,
     /// Draws the election timeouts and the epochs' IDs, which are random when `None`.
@@ -70,26 +75,18 @@ pub(super) struct DriverEffects {
 const MAX_MESSAGE: u64 = 1 << 20;
 /// Append messages on their way to one follower.
 const MAX_INFLIGHT: usize = 128;
-/// Entry bytes a leader holds that are not yet committed.
-const MAX_UNCOMMITTED: u64 = 128 << 20;
 /// Committed entry bytes handed out at once.
 const MAX_COMMITTED: u64 = 16 << 20;
 /// Groups the log may be behind by before nothing is taken from a leader: half of what its queue holds, since answers and votes must
 /// still find room there.
 const MAX_UNWRITTEN_GROUPS: usize = 512;
-/// Entry bytes the log may be behind by.
-const MAX_UNWRITTEN: usize = 128 << 20;
-/// Committed entry bytes that apply may be behind by.
-const MAX_UNAPPLIED: usize = 128 << 20;
 
 pub(super) struct RaftDriver {
     raw: RawNode<LogStore>,
     /// The numbers of the groups that the log is writing, rising.
     writing: VecDeque<u64>,
-    /// Entries that the log is writing, by the numbers of their groups.
-    unwritten_entries: Backlog,
-    /// Committed entries that were given out and are not applied, by index.
-    unapplied: Backlog,
+    max_entry_bytes: usize,
+    replay_end: u64,
     /// Entry bytes taken from a leader since the last ready.
     taken: usize,
     durable: u64,
@@ -129,28 +126,28 @@ pub(super) struct RaftDriver {
 }
 
 impl RaftDriver {
-    pub fn new(settings: &DriverSettings, store: LogStore, logger: &slog::Logger) -> raft::Result<Self> {
+    pub fn new(settings: &DriverSettings, mut store: LogStore, logger: &slog::Logger) -> raft::Result<Self> {
         let config = raft::Config {
             id: settings.id,
             election_tick: settings.election_ticks,
             heartbeat_tick: settings.heartbeat_ticks,
-            applied: settings.applied,
+            applied: settings.replay_end,
             max_size_per_msg: MAX_MESSAGE,
             max_inflight_msgs: MAX_INFLIGHT,
-            max_uncommitted_size: MAX_UNCOMMITTED,
             max_committed_size_per_ready: MAX_COMMITTED,
             check_quorum: true,
             pre_vote: settings.pre_vote,
             batch_append: mutation::is(Mutation::BatchedAppend),
             ..Default::default()
         };
+        store.trim(settings.replay_end);
         let raw = RawNode::new(&config, store, logger)?;
         let histories = PeerHistories::new(settings.ancestry.clone(), raw.raft.raft_log.committed);
         let mut driver = Self {
             raw,
             writing: VecDeque::new(),
-            unwritten_entries: Backlog::default(),
-            unapplied: Backlog::default(),
+            max_entry_bytes: settings.max_entry_bytes,
+            replay_end: settings.replay_end,
             taken: 0,
             durable: 0,
             handed: 0,
@@ -158,7 +155,7 @@ impl RaftDriver {
             sworn: (0, (0, 0)),
             unwritten: None,
             applied: settings.applied,
-            given: settings.applied,
+            given: settings.replay_end,
             answered: (0, 0, 0),
             notice: CommitBroadcast::default(),
             told_commit: None,
@@ -181,7 +178,7 @@ impl RaftDriver {
     // === inputs ===
 
     pub fn tick(&mut self) {
-        if (self.lone_voter() && !self.is_leader() && !self.writing.is_empty()) || self.taking_up.is_some() {
+        if (self.lone_voter() && !self.is_leader() && !self.writing.is_empty()) || self.lacks_unapplied_entries() {
             return;
         }
         // A campaign that is withheld must not raise the term, or a complete member's term would never pass it.
@@ -223,13 +220,13 @@ impl RaftDriver {
 
     /// Starts an election without waiting for the election timeout.
     pub fn campaign(&mut self) {
-        if self.writing.is_empty() && self.taking_up.is_none() {
+        if self.writing.is_empty() && !self.lacks_unapplied_entries() {
             let _ = self.raw.campaign();
             self.draw_timeout();
         }
     }
 
-    /// Proposes one entry; false when raft takes none at the moment (no longer leader, transfer running, too much uncommitted).
+    /// Proposes one entry; false when raft takes none at the moment (no longer leader, transfer running).
     pub fn propose(&mut self, data: Bytes) -> bool {
         let entry = Entry { data, ..Default::default() };
         self.step_proposal(entry)
@@ -296,6 +293,7 @@ impl RaftDriver {
             MessageType::MsgReadIndex if self.is_leader() => self.read(message),
             // The leader sends it again, as what the network lost; its heartbeats are answered meanwhile.
             MessageType::MsgAppend if self.is_behind() => {
+                paths::hit(Path::EntriesRefused);
                 if !std::mem::replace(&mut self.told_behind, true) {
                     tracing::warn!(
                         index = message.index,
@@ -303,8 +301,8 @@ impl RaftDriver {
                     );
                 }
             }
-            MessageType::MsgTimeoutNow if self.taking_up.is_some() => {
-                tracing::info!("ignored a leadership transfer: a snapshot is still being installed");
+            MessageType::MsgTimeoutNow if self.lacks_unapplied_entries() => {
+                tracing::info!("ignored a leadership transfer: this member is still installing a snapshot or replaying its log");
             }
             _ => {
                 if mutation::is(Mutation::VoteTwice) && message.get_msg_type() == MessageType::MsgRequestVote {
@@ -312,6 +310,7 @@ impl RaftDriver {
                 }
                 self.forget_request(&message);
                 self.reset_progress(&message);
+                self.limit_in_flight(message.from);
                 self.withhold_entries(&mut message);
                 self.reveal_term(&mut message);
                 let needs_reset = self.distrust_commit(&mut message);
@@ -383,7 +382,7 @@ impl RaftDriver {
     /// Asks the leader for a snapshot that takes the place of this member's rows, at or after the end of its log. Until it comes, or the
     /// wish is given up, this member takes no entries; what it has in its log stays, and its vote.
     pub fn request_snapshot(&mut self) -> bool {
-        self.taking_up.is_none() && self.raw.request_snapshot().is_ok()
+        !self.lacks_unapplied_entries() && self.raw.request_snapshot().is_ok()
     }
 
     /// The least index of a snapshot that was asked for; `None` when none is awaited.
@@ -432,7 +431,6 @@ impl RaftDriver {
             while self.writing.front().is_some_and(|first| *first <= number) {
                 self.writing.pop_front();
             }
-            self.unwritten_entries.done(number);
             self.raw.on_persist_ready(number);
         }
     }
@@ -441,9 +439,8 @@ impl RaftDriver {
     pub fn applied(&mut self, index: u64) {
         if index > self.applied {
             self.applied = index;
-            self.unapplied.done(index);
-            self.raw.advance_apply_to(index);
-            let done = index;
+            let done = index.max(self.replay_end);
+            self.raw.advance_apply_to(done);
             self.store().trim(done);
         }
         // A snapshot that replaces damaged rows may stand where the machine stands already.
@@ -551,11 +548,7 @@ impl RaftDriver {
             out.log.push(LogWrite { group, after });
             self.logged = self.handed;
             self.writing.push_back(self.handed);
-            self.unwritten_entries.add(self.handed, ready.entries().iter().map(weight).sum());
             self.raw.advance_append_async(ready);
-        }
-        if let Some(last) = out.committed.last() {
-            self.unapplied.add(last.index, out.committed.iter().map(weight).sum());
         }
         self.hold_removal(out)
     }

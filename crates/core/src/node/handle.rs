@@ -4,11 +4,13 @@ mod leases;
 mod outages;
 
 use super::digest_report::LocalDigests;
+use super::entry_room::{EntryRoom, entry_bytes};
 use super::history_conflict::HistoryConflict;
 use super::inbox::{CheckedChange, ECHO, LoopEvent, PROPOSAL, READ, READ_REQUEST};
 use super::observer::NodeObserver;
 use super::outage::Outage;
 use super::proposal_claim::{self, WithdrawClaim};
+use super::settings::RaftMemory;
 use super::timeline::{Phase, Timeline};
 use super::wait::{PendingResponse, WaitError, WaitTable};
 use crate::env::clock::Clock;
@@ -57,8 +59,8 @@ pub enum ProposeError {
     NotLeader,
     #[error("bad leader transferee")]
     BadTransferee,
-    #[error("request is too large")]
-    TooLarge,
+    #[error("the lease has too many keys to list in memory; raise --memory-limit")]
+    TooManyKeys,
     #[error("unhealthy cluster")]
     Unhealthy,
 }
@@ -187,6 +189,8 @@ pub(super) struct Inner {
     /// Where a snapshot's rows are received.
     pub receiver: Receiver,
     pub limits: RequestLimits,
+    pub memory: RaftMemory,
+    pub entry_room: EntryRoom,
     pub meter: Arc<dyn NodeObserver>,
     /// What this member says of its state.
     pub standing: LocalDigests,
@@ -220,8 +224,6 @@ pub struct NodeHandle(pub(super) Arc<Inner>);
 
 /// Committed entries that may wait for their application; etcd's bound.
 const MAX_APPLY_GAP: u64 = 5000;
-/// Bytes of proposals that may wait; beyond it new ones are refused at once.
-const MAX_PENDING_BYTES: i64 = 256 << 20;
 
 impl NodeHandle {
     /// Lets the entries this member makes as leader carry a feature level above the cluster's, which raises that; 0 takes it back.
@@ -335,7 +337,7 @@ impl NodeHandle {
     fn admit(&self) -> Result<(), ProposeError> {
         let gauges = &self.0.gauges;
         let gap = gauges.committed.load(Ordering::Relaxed).saturating_sub(self.0.shared.applied_index());
-        if gap > MAX_APPLY_GAP || gauges.pending_bytes.load(Ordering::Relaxed) > MAX_PENDING_BYTES {
+        if gap > MAX_APPLY_GAP || gauges.pending_bytes.load(Ordering::Relaxed) > self.0.memory.proposals as i64 {
             return Err(ProposeError::TooManyRequests);
         }
         Ok(())
@@ -470,10 +472,27 @@ impl NodeHandle {
         &self.0.shared
     }
 
+    /// Returns the sizes of Raft's buffers.
+    pub fn memory(&self) -> RaftMemory {
+        self.0.memory
+    }
+
+    /// Waits up to `timeout` until this member has memory for the entries in `messages`.
+    pub async fn wait_for_room(&self, messages: &[Message], timeout: Duration) {
+        if !self.0.entry_room.fits(messages) {
+            let _ = tokio::time::timeout(timeout, self.0.entry_room.wait_for(messages)).await;
+        }
+    }
+
     /// Messages from a peer, in the order it sent them.
     pub fn peer_messages(&self, messages: Vec<Message>) -> Result<(), ProposeError> {
-        let class = class_of(&messages, &self.0.gauges);
-        self.0.inbox.try_send_as(LoopEvent::Peer(messages), class).map_err(refused)
+        let (class, bytes) = (class_of(&messages, &self.0.gauges), entry_bytes(&messages));
+        self.0.entry_room.enqueue(bytes);
+        self.0
+            .inbox
+            .try_send_as(LoopEvent::Peer(messages), class)
+            .map_err(refused)
+            .inspect_err(|_| self.0.entry_room.dequeue(bytes))
     }
 
     /// Proposals that clients of the follower `from` made, each an encoded `Proposal`; what is none is dropped.

@@ -9,6 +9,7 @@ use crate::snapshot::{PinnedSnapshot, SnapshotError};
 use crate::state::AppliedPosition;
 use crate::state::ancestry::Ancestry;
 use crate::types::MemberId;
+use crate::wal::Replay;
 use bytes::Bytes;
 use quorate_proto::peer::BatchId;
 use quorate_proto::state::MemberChange;
@@ -89,6 +90,8 @@ pub(super) enum LoopEvent {
 
 pub(super) enum ApplyTask {
     Entries(Vec<Entry>),
+    /// Apply the committed entries that a start has left on disk.
+    Replay(Box<Replay>),
     Install(Snapshot),
     /// Freeze now: a physical compaction waits for its checkpoint.
     Freeze,

@@ -11,7 +11,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
 /// The log as raft reads it. Invariants: `entries` is contiguous and ends at the last index; everything before it, from `first` on,
-/// is on disk; the last applied entry and all after it are in `entries`, so that the disk is read for followers alone.
+/// is on disk; the entry `applied` and all after it are in `entries`, so that the disk is read for followers alone.
 pub(super) struct LogStore {
     hard_state: HardState,
     conf_state: ConfState,
@@ -19,6 +19,9 @@ pub(super) struct LogStore {
     before: (u64, u64),
     entries: VecDeque<Entry>,
     cached_bytes: usize,
+    /// The last entry that Raft takes for applied, and the memory of those after it.
+    applied: u64,
+    unapplied_bytes: usize,
     /// Bytes of entries kept in memory for followers.
     cache_limit: usize,
     reader: Option<WalReader>,
@@ -51,6 +54,8 @@ impl LogStore {
             hard_state,
             conf_state,
             before,
+            applied: entries.first().map_or(before.0, |first| first.index - 1),
+            unapplied_bytes: cached_bytes,
             entries: entries.into(),
             cached_bytes,
             cache_limit,
@@ -76,9 +81,11 @@ impl LogStore {
         while self.entries.back().is_some_and(|e| e.index >= first) {
             let gone = self.entries.pop_back().expect("back was there");
             self.cached_bytes -= weight(&gone);
+            self.unapplied_bytes -= weight(&gone);
         }
         for e in entries {
             self.cached_bytes += weight(e);
+            self.unapplied_bytes += weight(e);
             self.entries.push_back(e.clone());
         }
     }
@@ -94,12 +101,24 @@ impl LogStore {
     /// Gives memory back: entries before `done`, the last that is applied and on disk, beyond the cache's limit; all of them when there is
     /// nobody to send them to. Raft keeps asking for the term of `done` itself, and ends the process when there is none.
     pub fn trim(&mut self, done: u64) {
+        self.set_applied(done);
         let members = self.conf_state.voters.len() + self.conf_state.voters_outgoing.len() + self.conf_state.learners.len();
         let limit = if members > 1 { self.cache_limit } else { 0 };
         while self.cached_bytes > limit && self.entries.front().is_some_and(|e| e.index < done) {
             let gone = self.entries.pop_front().expect("front was there");
             self.cached_bytes -= weight(&gone);
         }
+    }
+
+    fn set_applied(&mut self, index: u64) {
+        let unapplied = self.entries.range(self.entries.partition_point(|e| e.index <= self.applied)..);
+        self.unapplied_bytes -= unapplied.take_while(|e| e.index <= index).map(weight).sum::<usize>();
+        self.applied = self.applied.max(index);
+    }
+
+    /// Returns the memory of the entries that are not applied.
+    pub fn unapplied_bytes(&self) -> usize {
+        self.unapplied_bytes
     }
 
     /// Followers get none of the entries up to this one, since an old one could not be read; 0 when the log has no such entry.
@@ -132,6 +151,7 @@ impl LogStore {
         if index <= self.before.0 {
             return;
         }
+        self.set_applied(index);
         while self.entries.front().is_some_and(|e| e.index <= index) {
             let gone = self.entries.pop_front().expect("front was there");
             self.cached_bytes -= weight(&gone);
@@ -142,7 +162,7 @@ impl LogStore {
     /// Replaces everything by a snapshot.
     pub fn install(&mut self, index: u64, term: u64, conf: ConfState) {
         self.entries.clear();
-        self.cached_bytes = 0;
+        (self.cached_bytes, self.unapplied_bytes, self.applied) = (0, 0, index);
         self.before = (index, term);
         self.conf_state = conf;
         self.hard_state.commit = self.hard_state.commit.max(index);
@@ -157,7 +177,8 @@ impl LogStore {
         self.entries.back().map_or(self.before.0, |e| e.index)
     }
 
-    fn cached_first(&self) -> u64 {
+    /// Returns the first entry that is in memory.
+    pub fn cached_first(&self) -> u64 {
         self.entries.front().map_or(self.last() + 1, |e| e.index)
     }
 

@@ -12,7 +12,6 @@
 //! [`peer_histories`] keeps members with different histories apart.
 
 mod apply;
-mod backlog;
 mod checkpointer;
 mod commit_broadcast;
 mod corruption;
@@ -21,6 +20,7 @@ mod digest_report;
 mod disk_stall_tests;
 mod drain;
 mod driver;
+mod entry_room;
 mod forwarding;
 mod handle;
 mod hasher;
@@ -50,6 +50,6 @@ pub use history_conflict::{ConflictKind, HistoryConflict, MemberHistory};
 pub use observer::NodeObserver;
 pub use outage::{Outage, OutageCause, OutageStage};
 pub use raft_loop::{PeerLink, PeerMessage, PeerSink};
-pub use settings::NodeSettings;
+pub use settings::{NodeSettings, RaftMemory};
 pub use start::{Node, NodeBuilder};
 pub use timeline::Phase;

@@ -24,6 +24,7 @@ use self::timer::LoopTimer;
 use super::apply::ApplyTasks;
 use super::corruption::CorruptionMonitor;
 use super::driver::{DriverEffects, RaftDriver};
+use super::entry_room::entry_bytes;
 use super::forwarding::{AcceptedBatches, InFlight};
 use super::handle::{Inner, ProposeError, Reply};
 use super::inbox::{ApplyTask, CheckedChange, LoopEvent, PERSISTED, PROPOSAL, READ, READ_REQUEST, SnapshotConsumer};
@@ -141,6 +142,7 @@ pub(super) struct RaftLoop {
     keeps_time: bool,
     /// The log's last index at the previous tick.
     last_index_at_tick: u64,
+    expiry: leases::Expiry,
     /// A view was asked for and has not come.
     view_asked: bool,
     /// How the view for followers is getting on.
@@ -227,6 +229,7 @@ impl RaftLoop {
             caught_up: LocalReadState::default(),
             keeps_time: false,
             last_index_at_tick: 0,
+            expiry: leases::Expiry::IDLE,
             view_asked: false,
             view_use: SnapshotUsage::default(),
             catch_ups: catch_up::CatchUps::default(),
@@ -318,7 +321,7 @@ impl RaftLoop {
         classes.and(PROPOSAL, proposals).and(PERSISTED, waits).and_both(PROPOSAL, PERSISTED)
     }
 
-    /// What comes before the first input.
+    /// Makes a lone voter lead at once. It is called before the first input, and again after a replay.
     pub fn begin(&mut self) {
         if self.driver.lone_voter() {
             self.driver.campaign();
@@ -371,6 +374,7 @@ impl RaftLoop {
             LoopEvent::Transfer { to, sequence } => self.start_transfer(to, sequence),
             LoopEvent::Heirs(answer) => drop(answer.send(self.transfer_candidates())),
             LoopEvent::Peer(messages) => {
+                self.inner.entry_room.dequeue(entry_bytes(&messages));
                 for mut message in messages {
                     if !self.admit(&message) {
                         continue;
@@ -436,12 +440,14 @@ impl RaftLoop {
             }
         }
         self.publish();
+        self.inner.entry_room.publish(self.driver.entry_room());
     }
 
     fn advance(&mut self) {
         self.driver.set_time(self.inner.time.now());
         self.look_at_applied();
         self.track_catch_up();
+        self.continue_expiry();
         self.propose();
         self.start_round();
         let effects = self.driver.ready();
@@ -474,7 +480,11 @@ impl RaftLoop {
         if self.installing.is_some() {
             return;
         }
+        let was_replaying = self.driver.is_replaying();
         self.driver.applied(index);
+        if was_replaying && !self.driver.is_replaying() {
+            self.begin();
+        }
         self.release_reads(index);
     }
 
@@ -483,7 +493,8 @@ impl RaftLoop {
         let g = &self.inner.gauges;
         let becoming =
             self.driver.is_leader() && !(self.keeps_time && (g.reads_are_fresh.load(Ordering::Relaxed) || !self.driver.alone()));
-        becoming || !self.answered.is_empty() || self.installing.is_some()
+        let needs_room = !self.driver.has_caught_up() || self.driver.is_replaying() || self.expiry.has_more;
+        becoming || needs_room || !self.answered.is_empty() || self.installing.is_some()
     }
 
     // === effects ===

@@ -13,7 +13,7 @@ use super::hasher::HashWorker;
 use super::inbox::{ApplyTask, CheckedChange, LoopEvent};
 use super::proposal_claim::WithdrawClaim;
 use super::raft_loop::{Log, PeerSink, RaftLoop};
-use super::settings::NodeSettings;
+use super::settings::{NodeSettings, RaftMemory};
 use super::start::{NodeBuilder, NodeEnv, NodeParts};
 use super::wait::PendingResponse;
 use crate::data_dir::open::check_consistent;
@@ -57,8 +57,7 @@ pub struct SteppedSettings {
     pub catch_up_entries: u64,
     /// Bytes of changes in memory at which they are frozen for a checkpoint.
     pub freeze_bytes: usize,
-    /// Bytes of log entries in memory for followers.
-    pub entry_cache: usize,
+    pub memory: RaftMemory,
     /// Bytes of the log's first segments and of its largest.
     pub segments: (u64, u64),
     /// Rows looked at in one step of a sweep.
@@ -101,7 +100,7 @@ impl SteppedSettings {
             lease_checkpoints: self.lease_checkpoints,
             catch_up_entries: self.catch_up_entries,
             no_sync: false,
-            entry_cache: self.entry_cache,
+            memory: self.memory,
             sweep: CompactionThrottle { rows: self.sweep_rows, pause: Duration::ZERO },
             meter: Arc::new(()),
             checks: CorruptionSettings { history: self.check_history, compactions: self.check_history },
@@ -576,7 +575,7 @@ mod tests {
         pre_vote: true,
         catch_up_entries: 10,
         freeze_bytes: 1024,
-        entry_cache: 4096,
+        memory: RaftMemory { entries: 64 << 20, entry_cache: 4096, proposals: 64 << 20 },
         segments: (16 << 10, 64 << 10),
         sweep_rows: 16,
         check_history: None,
@@ -667,10 +666,19 @@ mod tests {
         time.set(Duration::from_secs(5), Duration::from_secs(5));
         assert_eq!(node.handle().try_renew(&[2000]), Ok(Some(vec![Renewal::Full(10)])));
         time.set(Duration::from_secs(12), Duration::from_secs(12));
+        step_all(&mut node, true);
+        // While nothing is applied, the leader proposes one expiry command.
+        let (end, applied) = (node.log_end(), node.handle().shared().applied_index());
         for _ in 0..40 {
-            step_all(&mut node, true);
             node.tick();
+            node.step_log();
+            node.step_loop(100);
         }
+        assert!(node.log_end() != end && node.handle().shared().applied_index() == applied);
+        node.step_apply();
+        assert_eq!((node.handle().shared().applied_index(), node.handle().shared().lease_count()), (applied + 1, 9000 - 32));
+        // The others follow without a tick.
+        step_all(&mut node, true);
         assert_eq!(node.handle().shared().leases().iter().map(|lease| lease.id).collect::<Vec<_>>(), [2000]);
     }
 

@@ -5,10 +5,11 @@ use super::checkpointer::Checkpointer;
 use super::corruption::CorruptionMonitor;
 use super::digest_report::LocalDigests;
 use super::driver::{DriverSettings, RaftDriver};
+use super::entry_room::EntryRoom;
 use super::handle::{Gauges, Inner, NodeHandle, RequestLimits};
 use super::hasher::HashWorker;
 use super::inbox::{ApplyTask, LoopEvent, PERSISTED};
-use super::log_store::LogStore;
+use super::log_store::{LogStore, weight};
 use super::raft_loop::{Log, PeerSink, RaftLoop};
 use super::settings::NodeSettings;
 use super::timeline::Timeline;
@@ -30,6 +31,7 @@ use crate::wal::{Durable, Hooks, Identity, OnDiskFull, Replay, Wal, WalError, Wa
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use raft::eraftpb::{HardState, Message};
+use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -77,6 +79,8 @@ pub struct NodeBuilder {
     machine: StateMachine,
     store: Arc<Store>,
     wal: Wal,
+    /// The committed entries that did not fit in memory.
+    backlog: Option<Replay>,
     pub(super) driver: RaftDriver,
     lease_clock: LeaseClock,
 }
@@ -111,12 +115,24 @@ impl NodeBuilder {
             // What was applied was committed, even if the log had not been told so.
             commit: hs.commit.max(position.index),
         };
-        // Raft asks for the last entry that was applied, and all after it.
-        let entries = replay.entries_after(position.index.saturating_sub(1)).map(|entry| entry.map(from_log));
-        let entries = entries.collect::<Result<Vec<_>, _>>()?;
         let mut ancestry = ancestry_of(&machine, identity.cluster);
-        entries.iter().for_each(|entry| ancestry.extend(entry.index, entry.term, &entry.context));
-        let mut log = LogStore::new(hard_state, conf, (mark.index, mark.term), entries, settings.entry_cache);
+        let (mut entries, mut bytes, mut replay_end) = (VecDeque::new(), 0, position.index);
+        // Raft asks for the last entry that it takes for applied, and all after it. The applier reads older ones from the WAL.
+        for entry in replay.entries_after(position.index.saturating_sub(1)) {
+            let entry = from_log(entry?);
+            ancestry.extend(entry.index, entry.term, &entry.context);
+            bytes += weight(&entry);
+            entries.push_back(entry);
+            while bytes > settings.memory.entries
+                && entries.len() > 1
+                && let Some(oldest) = entries.pop_front_if(|oldest| oldest.index < hard_state.commit)
+            {
+                (bytes, replay_end) = (bytes - weight(&oldest), oldest.index + 1);
+            }
+        }
+        let backlog =
+            entries.front().filter(|_| replay_end > position.index).map(|last| replay.clone().ending_at(last.term, last.index));
+        let mut log = LogStore::new(hard_state, conf, (mark.index, mark.term), entries.into(), settings.memory.entry_cache);
         log.set_reader(wal.reader());
         let ticks = (settings.election.as_millis() / settings.heartbeat.as_millis().max(1)).max(3) as usize;
         let driver_settings = DriverSettings {
@@ -125,13 +141,15 @@ impl NodeBuilder {
             heartbeat_ticks: 1,
             pre_vote: settings.pre_vote,
             applied: position.index,
+            replay_end,
+            max_entry_bytes: settings.memory.entries,
             ancestry,
             seed,
         };
         let logger = slog::Logger::root(LogDrain, slog::o!());
         let driver = RaftDriver::new(&driver_settings, log, &logger).map_err(|e| StartError::Raft(e.to_string()))?;
         let lease_clock = LeaseClock::new(settings.lease_checkpoints);
-        Ok(Self { settings, identity, machine, store, wal, driver, lease_clock })
+        Ok(Self { settings, identity, machine, store, wal, backlog, driver, lease_clock })
     }
 
     /// Keeps this member from expiring leases. The setting is neither stored nor replicated.
@@ -226,6 +244,8 @@ impl NodeBuilder {
             view: Mutex::default(),
             receiver: Receiver::new(folders.clone()),
             limits,
+            memory: settings.memory,
+            entry_room: EntryRoom::default(),
             meter: settings.meter.clone(),
             standing,
             fenced: tokio::sync::watch::Sender::new(is_fenced),
@@ -235,9 +255,13 @@ impl NodeBuilder {
         });
         let wal = log(self.wal, wal_hooks(inner.clone(), peers.clone()))?;
         let (apply, apply_tasks) = queue::unbounded();
+        if let Some(backlog) = self.backlog {
+            let _ = apply.send(ApplyTask::Replay(backlog.into()));
+        }
         let (checkpointer, keeper_tasks) = queue::unbounded();
         let keeper_thread = Checkpointer::new(&inner, keeper_tasks, apply.clone(), settings.sweep, folders);
         let applier = Applier {
+            frozen_index: self.machine.position().index,
             machine: self.machine,
             inner: inner.clone(),
             checkpointer,

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_proto::entry::{self, command::Op, op};
 
-/// What an entry holds, if applying it touches no more keys than it names.
+/// What an entry holds, if applying it touches no more keys than it names, and writes only its own values.
 pub fn brief(data: &Bytes) -> Option<entry::Batch> {
     let batch = entry::Batch::decode(data.clone()).ok()?;
     let is_brief = batch
@@ -19,6 +19,7 @@ fn names_its_keys(op: &Op) -> bool {
     match op {
         // A lease may have any number of keys, and an import brings as many.
         Op::LeaseRevoke(_) | Op::Import(_) => false,
+        Op::Put(put) => !put.ignore_value,
         Op::DeleteRange(delete) => delete.range_end.is_empty(),
         Op::Range(range) => range.range_end.is_empty(),
         Op::Txn(txn) => in_transaction(txn),
@@ -31,7 +32,8 @@ fn in_transaction(txn: &entry::Txn) -> bool {
         Some(op::Op::DeleteRange(delete)) => delete.range_end.is_empty(),
         Some(op::Op::Range(range)) => range.range_end.is_empty(),
         Some(op::Op::Txn(txn)) => in_transaction(txn),
-        Some(op::Op::Put(_)) | None => true,
+        Some(op::Op::Put(put)) => !put.ignore_value,
+        None => true,
     };
     txn.compare.iter().all(|compare| compare.range_end.is_empty()) && txn.success.iter().chain(&txn.failure).all(names_keys)
 }

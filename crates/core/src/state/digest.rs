@@ -56,13 +56,6 @@ impl EventsDigest {
     }
 }
 
-/// Takes in a revision's events at once.
-pub(super) fn events(digest: u128, events: &[Event]) -> u128 {
-    let mut hash = EventsDigest::begin(digest);
-    hash.take(events);
-    hash.end()
-}
-
 fn numbers(digest: u128, tag: u8, numbers: &[i64]) -> u128 {
     if digest == 0 {
         return 0;

@@ -1,5 +1,6 @@
 //! What the state machine asks of whoever has entries applied. None of it changes a result.
 
+use crate::engine::EngineError;
 use crate::mvcc::Store;
 
 /// The surroundings of an entry that is being applied.
@@ -11,9 +12,11 @@ pub trait ApplyHost {
     /// A command is done: its name, and whether it was not refused. As in etcd a compacted revision is no refusal.
     fn ran(&self, _op: &'static str, _well: bool) {}
 
-    /// The changes of the entry so far take as much memory as a delta may, and more follow: their rows may be written before its end. May wait for
-    /// the disk; entries that are brief ([`super::brief()`]) never come to this.
-    fn make_room(&self, _store: &Store) {}
+    /// Called when the entry has filled a memtable, so that its rows can be flushed before it ends. It may wait for
+    /// the disk, and is never called for a brief entry ([`super::brief()`]).
+    fn make_room(&self, _store: &Store) -> Result<(), EngineError> {
+        Ok(())
+    }
 }
 
 /// Applies entries by itself, and wants to know all that they say.
@@ -27,13 +30,15 @@ impl ApplyHost for () {
 mod tests {
     use super::*;
     use crate::engine::MemEngine;
+    use crate::lease::LeaseTable;
     use crate::mvcc::FlushPolicy;
     use crate::state::outcome::ApplyResponse;
     use crate::state::{ApplyResult, StateMachine, TxnOpOutcome};
     use crate::types::Revision;
     use bytes::Bytes;
     use prost::Message;
-    use quorate_proto::entry::{Batch, Command, DeleteRange, DigestBegin, Proposal, Put, Range, Txn, command::Op, op};
+    use quorate_proto::entry::{Batch, Command, DeleteRange, DigestBegin, LeaseGrant, LeaseRevoke, Proposal, Put, Range, Txn};
+    use quorate_proto::entry::{command::Op, op};
     use std::cell::Cell;
     use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
     use std::sync::Arc;
@@ -49,13 +54,14 @@ mod tests {
             true
         }
 
-        fn make_room(&self, store: &Store) {
+        fn make_room(&self, store: &Store) -> Result<(), EngineError> {
             assert!(store.freeze_rows());
             store.checkpoint(true).unwrap();
             self.times.set(self.times.get() + 1);
             if self.times.get() == self.ends_after {
                 resume_unwind(Box::new(()));
             }
+            Ok(())
         }
     }
 
@@ -65,9 +71,14 @@ mod tests {
     }
 
     const KEYS: usize = 300;
+    const LEASE: i64 = 7;
 
     fn put(key: impl Into<Bytes>) -> Put {
         Put { key: key.into(), value: vec![b'v'; 40].into(), ..Put::default() }
+    }
+
+    fn leased(key: impl Into<Bytes>) -> Op {
+        Op::Put(Put { lease: LEASE, ..put(key) })
     }
 
     fn delete(key: &'static str, range_end: &'static str) -> DeleteRange {
@@ -82,9 +93,10 @@ mod tests {
     /// Applies what the machine has not applied of a log that fills keys from `k` on and has `deletion` between other writes; gives the answers to
     /// that entry.
     fn run(machine: &mut StateMachine, deletion: &Op, host: &dyn ApplyHost) -> Vec<ApplyResponse> {
-        let puts = (0..KEYS).step_by(10).map(|first| (first..first + 10).map(|n| Op::Put(put(format!("k{n:04}")))).collect());
-        let around = vec![Op::Put(put("k0007")), Op::Put(put("a")), deletion.clone(), Op::Put(put("k0001"))];
-        let entries = std::iter::once(vec![Op::DigestBegin(DigestBegin {})]).chain(puts).chain([around, vec![Op::Put(put("z"))]]);
+        let puts = (0..KEYS).step_by(10).map(|first| (first..first + 10).map(|n| leased(format!("k{n:04}"))).collect());
+        let around = vec![leased("k0007"), Op::Put(put("a")), deletion.clone(), Op::Put(put("k0001"))];
+        let first = vec![Op::DigestBegin(DigestBegin {}), Op::LeaseGrant(LeaseGrant { id: LEASE, ttl: 60 })];
+        let entries = std::iter::once(first).chain(puts).chain([around, vec![Op::Put(put("z"))]]);
         let mut answers = Vec::new();
         for (ops, index) in entries.zip(1..).skip(machine.position().index as usize) {
             let is_asked = ops.contains(deletion);
@@ -109,6 +121,7 @@ mod tests {
             let history = store.events(Revision::new(2, 0), i64::MAX, usize::MAX).unwrap().events;
             assert_eq!(history.len(), 2 * KEYS + 4 + other_events);
             let hash = store.hash_kv(store.revision()).unwrap().hash;
+            assert_eq!(LeaseTable::keys(store, LEASE).unwrap(), Vec::<Bytes>::new());
             (machine.position(), store.revision(), store.live_keys(), store.quota_usage(), hash, history)
         };
         let mut large = open(&Arc::default(), 1 << 20);
@@ -118,6 +131,8 @@ mod tests {
         let deleted = match &answers[2].result {
             Ok(ApplyResult::DeleteRange(deleted)) => deleted.count,
             Ok(ApplyResult::Txn(outcome)) => outcome.ops.iter().map(deleted_by).sum(),
+            // The history shows what a revocation has deleted.
+            Ok(_) => KEYS as i64,
             other => panic!("{other:?}"),
         };
         assert_eq!(deleted, KEYS as i64);
@@ -129,6 +144,8 @@ mod tests {
             assert_eq!(ended.is_err(), ends_after > 0);
             let found = ended.unwrap_or_else(|_| {
                 machine = open(&base, 6 << 10);
+                let store = machine.store();
+                assert_eq!(LeaseTable::keys(store, LEASE).unwrap().len() as u64, store.live_keys(), "ended after {ends_after}");
                 run(&mut machine, deletion, &host)
             });
             assert_eq!(format!("{found:?}"), format!("{answers:?}"), "ended after {ends_after}");
@@ -156,12 +173,33 @@ mod tests {
         let (high, low) = (op::Op::DeleteRange(delete("k0100", "l")), op::Op::DeleteRange(delete("k", "k0100")));
         let ops = [list("k", "l"), op::Op::Put(put("a")), high.clone(), op::Op::Put(put("b")), low, list("c", "k")];
         assert!(same_with_little_memory(&txn(ops), 2) > 8);
-        // One that reads what it wrote sees that, and keeps its rows in memory for it.
+        // It also sees those of its own changes that are already flushed.
         let all = op::Op::DeleteRange(delete("k", "l"));
         let nested = Txn { success: vec![quorate_proto::entry::Op { op: Some(list("k", "l")) }], ..Txn::default() };
         for after in [list("k0299", ""), list("b", "\0"), high, op::Op::Txn(nested)] {
-            assert_eq!(same_with_little_memory(&txn([all.clone(), after]), 0), 0);
+            assert!(same_with_little_memory(&txn([all.clone(), after]), 0) > 8);
         }
+    }
+
+    /// A restart finds all keys of the lease again, although their detachments were flushed.
+    #[test]
+    fn revocation_larger_than_memory() {
+        assert!(same_with_little_memory(&Op::LeaseRevoke(LeaseRevoke { ids: vec![LEASE] }), 0) > 8);
+    }
+
+    #[test]
+    fn events_of_many_small_commands_are_bounded() {
+        let policy = FlushPolicy { freeze_bytes: 6 << 10, has_keeper: false };
+        let mut machine = StateMachine::open(Arc::new(Store::open(Arc::new(MemEngine::new()), policy).unwrap())).unwrap();
+        let keys = || (0..KEYS).map(|n| Bytes::from(format!("k{n:04}")));
+        let host = Small { times: Cell::new(0), ends_after: 0 };
+        machine.apply(1, 1, entry(keys().map(|key| Op::Put(put(key)))), &()).unwrap();
+        let deletions =
+            keys().map(|key| Op::DeleteRange(DeleteRange { range_end: [&key[..], b"z"].concat().into(), key, prev_kv: false }));
+        let applied = machine.apply(2, 1, entry(deletions), &host).unwrap();
+        let buffered: usize = applied.events.iter().flat_map(|revision| &revision.events).map(|event| event.memory_bytes()).sum();
+        assert!(buffered <= policy.freeze_bytes, "{buffered}");
+        assert_eq!(applied.events.len() + applied.without_events.len(), KEYS);
     }
 
     /// What a transaction reads is read where somebody waits for it, and changes nothing elsewhere.
@@ -202,7 +240,7 @@ mod tests {
             fn awaits(&self, _: u64, _: u64) -> bool {
                 true
             }
-            fn make_room(&self, _: &Store) {
+            fn make_room(&self, _: &Store) -> Result<(), EngineError> {
                 panic!("the loop would wait");
             }
         }

@@ -16,11 +16,13 @@ pub(super) struct ResponseBudget<'a> {
     command: (u64, u64),
     /// The pair that exhausts the budget is still loaded, so one large value needs no second read.
     remaining_bytes: usize,
+    /// The memory of the lists that stay in the store.
+    selected_bytes: usize,
 }
 
 impl<'a> ResponseBudget<'a> {
     pub fn new(store: &Store, host: &'a dyn ApplyHost) -> Self {
-        Self { host, command: (0, 0), remaining_bytes: store.thresholds().max_applied_response_bytes }
+        Self { host, command: (0, 0), remaining_bytes: store.thresholds().max_applied_response_bytes, selected_bytes: 0 }
     }
 
     pub fn begin_command(&mut self, origin: u64, sequence: u64) {
@@ -45,7 +47,13 @@ impl<'a> ResponseBudget<'a> {
     ) -> Result<Option<RawKv>, EngineError> {
         if self.remaining_bytes == 0 {
             paths::hit(Path::PreviousPairsStored);
-            stored.get_or_insert_with(|| write.stored_pairs()).push(previous);
+            let stored = stored.get_or_insert_with(|| write.stored_pairs());
+            self.selected_bytes -= stored.selected_bytes();
+            stored.push(previous);
+            match write.check_selection(self.selected_bytes + stored.selected_bytes()) {
+                Ok(()) => self.selected_bytes += stored.selected_bytes(),
+                Err(error) => stored.fail(error),
+            }
             return Ok(None);
         }
         let pair = write.load(&previous)?;
@@ -67,14 +75,17 @@ impl<'a> ResponseBudget<'a> {
                 loaded <= self.remaining_bytes
             })
         };
-        match result {
+        match result.and_then(|result| write.check_selection(self.selected_bytes + result.selected_bytes()).map(|()| result)) {
             // The transaction must be applied as on the other members, so only its response fails.
             Err(error @ ReadError::SelectionTooLarge) => {
                 let mut stored = write.stored_pairs();
                 stored.fail(error);
                 Ok(RangeResult { stored: Some(stored), ..RangeResult::default() })
             }
-            result => result.inspect(|result| result.kvs.iter().for_each(|pair| self.spend(pair))),
+            result => result.inspect(|result| {
+                self.selected_bytes += result.selected_bytes();
+                result.kvs.iter().for_each(|pair| self.spend(pair));
+            }),
         }
     }
 }

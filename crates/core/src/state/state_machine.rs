@@ -1,11 +1,11 @@
 //! The machine: applies committed entries one after the other.
 
+mod bounded_write;
 mod import;
-mod long_write;
 mod standby;
 mod users;
 
-use self::long_write::LongWrite;
+use self::bounded_write::BoundedWrite;
 use super::ancestry::Ancestry;
 use super::digest;
 use super::fences::{self, Fence};
@@ -14,14 +14,15 @@ use super::members::Members;
 use super::outcome::{AlarmEntry, ApplyError, ApplyFailure, ApplyResponse, ApplyResult, op_name};
 use super::response_budget::ResponseBudget;
 use super::shared::Shared;
-use super::{feature_level, time_marks, txn};
+use super::txn::{self, Changes};
+use super::{feature_level, time_marks};
 use crate::auth::{AuthTable, Identity};
 use crate::engine::schema::{log, sys};
 use crate::engine::{ColumnFamilyId, EngineError};
 use crate::env::mutation::{self, Mutation};
 use crate::env::paths::{self, Path};
 use crate::lease::{Lease, LeaseTable};
-use crate::mvcc::{RangeResult, RevisionEvents, Store, WriteTxn};
+use crate::mvcc::{DETACHED_FORMAT, RangeResult, RevisionEvents, Store};
 use crate::types::{KeyRange, LeaseId, RangeEnd};
 use bytes::Bytes;
 use prost::Message;
@@ -83,6 +84,8 @@ pub enum LeaseChange {
 pub struct Applied {
     pub results: Vec<EntryResult>,
     pub events: Vec<RevisionEvents>,
+    /// The memory of `events`.
+    event_bytes: usize,
     /// Revisions with too many events to keep in `events`, each with a range that contains all of
     /// its keys. Ascending.
     pub without_events: Vec<(i64, KeyRange)>,
@@ -161,7 +164,7 @@ impl StateMachine {
         self.position = match store.sys_get(&sys::single(sys::APPLIED))? {
             Some(row) => {
                 let row = rows::Applied::decode(row).map_err(|e| EngineError::Corrupt(format!("applied position: {e}")))?;
-                feature_level::check_format(row.format & !PENDING_RAISE_FORMAT)?;
+                feature_level::check_format(row.format & !(PENDING_RAISE_FORMAT | DETACHED_FORMAT))?;
                 let digest = row.digest.as_ref().try_into().map(u128::from_be_bytes).unwrap_or_default();
                 let digest = if row.digest_format == digest::FORMAT { digest } else { 0 };
                 epochs = row.epochs;
@@ -354,7 +357,7 @@ impl StateMachine {
             self.allow(&Identity { user: asked.user.into(), revision: asked.auth_revision }, &op)?;
         }
         match op {
-            Op::Put(put) => self.put(&put, response, applied),
+            Op::Put(put) => self.put(&put, response, host, applied),
             Op::DeleteRange(d) => self.delete(&d, response, host, applied),
             Op::Txn(t) => self.txn(&t, response, host, applied),
             Op::Range(_) if !response.is_awaited() => Ok(ApplyResult::Range(RangeResult::default())),
@@ -418,7 +421,7 @@ impl StateMachine {
                 None => Err(feature_level::unknown_command(index).into()),
             },
             Op::Import(command) => match command.op {
-                Some(command) => self.import(command, applied),
+                Some(command) => self.import(command, host, applied),
                 None => Err(feature_level::unknown_command(index).into()),
             },
             Op::LeaseHold(hold) => self.hold_leases(hold.seconds, applied),
@@ -426,13 +429,18 @@ impl StateMachine {
         }
     }
 
-    fn put(&mut self, put: &entry::Put, response: &mut ResponseBudget, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
+    fn put(
+        &mut self,
+        put: &entry::Put,
+        response: &mut ResponseBudget,
+        host: &dyn ApplyHost,
+        applied: &mut Applied,
+    ) -> Result<ApplyResult, ApplyFailure> {
         txn::check_put(&self.store, &self.shared.leases.read(), put, self.store.revision())?;
-        let store = self.store.clone();
-        let mut write = store.write();
+        let mut write = BoundedWrite::begin(&self.store, host, applied, self.position.digest);
         let (prev, stored) = txn::run_put(&mut write, put, response)?;
         txn::count(&self.store, &[txn::put_steps(put)]);
-        self.finish(write, applied);
+        self.position.digest = write.finish();
         Ok(ApplyResult::Put { prev, stored })
     }
 
@@ -443,10 +451,10 @@ impl StateMachine {
         host: &dyn ApplyHost,
         applied: &mut Applied,
     ) -> Result<ApplyResult, ApplyFailure> {
-        let mut write = LongWrite::begin(&self.store, host, self.position.digest);
+        let mut write = BoundedWrite::begin(&self.store, host, applied, self.position.digest);
         let deleted = txn::run_delete(&mut write, d, response)?;
         txn::count(&self.store, &[txn::delete_steps(d)]);
-        self.position.digest = write.finish(applied);
+        self.position.digest = write.finish();
         Ok(ApplyResult::DeleteRange(deleted))
     }
 
@@ -458,17 +466,9 @@ impl StateMachine {
         applied: &mut Applied,
     ) -> Result<ApplyResult, ApplyFailure> {
         let path = txn::prepare(&self.store, &self.shared.leases.read(), t)?;
-        let outcome;
-        if txn::can_delete_in_parts(t, &path) {
-            paths::hit(Path::LargeTransaction);
-            let mut write = LongWrite::begin(&self.store, host, self.position.digest);
-            outcome = txn::run_branch(&mut write, t, &path, response)?;
-            self.position.digest = write.finish(applied);
-        } else {
-            let mut write = self.store.write();
-            outcome = txn::run_branch(&mut write, t, &path, response)?;
-            self.finish(write, applied);
-        }
+        let mut write = BoundedWrite::begin(&self.store, host, applied, self.position.digest);
+        let outcome = txn::run_branch(&mut write, t, &path, response)?;
+        self.position.digest = write.finish();
         let (compares, steps) = txn::walked(t, &outcome);
         txn::count(&self.store, &[compares, steps]);
         Ok(ApplyResult::Txn(outcome))
@@ -495,16 +495,6 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Publishes what was written.
-    fn finish(&mut self, write: WriteTxn, applied: &mut Applied) {
-        let (events, attachments) = write.finish();
-        LeaseTable::attach(&self.store, &attachments);
-        if let Some(events) = events {
-            self.position.digest = digest::events(self.position.digest, &events.events);
-            applied.events.push(events);
-        }
-    }
-
     fn grant(&mut self, g: entry::LeaseGrant, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
         if g.ttl > MAX_LEASE_TTL {
             return Err(ApplyError::LeaseTtlTooLarge.into());
@@ -527,25 +517,15 @@ impl StateMachine {
             if self.shared.leases.read().get(id).is_none() {
                 continue;
             }
-            let keys = LeaseTable::keys(&self.store, id)?;
-            let leaves = if mutation::is(Mutation::LeaseLeavesKey) { 1 } else { 0 };
-            let is_long = keys.len() > self.store.thresholds().max_small_lease_keys;
-            let keys = keys.into_iter().skip(leaves).map(|start| KeyRange { start, end: RangeEnd::Single });
-            if is_long {
-                paths::hit(Path::LargeLeaseRevocation);
-                let mut write = LongWrite::begin(&self.store, host, self.position.digest);
-                for key in keys {
-                    write.txn.delete_range(&key)?;
-                    write.spill();
+            let mut write = BoundedWrite::begin(&self.store, host, applied, self.position.digest);
+            let mut skips = mutation::is(Mutation::LeaseLeavesKey);
+            LeaseTable::for_each_key(&self.store, id, |start| {
+                if !std::mem::take(&mut skips) {
+                    write.txn().delete_range(&KeyRange { start, end: RangeEnd::Single })?;
                 }
-                self.position.digest = write.finish(applied);
-            } else {
-                let mut write = self.store.write();
-                for key in keys {
-                    write.delete_range(&key)?;
-                }
-                self.finish(write, applied);
-            }
+                write.make_room()
+            })?;
+            self.position.digest = write.finish();
             self.shared.leases.write().remove(&self.store, id);
             self.position.digest = digest::revoked(self.position.digest, id);
             applied.leases.push(LeaseChange::Revoked { id });

@@ -11,7 +11,6 @@ use crate::env::paths;
 use crate::lease::LeaseTable;
 use crate::mvcc::{Keep, ReadError, Store, StoredPairs, WriteTxn};
 use crate::types::KeyRange;
-use bytes::Bytes;
 use quorate_proto::RawKv;
 use quorate_proto::entry::{self, CompareResult, CompareTarget, op::Op};
 use quorate_proto::mvccpb::KeyValue;
@@ -134,7 +133,7 @@ pub fn read_txn(store: &Store, txn: &entry::Txn, keep: Keep) -> Result<TxnOutcom
 
 fn read_at(store: &Store, txn: &entry::Txn, at: i64, keep: Keep) -> Result<TxnOutcome, ReadError> {
     let path = choose(store, txn, at)?;
-    let outcome = read_branch(store, txn, &path, at, keep)?;
+    let outcome = read_branch(store, txn, &path, at, keep, &mut 0)?;
     // Comparisons look at single rows, and a snapshot may have been installed between two steps.
     store.check_not_swept(at)?;
     let (compares, steps) = walked(txn, &outcome);
@@ -179,7 +178,15 @@ pub(super) fn delete_steps(delete: &entry::DeleteRange) -> usize {
     1 + usize::from(delete.prev_kv)
 }
 
-fn read_branch(store: &Store, txn: &entry::Txn, path: &Path, at: i64, keep: Keep) -> Result<TxnOutcome, ReadError> {
+/// `selected_bytes` adds up the memory of the lists that stay in the store.
+fn read_branch(
+    store: &Store,
+    txn: &entry::Txn,
+    path: &Path,
+    at: i64,
+    keep: Keep,
+    selected_bytes: &mut usize,
+) -> Result<TxnOutcome, ReadError> {
     let mut nested = path.nested.iter();
     let mut ops = Vec::new();
     for op in branch(txn, path.succeeded) {
@@ -191,12 +198,14 @@ fn read_branch(store: &Store, txn: &entry::Txn, path: &Path, at: i64, keep: Keep
                 if result.has_unaffordable_pair(keep) {
                     result = store.range_stored_at(q, at)?;
                 }
+                *selected_bytes += result.selected_bytes();
+                store.check_selection(*selected_bytes)?;
                 result.stored.iter_mut().try_for_each(|stored| stored.measure())?;
                 TxnOpOutcome::Range(result)
             }
             Some(Op::Txn(inner)) => {
                 let path = nested.next().expect("a path for each nested transaction");
-                TxnOpOutcome::Txn(read_branch(store, inner, path, at, keep)?, at)
+                TxnOpOutcome::Txn(read_branch(store, inner, path, at, keep, selected_bytes)?, at)
             }
             _ => return Err(ReadError::Corrupt("a write in a read-only transaction".into())),
         });
@@ -243,36 +252,37 @@ fn check_branch(store: &Store, leases: &LeaseTable, txn: &entry::Txn, path: &Pat
 /// Executes a put that was checked. Returns the replaced pair if the response needs it: in memory, or
 /// in the store.
 pub(super) fn run_put(
-    write: &mut WriteTxn,
+    changes: &mut impl Changes,
     put: &entry::Put,
     response: &mut ResponseBudget,
 ) -> Result<(Option<RawKv>, Option<Box<StoredPairs>>), EngineError> {
-    let mut old = KeyValue::default();
+    let (write, mut old) = (changes.txn(), KeyValue::default());
     if put.ignore_value || put.ignore_lease {
         let found = write.current(&put.key)?.ok_or_else(|| EngineError::Corrupt("a checked key is gone".into()))?;
         old = write.load_decoded(&found)?;
     }
     let value = if put.ignore_value { &old.value } else { &put.value };
     let replaced = write.put(&put.key, value, if put.ignore_lease { old.lease } else { put.lease })?;
-    let Some(replaced) = replaced.filter(|_| put.prev_kv && response.is_awaited()) else { return Ok((None, None)) };
-    let mut stored = None;
-    Ok((response.load_previous(write, replaced, &mut stored)?, stored))
+    let (mut prev, mut stored) = (None, None);
+    if let Some(replaced) = replaced.filter(|_| put.prev_kv && response.is_awaited()) {
+        prev = response.load_previous(write, replaced, &mut stored)?;
+    }
+    if put.ignore_value {
+        changes.make_room()?;
+    }
+    Ok((prev, stored))
 }
 
 /// Where a command's changes go.
 pub(super) trait Changes {
     fn txn(&mut self) -> &mut WriteTxn;
-    /// A part of a deletion is done, and more follow.
-    fn between_parts(&mut self) {}
+    /// Frees the memory of the changes so far, if they take too much. May wait for a checkpoint.
+    ///
+    /// It must follow every change whose size the command does not bound; see [`super::brief()`].
+    fn make_room(&mut self) -> Result<(), EngineError>;
 }
 
-impl Changes for WriteTxn {
-    fn txn(&mut self) -> &mut WriteTxn {
-        self
-    }
-}
-
-/// Executes a deletion in parts. `write` can release memory between two parts.
+/// Executes a deletion in parts.
 pub(super) fn run_delete(
     write: &mut impl Changes,
     delete: &entry::DeleteRange,
@@ -289,10 +299,12 @@ pub(super) fn run_delete(
         for found in part.into_iter().filter(|_| returns_previous) {
             deleted.prev.extend(response.load_previous(txn, found, &mut deleted.stored)?);
         }
+        if !delete.range_end.is_empty() {
+            write.make_room()?;
+        }
         let Some(next) = next else { return Ok(deleted) };
         from = next;
         paths::hit(paths::Path::DeletionInParts);
-        write.between_parts();
     }
 }
 
@@ -302,32 +314,6 @@ pub(super) fn prepare(store: &Store, leases: &LeaseTable, txn: &entry::Txn) -> R
     let path = choose(store, txn, at)?;
     check_branch(store, leases, txn, &path, at)?;
     Ok(path)
-}
-
-/// Returns true if the chosen branch deletes a range and may flush its rows before it ends.
-///
-/// Flushed rows are hidden even from their own transaction, and members flush at different times. No
-/// two operations may therefore share a key, apart from the reads before the first write.
-pub(super) fn can_delete_in_parts(txn: &entry::Txn, path: &Path) -> bool {
-    let ops = || branch(txn, path.succeeded).iter().flat_map(|op| &op.op);
-    if !ops().any(|op| matches!(op, Op::DeleteRange(delete) if !delete.range_end.is_empty())) {
-        return false;
-    }
-    let mut used: Vec<KeyRange> = Vec::new();
-    for op in ops().skip_while(|op| matches!(op, Op::Range(_))) {
-        let keys = match op {
-            Op::Range(range) => KeyRange::from_request(&range.key, &range.range_end),
-            Op::Put(put) => KeyRange::from_request(&put.key, &Bytes::new()),
-            Op::DeleteRange(delete) => KeyRange::from_request(&delete.key, &delete.range_end),
-            Op::Txn(_) => return false,
-        };
-        if !keys.is_empty() {
-            used.push(keys);
-        }
-    }
-    // If any two sorted ranges overlap, so do two adjacent ones.
-    used.sort_by(|a, b| a.start.cmp(&b.start));
-    used.windows(2).all(|pair| !pair[0].overlaps(&pair[1]))
 }
 
 /// Executes the operations of a transaction that was prepared.
@@ -343,7 +329,7 @@ pub(super) fn run_branch(
         ops.push(match &op.op {
             Some(Op::Range(q)) => TxnOpOutcome::Range(response.read_range(write.txn(), q)?),
             Some(Op::Put(put)) => {
-                let (prev, stored) = run_put(write.txn(), put, response)?;
+                let (prev, stored) = run_put(write, put, response)?;
                 TxnOpOutcome::Put { prev, stored, revision: write.txn().revision() }
             }
             Some(Op::DeleteRange(d)) => TxnOpOutcome::DeleteRange(run_delete(write, d, response)?, write.txn().revision()),

@@ -15,6 +15,9 @@ use super::record::{self, RecordPosition, Slot};
 use super::{LogEntry, WalError};
 use crate::env::files::Files;
 
+/// Entries are copied out of a larger record.
+const MAX_SHARED_BYTES: u64 = 1 << 20;
+
 /// Why entries could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
@@ -89,10 +92,15 @@ impl WalReader {
                 }
             };
             let upto = end.min(hi);
-            for entry in read.into_iter().filter(|entry| (wanted..upto).contains(&entry.index)) {
+            // A slice of a large record would keep all of it in memory.
+            let is_shared = read.len() > 1 && u64::from(group.size) > MAX_SHARED_BYTES;
+            for mut entry in read.into_iter().filter(|entry| (wanted..upto).contains(&entry.index)) {
                 bytes += (entry.data.len() + entry.context.len()) as u64;
                 if bytes > max_bytes && !entries.is_empty() {
                     return Ok(entries);
+                }
+                if is_shared {
+                    (entry.data, entry.context) = (Bytes::copy_from_slice(&entry.data), Bytes::copy_from_slice(&entry.context));
                 }
                 entries.push(entry);
             }

@@ -33,9 +33,15 @@ pub struct Replay {
 }
 
 /// Bytes of entries read at once.
-const READ_SIZE: u64 = 4 << 20;
+const READ_SIZE: u64 = 1 << 20;
 
 impl Replay {
+    /// Leaves out the entries after the one at `index`, whose term is `term`.
+    #[must_use]
+    pub fn ending_at(self, term: u64, index: u64) -> Self {
+        Self { last: Some((term, index)), ..self }
+    }
+
     /// The entries after the snapshot and after `index`, in order. After an error there are no more.
     pub fn entries_after(&self, index: u64) -> impl Iterator<Item = Result<LogEntry, WalError>> {
         let end = self.last.map_or(0, |(_, last)| last + 1);

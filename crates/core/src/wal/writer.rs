@@ -21,7 +21,7 @@ use super::{Group, Wal, WalError};
 use crate::env::clock::Clock;
 use crate::env::mutation::{self, Mutation};
 
-/// Tasks and commands that may wait; bytes are bounded by the node, which limits uncommitted entries.
+/// Tasks and commands that may wait; bytes are bounded by the node, which limits unapplied entries.
 const QUEUE_LIMIT: usize = 1024;
 /// A batch stops taking tasks at this many payload bytes: more would delay the first one's answer for no gain.
 const BATCH_BYTES: usize = 8 << 20;

@@ -12,10 +12,9 @@ use parking_lot::{Condvar, Mutex};
 use super::History;
 use super::core::{Limits, WatchShard};
 use super::counters::Counters;
-use super::message::OVERHEAD;
 use super::shared::{CatchUpRound, Job, Shard, Shared, events};
 use super::stream::{StreamHandle, StreamReceiver};
-use crate::mvcc::{EventSink, RevisionEvents};
+use crate::mvcc::{Event, EventSink, RevisionEvents};
 use crate::types::KeyRange;
 
 /// So many events are let go of at once where nobody watches.
@@ -32,8 +31,7 @@ pub struct HubOptions {
     pub seed: u64,
     /// Bytes of history read at once for lagging watchers; well below a stream's budget, so that a chunk mostly fits.
     pub chunk_bytes: usize,
-    /// Bytes of events that may wait for the fan-out thread. The default is one or two seconds of
-    /// writes at full speed.
+    /// Bytes of events that may wait for the fan-out thread.
     pub queue_bytes: usize,
     /// Bytes of events and previous pairs from which a message ends at the next revision boundary.
     pub message_bytes: usize,
@@ -120,7 +118,7 @@ impl WatchHub {
             return self.shared.enqueue(Job::Jump { revision: last.revision, reset_mark: 0 }, 0, last.revision);
         }
         Counters::add(&self.shared.counters.pending, events(&revisions));
-        let bytes = revisions.iter().flat_map(|r| &r.events).map(|e| OVERHEAD + e.kv.0.len()).sum();
+        let bytes = revisions.iter().flat_map(|r| &r.events).map(Event::memory_bytes).sum();
         if let Some(last) = revisions.last().map(|r| r.revision) {
             self.shared.enqueue(Job::Publish(revisions, bytes), bytes, last);
         }

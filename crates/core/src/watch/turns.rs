@@ -2,6 +2,9 @@
 //!
 //! A pass gives one turn to each revision at which a watcher resumed when the pass began. A watcher
 //! with a long backlog, or a series of new watchers, therefore cannot prolong a pass.
+//!
+//! After each such turn, the oldest revision gets one. It thus overtakes the others, whose watchers
+//! share its chunks from then on, so all watchers together read the history about twice.
 
 use std::collections::VecDeque;
 
@@ -11,12 +14,18 @@ pub(super) struct Turns {
     last: i64,
     /// No watcher could resume at the previous call.
     was_idle: bool,
+    is_turn_of_oldest: bool,
 }
 
 impl Turns {
     /// Returns the revision whose turn it is. `wanted` returns the lowest revision at or above its
     /// argument at which a watcher resumes.
     pub fn next(&mut self, wanted: impl Fn(i64) -> Option<i64>) -> Option<i64> {
+        if std::mem::take(&mut self.is_turn_of_oldest)
+            && let Some(oldest) = wanted(0)
+        {
+            return Some(oldest);
+        }
         // An earlier chunk may have served the watchers of a later turn.
         while self.pass.front().is_some_and(|from| wanted(*from) != Some(*from)) {
             self.pass.pop_front();
@@ -30,6 +39,7 @@ impl Turns {
         }
         self.was_idle = self.pass.is_empty();
         self.last = self.pass.pop_front()?;
+        self.is_turn_of_oldest = true;
         Some(self.last)
     }
 }
@@ -39,6 +49,22 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn watchers_at_any_revisions_read_the_history_about_twice() {
+        const END: i64 = 100_000;
+        const CHUNK: i64 = 100;
+        for watchers in [1, 10, 1000, 50_000] {
+            let mut resumable: BTreeSet<i64> = (0..watchers).map(|watcher| 1 + watcher * 7919 % END).collect();
+            let (mut turns, mut reads) = (Turns::default(), 0);
+            while let Some(from) = turns.next(|after| resumable.range(after..).next().copied()) {
+                resumable.extract_if(from..from + CHUNK, |_| true).for_each(drop);
+                resumable.extend(Some(from + CHUNK).filter(|next| *next <= END));
+                reads += 1;
+            }
+            assert!(resumable.is_empty() && reads <= 2 * END / CHUNK + 2, "{watchers} watchers: {reads} reads");
+        }
+    }
 
     #[test]
     fn watchers_of_a_slow_stream_share_its_room() {

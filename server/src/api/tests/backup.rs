@@ -22,7 +22,7 @@ async fn save(world: &World, path: &Path, format: SnapshotFormat) -> i64 {
     let revision = view.applied.revision;
     let mut stream = match format {
         SnapshotFormat::Quorate | SnapshotFormat::QuorateWithSummary => export(view, CLUSTER).await.unwrap(),
-        SnapshotFormat::Etcd => export_for_etcd(view, CLUSTER, "3.7.0".into()).await.unwrap(),
+        SnapshotFormat::Etcd => export_for_etcd(view, CLUSTER, "3.7.0".into(), 1 << 20).await.unwrap(),
     };
     let mut bytes = Vec::new();
     while let Some(blob) = stream.blobs.recv().await {

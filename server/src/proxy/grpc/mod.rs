@@ -50,7 +50,7 @@ use self::{
 use self::{pages::Sources, rights::Rights, upstream::PassThrough, upstream::Upstream, watch::Hub, watch::Watch};
 use super::{connections, discovery};
 use crate::net::{Address, ConnInfo, ConnectionLimit, ListenerConfig, ListenerSet, NetThreads, ServerTls};
-use crate::startup::{ExitError, client_account, notify_ready};
+use crate::startup::{ExitError, MemoryBudget, notify_ready};
 use quorate_cli::flags::Parsed;
 
 /// How long finite calls may take to end when the proxy stops: a member's default request timeout.
@@ -78,7 +78,7 @@ pub async fn run(flags: &Parsed, stop: impl Future<Output = ()>) -> Result<(), E
         None => None,
     };
     tracing::info!(address = listener.local(), tls = tls.is_some(), "listening for gRPC proxy client requests");
-    let memory = client_account(options.memory_limit);
+    let memory = MemoryBudget::new(options.memory_limit, false).client_account();
     let upstream = Upstream::new(&options.endpoints, options.dialing.clone(), memory.clone(), home.clone()).map_err(failed)?;
 
     let net = Arc::new(NetThreads::for_clients().map_err(failed)?);

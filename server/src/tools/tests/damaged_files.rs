@@ -38,7 +38,7 @@ pub(in crate::tools) async fn saved(level: u32, etcd: Option<&str>) -> Vec<u8> {
     base.write(batch).unwrap();
     let view = PinnedSnapshot::open(base).unwrap();
     let mut stream = match etcd {
-        Some(version) => export_for_etcd(view, 1, version.into()).await.unwrap(),
+        Some(version) => export_for_etcd(view, 1, version.into(), 1 << 20).await.unwrap(),
         None => export(view, 1).await.unwrap(),
     };
     let mut bytes = Vec::new();

@@ -111,6 +111,10 @@ impl Engine for View {
         Arc::new(self.clone())
     }
 
+    fn is_read_only(&self) -> bool {
+        true
+    }
+
     fn is_expired(&self) -> bool {
         self.0.load().is_none()
     }

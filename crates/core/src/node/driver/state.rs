@@ -95,7 +95,12 @@ impl RaftDriver {
             StateRole::Leader => self.lacks_own_disk_alone(),
             StateRole::Candidate | StateRole::PreCandidate => true,
         };
-        self.held.is_some() || counts || self.committed() > self.given || self.taking_up.is_some() || self.is_vote_unsynced()
+        self.held.is_some()
+            || counts
+            || self.committed() > self.given
+            || self.taking_up.is_some()
+            || self.is_vote_unsynced()
+            || !self.has_caught_up()
     }
 
     /// True when the others that have something uncommitted on disk would be a quorum with this member.
@@ -125,19 +130,14 @@ impl RaftDriver {
         self.writing.len()
     }
 
-    /// True while so much waits for the log or for apply that entries are only lost on us: memory would have no bound when a disk
-    /// stands still. Nothing but those threads' own progress ends it.
-    pub fn is_behind(&self) -> bool {
-        self.writing.len() >= MAX_UNWRITTEN_GROUPS
-            || self.unwritten_entries.bytes() + self.taken >= MAX_UNWRITTEN
-            || self.unapplied.bytes() >= MAX_UNAPPLIED
+    /// Returns true while the applier reads from the WAL what a start has left there.
+    pub fn is_replaying(&self) -> bool {
+        self.applied < self.replay_end
     }
 
-    /// Half of that is there again: what is said of it is said once for each time.
-    pub(super) fn has_caught_up(&self) -> bool {
-        self.writing.len() < MAX_UNWRITTEN_GROUPS / 2
-            && self.unwritten_entries.bytes() + self.taken < MAX_UNWRITTEN / 2
-            && self.unapplied.bytes() < MAX_UNAPPLIED / 2
+    /// Returns true while Raft cannot check all unapplied entries for membership changes, which an election requires.
+    pub(super) fn lacks_unapplied_entries(&self) -> bool {
+        self.taking_up.is_some() || self.is_replaying()
     }
 
     /// Number of the newest ready handed to the log.

@@ -1,5 +1,7 @@
 use super::*;
 
+const MAX_ENTRY_BYTES: usize = 16 << 20;
+
 fn lone() -> RaftDriver {
     let conf = ConfState { voters: vec![1], ..Default::default() };
     let state = raft::eraftpb::HardState { term: 1, commit: 1, ..Default::default() };
@@ -10,6 +12,8 @@ fn lone() -> RaftDriver {
         heartbeat_ticks: 1,
         pre_vote: true,
         applied: 1,
+        replay_end: 1,
+        max_entry_bytes: MAX_ENTRY_BYTES,
         ancestry: Ancestry::new(9, 1, 1),
         seed: None,
     };
@@ -30,6 +34,8 @@ fn leader_of(conf: ConfState) -> RaftDriver {
         heartbeat_ticks: 1,
         pre_vote: false,
         applied: 1,
+        replay_end: 1,
+        max_entry_bytes: MAX_ENTRY_BYTES,
         ancestry: Ancestry::new(9, 1, 1),
         seed: None,
     };
@@ -227,6 +233,8 @@ fn heartbeats_are_answered_without_waiting_for_entries() {
         heartbeat_ticks: 1,
         pre_vote: true,
         applied: 1,
+        replay_end: 1,
+        max_entry_bytes: MAX_ENTRY_BYTES,
         ancestry: Ancestry::new(9, 1, 1),
         seed: None,
     };
@@ -266,6 +274,8 @@ fn a_follower_whose_apply_stands_still_takes_a_bounded_part() {
         heartbeat_ticks: 1,
         pre_vote: true,
         applied: 1,
+        replay_end: 1,
+        max_entry_bytes: MAX_ENTRY_BYTES,
         ancestry: Ancestry::new(9, 1, 1),
         seed: None,
     };
@@ -280,7 +290,7 @@ fn a_follower_whose_apply_stands_still_takes_a_bounded_part() {
         settle(driver);
         driver.last().0 > last
     };
-    let most = MAX_UNAPPLIED / data.len() + 2;
+    let most = MAX_ENTRY_BYTES / data.len() + 2;
     let taken = (0..2 * most).take_while(|_| append(&mut driver)).count();
     assert!((most / 2..=most).contains(&taken), "{taken} entries of 1 MiB were taken");
     let mut heartbeat = Message { from: 1, to: 2, term: 2, ..Default::default() };
@@ -292,6 +302,54 @@ fn a_follower_whose_apply_stands_still_takes_a_bounded_part() {
     assert!(append(&mut driver), "it takes entries again");
 }
 
+/// A new leader commits nothing until a quorum has its own first entry, which follows the uncommitted ones.
+#[test]
+fn follower_takes_uncommitted_entries_beyond_its_limit() {
+    let mut driver = leader_of_two();
+    let (data, term) = (Bytes::from(vec![7; 1 << 20]), driver.term() + 1);
+    driver.applied(driver.committed());
+    while !driver.is_full() {
+        assert!(driver.propose(data.clone()));
+        settle(&mut driver);
+    }
+    let (last, log_term) = driver.last();
+    assert!(last < 20, "{last} entries of 1 MiB were proposed");
+    let mut append = Message { from: 2, to: 1, term, index: last, log_term, ..Default::default() };
+    append.set_msg_type(MessageType::MsgAppend);
+    append.set_entries(vec![Entry { index: last + 1, term, ..Default::default() }]);
+    driver.step(append);
+    assert_eq!(driver.last(), (last + 1, term));
+}
+
+/// The entries that a start has left on disk may change the membership.
+#[test]
+fn no_election_during_a_replay() {
+    let conf = ConfState { voters: vec![1], ..Default::default() };
+    let state = raft::eraftpb::HardState { term: 1, commit: 6, ..Default::default() };
+    let entries = [5, 6].map(|index| crate::node::log_store::entry(index, 1, b"a")).into();
+    let settings = DriverSettings {
+        id: 1,
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+        pre_vote: true,
+        applied: 1,
+        replay_end: 5,
+        max_entry_bytes: MAX_ENTRY_BYTES,
+        ancestry: Ancestry::new(9, 1, 6),
+        seed: None,
+    };
+    let store = LogStore::new(state, conf, (1, 1), entries, 0);
+    let mut driver = RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).unwrap();
+    assert_eq!(driver.ready().committed.iter().map(|entry| entry.index).collect::<Vec<_>>(), [6]);
+    for (applied, leads) in [(4, false), (5, true)] {
+        driver.applied(applied);
+        (0..30).for_each(|_| driver.tick());
+        driver.campaign();
+        settle(&mut driver);
+        assert_eq!(driver.is_leader(), leads);
+    }
+}
+
 /// A member that is offered leadership, or whose election timeout runs out, while its snapshot is being put in place waits for it.
 #[test]
 fn no_election_before_a_snapshot_is_in_place() {
@@ -301,6 +359,8 @@ fn no_election_before_a_snapshot_is_in_place() {
         heartbeat_ticks: 1,
         pre_vote: true,
         applied: 0,
+        replay_end: 0,
+        max_entry_bytes: MAX_ENTRY_BYTES,
         ancestry: Ancestry::new(9, 0, 0),
         seed: None,
     };

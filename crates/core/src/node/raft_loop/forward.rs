@@ -8,8 +8,6 @@ use crate::types::MemberId;
 use bytes::Bytes;
 use quorate_proto::peer::BatchId;
 
-/// Further proposals wait at their origin. This bounds a follower's share of the leader's queue.
-const MAX_FORWARDED_BYTES: usize = 32 << 20;
 /// A larger proposal is a batch by itself.
 const MAX_BATCH_BYTES: usize = 1 << 20;
 
@@ -30,7 +28,8 @@ impl RaftLoop {
         }
         self.waiting.take_claims();
         let mut sent_bytes = self.in_flight.bytes().max(link.queued_bytes);
-        while !self.waiting.is_empty() && sent_bytes < MAX_FORWARDED_BYTES {
+        // Further proposals wait here. This bounds a follower's share of the leader's queue.
+        while !self.waiting.is_empty() && sent_bytes < self.inner.memory.entries {
             // An older leader may append a proposal in any term, so it is never sent again.
             let id = link.accepts_batch_ids.then(|| self.in_flight.new_batch(term));
             let mut proposals = Vec::new();
@@ -57,7 +56,7 @@ impl RaftLoop {
         for proposal in proposals {
             match id {
                 Some(_) => self.waiting.push_for_term(self.driver.time(), proposal),
-                None => self.waiting.push(self.driver.time(), proposal),
+                None => self.enqueue(self.driver.time(), proposal, None),
             }
         }
     }

@@ -6,14 +6,44 @@ use bytes::Bytes;
 use quorate_proto::entry::{LeaseCheckpoint, LeaseRemaining, LeaseRevoke, command::Op};
 use std::time::Duration;
 
-/// Leases revoked in one tick.
-const MAX_EXPIRED: usize = 256;
+/// The leases in one expiry command. A write waits for at most one such command, and kube-apiserver attaches up to
+/// 1,000 keys to a lease.
+const MAX_EXPIRED: usize = 32;
 /// Leases in one `LeaseCheckpoint` command.
 const MAX_RECORDS: usize = 1024;
 /// Records cleared at once.
 const MAX_CLEARED: usize = 16 * MAX_RECORDS;
 
+/// Keeps the leader at one unapplied expiry command.
+pub(super) struct Expiry {
+    /// The entry of the last command, or `None` while that command waits for one.
+    pub index: Option<u64>,
+    /// Leases may be due, so the next command does not wait for a tick.
+    pub has_more: bool,
+}
+
+impl Expiry {
+    pub const IDLE: Self = Self { index: Some(0), has_more: false };
+}
+
 impl RaftLoop {
+    /// Proposes to revoke the next expired leases, once the previous command is applied.
+    pub(super) fn continue_expiry(&mut self) {
+        if !self.expiry.has_more || self.expiry.index.is_none_or(|index| index > self.driver.applied_index()) {
+            return;
+        }
+        let ids = {
+            let mut clock = self.inner.clock.lock();
+            let may_expire = self.driver.is_leader() && !self.inner.is_fenced() && !clock.is_held(self.inner.time.wall());
+            if may_expire { clock.expired(self.driver.time(), MAX_EXPIRED) } else { Vec::new() }
+        };
+        self.expiry.has_more = ids.len() == MAX_EXPIRED;
+        if !ids.is_empty() {
+            self.expiry.index = None;
+            self.propose_own(Op::LeaseRevoke(LeaseRevoke { ids }));
+        }
+    }
+
     /// Records the lease commands among the `proposals` of the entry that was just appended.
     pub(super) fn track_lease_changes<'a>(&self, proposals: impl Iterator<Item = &'a Bytes>) {
         let (index, _) = self.driver.last();
@@ -23,23 +53,22 @@ impl RaftLoop {
 
     pub(super) fn tick_leases(&mut self, now: Duration) {
         self.inner.unapplied_leases.lock().prune(self.inner.shared.applied_index());
-        // Expiry and checkpoints repeat, so they would pile up while the log accepts no entries.
+        // Checkpoints repeat, so they would pile up while the log accepts no entries.
         let (last_index, _) = self.driver.last();
         let is_log_blocked = std::mem::replace(&mut self.last_index_at_tick, last_index) == last_index && !self.own.is_empty();
+        self.expiry.has_more = self.driver.is_leader();
+        self.continue_expiry();
         self.clear_lease_records();
         if !self.driver.is_leader() || self.inner.is_fenced() || is_log_blocked {
             return;
         }
-        let (ids, mut records) = {
+        let mut records = {
             let mut clock = self.inner.clock.lock();
             if clock.is_held(self.inner.time.wall()) {
                 return;
             }
-            (clock.expired(now, MAX_EXPIRED), clock.notes(now, MAX_RECORDS))
+            clock.notes(now, MAX_RECORDS)
         };
-        if !ids.is_empty() {
-            self.propose_own(Op::LeaseRevoke(LeaseRevoke { ids }));
-        }
         // A record that follows a revocation in the log could hit a new lease with the same ID.
         records.retain(|(id, _)| self.inner.unapplied_leases.lock().revocation_index(*id) == 0);
         self.propose_lease_records(&records);

@@ -17,10 +17,8 @@ const MAX_CHANGES: usize = 64;
 const NEARLY_ALL: u64 = 100;
 /// The part of the leader's log that a learner must have before it may vote.
 const READY_PART: f64 = 0.9;
-/// Limits the proposals that wait for a leader or for the log. Further ones are rejected. The API layer has the
-/// same limit in bytes, but counts only the proposals whose clients still wait.
+/// Limits the proposals that wait for a leader or for the log. Further ones are rejected.
 const MAX_WAITING: usize = 65_536;
-const MAX_WAITING_BYTES: usize = 256 << 20;
 
 pub(super) struct Queued {
     pub arrived: Duration,
@@ -30,22 +28,26 @@ pub(super) struct Queued {
     is_for_term: bool,
 }
 
+impl Queued {
+    /// A follower bounds its own batches, so they take no room from this member's clients.
+    fn counted_bytes(&self) -> usize {
+        if self.is_for_term { 0 } else { self.bytes.len() }
+    }
+}
+
 /// Encoded proposals that wait to be put into an entry or sent to the leader.
 #[derive(Default)]
 pub(super) struct Proposals {
     queue: VecDeque<Queued>,
+    /// The size of those that [`Queued::counted_bytes`] counts.
     bytes: usize,
     has_claims: bool,
 }
 
 impl Proposals {
-    pub(super) fn push(&mut self, now: Duration, proposal: Bytes) {
-        self.push_with_claim(now, proposal, None);
-    }
-
-    /// Returns the proposal if the queue is full.
-    fn push_with_claim(&mut self, arrived: Duration, bytes: Bytes, claim: Option<SendClaim>) -> Option<Bytes> {
-        if self.queue.len() >= MAX_WAITING || self.bytes + bytes.len() > MAX_WAITING_BYTES {
+    /// Returns the proposal if the queue is full. Unlike the API layer, it also counts those whose clients have left.
+    fn push(&mut self, arrived: Duration, bytes: Bytes, claim: Option<SendClaim>, max_bytes: usize) -> Option<Bytes> {
+        if self.queue.len() >= MAX_WAITING || self.bytes > max_bytes {
             return Some(bytes);
         }
         self.bytes += bytes.len();
@@ -56,7 +58,6 @@ impl Proposals {
 
     /// Queues a proposal of an accepted batch even above the limits, because its origin bounds those.
     pub(super) fn push_for_term(&mut self, arrived: Duration, bytes: Bytes) {
-        self.bytes += bytes.len();
         self.queue.push_back(Queued { arrived, bytes, claim: None, is_for_term: true });
     }
 
@@ -78,7 +79,7 @@ impl Proposals {
 
     fn retain(&mut self, is_kept: impl FnMut(&mut Queued) -> bool) {
         self.queue.retain_mut(is_kept);
-        self.bytes = self.iter().map(Bytes::len).sum();
+        self.bytes = self.queue.iter().map(Queued::counted_bytes).sum();
     }
 
     /// Returns how many of the first proposals fit into `max_bytes`, but at least 1.
@@ -97,7 +98,7 @@ impl Proposals {
 
     /// Removes the first `count` proposals.
     pub(super) fn take(&mut self, count: usize) -> impl Iterator<Item = Queued> {
-        self.bytes -= self.iter().take(count).map(Bytes::len).sum::<usize>();
+        self.bytes -= self.queue.iter().take(count).map(Queued::counted_bytes).sum::<usize>();
         self.queue.drain(..count)
     }
 }
@@ -130,7 +131,7 @@ impl EntryPace {
 impl RaftLoop {
     /// Queues a proposal of this member's clients, or rejects it if the queue is full.
     pub(super) fn enqueue(&mut self, arrived: Duration, proposal: Bytes, claim: Option<SendClaim>) {
-        let rejected = self.waiting.push_with_claim(arrived, proposal, claim);
+        let rejected = self.waiting.push(arrived, proposal, claim, self.inner.memory.proposals);
         if let Some(sequence) = rejected.and_then(|proposal| sequence_of(&proposal, self.inner.member_id)) {
             self.inner.ports.answer([(sequence, Reply::NotProposed(ProposeError::TooManyRequests))]);
         }
@@ -146,8 +147,9 @@ impl RaftLoop {
         if !self.driver.is_leader() {
             // What a leader decided by its clock is not to be carried out under another, whose clients may have kept leases alive.
             let own = std::mem::take(&mut self.own);
+            self.expiry = leases::Expiry::IDLE;
             if mutation::is(Mutation::ForwardedExpiry) {
-                own.into_iter().for_each(|p| self.waiting.push(self.driver.time(), p));
+                own.into_iter().for_each(|p| self.enqueue(self.driver.time(), p, None));
             }
         }
         self.drop_batches_of_other_terms();
@@ -159,7 +161,7 @@ impl RaftLoop {
             let bytes: usize = self.waiting.iter().map(Bytes::len).take(MAX_INPUTS).sum();
             let now = self.driver.time();
             let waits_for_more = self.driver.is_replicating() || self.pace_of_entries.gathers(now).is_some();
-            if self.driver.transferring() || self.driver.is_behind() || (waits_for_more && bytes < MAX_ENTRY) {
+            if self.driver.transferring() || self.driver.is_full() || (waits_for_more && bytes < MAX_ENTRY) {
                 return;
             }
             let (entry, count) = self.entry();
@@ -170,6 +172,9 @@ impl RaftLoop {
             self.pace_of_entries.made(now, count, !self.driver.alone());
             let own = count.min(self.own.len());
             self.own.drain(..own);
+            if self.own.is_empty() {
+                self.expiry.index.get_or_insert(self.driver.last().0);
+            }
             for proposal in self.waiting.take(count - own).filter(|_| !self.driver.alone()) {
                 self.in_flight.add(proposal.arrived, proposal.bytes, self.driver.term(), None);
             }
@@ -346,7 +351,7 @@ mod tests {
         let mut waiting = Proposals::default();
         let timeout = Duration::from_secs(7);
         for n in 0..10u8 {
-            waiting.push(Duration::from_secs(u64::from(n)), Bytes::copy_from_slice(&[n]));
+            waiting.push(Duration::from_secs(u64::from(n)), Bytes::copy_from_slice(&[n]), None, usize::MAX);
         }
         waiting.forget(Duration::from_secs(11), timeout);
         assert_eq!(waiting.iter().map(|p| p[0]).collect::<Vec<_>>(), [5, 6, 7, 8, 9]);
@@ -361,12 +366,12 @@ mod tests {
         let mut waiting = Proposals::default();
         let proposal = Bytes::from(vec![0; 1 << 20]);
         for _ in 0..300 {
-            waiting.push(Duration::ZERO, proposal.clone());
+            waiting.push(Duration::ZERO, proposal.clone(), None, 256 << 20);
         }
         assert_eq!(waiting.queue.len(), 256);
         assert_eq!(waiting.take(6).count(), 6);
         for _ in 0..10 {
-            waiting.push(Duration::from_secs(1), proposal.clone());
+            waiting.push(Duration::from_secs(1), proposal.clone(), None, 256 << 20);
         }
         assert_eq!(waiting.queue.len(), 256);
         waiting.forget(Duration::from_secs(7), Duration::from_secs(7));
@@ -378,7 +383,7 @@ mod tests {
         let mut waiting = Proposals::default();
         let [timed_out, canceled, sent] = ["timed out", "canceled", "sent"].map(|name| {
             let (send_claim, withdraw_claim) = crate::node::proposal_claim::new();
-            waiting.push_with_claim(Duration::ZERO, name.into(), Some(send_claim));
+            waiting.push(Duration::ZERO, name.into(), Some(send_claim), usize::MAX);
             withdraw_claim
         });
         assert!(timed_out.take());

@@ -123,9 +123,9 @@ impl RaftLoop {
     }
 
     /// Steps a snapshot whose rows are complete; true when raft takes it. A second one while the first is not yet installed would
-    /// end the process.
+    /// end the process, and any would remove the entries that a replay still reads.
     pub(super) fn take_snapshot(&mut self, message: Message, complete: bool) -> bool {
-        if self.installing.is_some() {
+        if self.installing.is_some() || self.driver.is_replaying() {
             return false;
         }
         let is_replacement = !self.admit(&message);

@@ -21,7 +21,7 @@ pub(crate) fn settings(dir: &Path) -> NodeSettings {
         lease_checkpoints: false,
         catch_up_entries: 100,
         no_sync: false,
-        entry_cache: 1 << 20,
+        memory: crate::node::RaftMemory::default(),
         sweep: CompactionThrottle { rows: 100, pause: Duration::ZERO },
         meter: Arc::new(()),
         checks: CorruptionSettings::default(),

@@ -9,6 +9,7 @@ use crate::engine::EngineError;
 use crate::engine::schema::sys;
 use crate::env::paths::{self, Path};
 use crate::mvcc::HistoryRow;
+use crate::state::host::ApplyHost;
 use crate::state::outcome::{ApplyError, ApplyResult};
 use crate::types::Revision;
 use bytes::Bytes;
@@ -74,7 +75,12 @@ impl StateMachine {
         (0..state.count).for_each(|number| self.store.put_sys(sys::import_rows(number), None));
     }
 
-    pub(super) fn import(&mut self, command: import::Op, applied: &mut Applied) -> Result<ApplyResult, ApplyFailure> {
+    pub(super) fn import(
+        &mut self,
+        command: import::Op,
+        host: &dyn ApplyHost,
+        applied: &mut Applied,
+    ) -> Result<ApplyResult, ApplyFailure> {
         self.discard_unsealable_import()?;
         match command {
             import::Op::Begin(begin) => {
@@ -120,7 +126,7 @@ impl StateMachine {
             }
             import::Op::Step(_) => {
                 if let Some(state) = self.import_state()?.filter(|state| state.sealed) {
-                    self.take_up(state, applied)?;
+                    self.take_up(state, host, applied)?;
                 }
             }
             import::Op::Standby(standby) => self.become_standby(standby, applied)?,
@@ -138,7 +144,7 @@ impl StateMachine {
     }
 
     /// Takes up what is next, up to the end of a revision; the last rows are those beside the key space.
-    fn take_up(&mut self, mut state: ImportState, applied: &mut Applied) -> Result<(), ApplyFailure> {
+    fn take_up(&mut self, mut state: ImportState, host: &dyn ApplyHost, applied: &mut Applied) -> Result<(), ApplyFailure> {
         loop {
             let key = sys::import_rows(state.taken);
             let Some(row) = self.store.sys_get(&key)? else { break };
@@ -149,6 +155,9 @@ impl StateMachine {
             let last = rows.versions.last().map(|version| version.main);
             for ImportedVersion { main, sub, deletion, kv } in rows.versions {
                 self.store.take_up(&HistoryRow { revision: Revision::new(main, sub), tombstone: deletion, kv })?;
+                if self.store.has_rows_to_freeze() {
+                    host.make_room(&self.store)?;
+                }
             }
             for side in rows.side {
                 self.store.put_sys(side.key, Some(side.value));

@@ -96,7 +96,7 @@ impl PermissionCheck<'_> {
         if id == 0 || self.table.permits_all(self.who).is_ok() {
             return Ok(());
         }
-        LeaseTable::keys(&self.machine.store, id)?.iter().try_for_each(|key| self.write(key, &[]))
+        LeaseTable::for_each_key(&self.machine.store, id, |key| self.write(&key, &[]))
     }
 
     fn put(&self, put: &entry::Put) -> Result<(), ApplyFailure> {

@@ -110,10 +110,11 @@ impl ApplyHost for Host {
         true
     }
 
-    fn make_room(&self, store: &Store) {
+    fn make_room(&self, store: &Store) -> Result<(), crate::engine::EngineError> {
         if store.freeze_rows() {
             self.0.send(Checkpoint::Partial).unwrap();
         }
+        Ok(())
     }
 }
 
@@ -296,7 +297,7 @@ fn reads_watches_and_hashes_match_the_model_during_checkpoints() {
     let dir = tempfile::tempdir().unwrap();
     let engine = Arc::new(SlowReads(RocksEngine::open(dir.path(), RocksOptions::default()).unwrap()));
     let policy = FlushPolicy { freeze_bytes: 128 << 10, has_keeper: true };
-    let thresholds = Thresholds { max_buffered_events: 300, interval_keys: 200, ..Thresholds::DEFAULT };
+    let thresholds = Thresholds { max_event_bytes: 50_000, interval_keys: 200, ..Thresholds::DEFAULT };
     let store = Arc::new(Store::open_with(engine, policy, thresholds).unwrap());
     let hub_options = HubOptions { chunk_bytes: 16 << 10, queue_bytes: 32 << 10, ..HubOptions::default() };
     let hub = WatchHub::start(store.clone(), hub_options).unwrap();

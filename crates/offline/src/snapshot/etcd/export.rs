@@ -23,11 +23,16 @@ type Blobs = mpsc::Sender<Result<Bytes, String>>;
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts to write a view out as etcd of a storage version has it. Reads it twice: the length is told before the first byte. Nothing lies
-/// on the disk meanwhile.
+/// on the disk meanwhile. It takes up to `window_bytes` to leave out compacted versions that are not swept yet.
 ///
 /// # Errors
 /// When the rows cannot be read.
-pub async fn export_for_etcd(view: Arc<PinnedSnapshot>, cluster_id: u64, storage_version: String) -> Result<Export, SnapshotError> {
+pub async fn export_for_etcd(
+    view: Arc<PinnedSnapshot>,
+    cluster_id: u64,
+    storage_version: String,
+    window_bytes: usize,
+) -> Result<Export, SnapshotError> {
     let Applied { index, term, revision, time_ms, .. } = view.applied;
     let epochs = quorate_core::state::predecessors::newest_epochs(&view.applied.epochs);
     let applied = Some(Applied { index, term, revision, time_ms, epochs, ..Applied::default() });
@@ -37,7 +42,7 @@ pub async fn export_for_etcd(view: Arc<PinnedSnapshot>, cluster_id: u64, storage
     let (measured, layout) = oneshot::channel();
     let runtime = Handle::current();
     view.read(move |rows| {
-        let state = MemberState::new(rows, revision).map_err(SnapshotError::from);
+        let state = MemberState::new(rows, revision, window_bytes).map_err(SnapshotError::from);
         run(rows, state, &options, measured, &blobs, &runtime);
     })?;
     let layout = layout.await.map_err(|_| SnapshotError::Refused("the view's thread ended".into()))??;

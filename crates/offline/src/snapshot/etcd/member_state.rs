@@ -10,9 +10,6 @@ use crate::engine::{ColumnFamilyId, Engine, EngineError};
 use crate::types::Revision;
 use std::cell::RefCell;
 
-/// Superseded versions known at a time, 16 bytes each; up to twice as many are held while they are looked for.
-const WINDOW: usize = 2 << 20;
-
 pub(super) struct MemberState<'a> {
     rows: &'a dyn Engine,
     revision: i64,
@@ -23,8 +20,10 @@ pub(super) struct MemberState<'a> {
 
 impl<'a> MemberState<'a> {
     /// The rows as of a revision; there may be newer ones, which a member that starts again writes anew.
-    pub fn new(rows: &'a dyn Engine, revision: i64) -> Result<Self, EngineError> {
-        Self::with_window(rows, revision, WINDOW)
+    /// The superseded versions take at most `window_bytes`. Each further window costs a pass over `hist`.
+    pub fn new(rows: &'a dyn Engine, revision: i64, window_bytes: usize) -> Result<Self, EngineError> {
+        // Up to two windows are held while the versions are looked for.
+        Self::with_window(rows, revision, (window_bytes / size_of::<Revision>() / 2).max(1))
     }
 
     fn with_window(rows: &'a dyn Engine, revision: i64, most: usize) -> Result<Self, EngineError> {
@@ -173,7 +172,7 @@ mod tests {
                 let mut sweep = store.next_sweep().unwrap();
                 loop {
                     let rows = base.view();
-                    for most in [1, 5, WINDOW] {
+                    for most in [1, 5, 1000] {
                         let state = MemberState::with_window(rows.as_ref(), store.revision(), most).unwrap();
                         let mut found = Vec::new();
                         let mut visit = |key: &[u8], kv: &[u8]| {

@@ -1,0 +1,32 @@
+//! Divides the memory of a backup agent among its buffers.
+
+use crate::upload::PART;
+
+const MIB: usize = 1 << 20;
+/// The smallest part that S3 and GCS accept.
+const MIN_PART: usize = 5 * MIB;
+
+/// The sizes of an agent's buffers, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Buffers {
+    /// The parts of a full backup that are being filled or sent. There is always room for one.
+    pub upload: usize,
+    /// The smallest part.
+    pub part: usize,
+    /// An incremental file is written at this size, and a pack does not exceed it. Each exists up to three times.
+    pub file: usize,
+}
+
+impl Buffers {
+    /// Returns the sizes for a process that may take `bytes`. The rest is for the program and its compressors.
+    pub fn within(bytes: usize) -> Self {
+        let upload = (bytes / 3).min(128 * MIB);
+        Self { upload, part: (upload / 2).clamp(MIN_PART, PART), file: (bytes / 32).min(PART) }
+    }
+}
+
+impl Default for Buffers {
+    fn default() -> Self {
+        Self::within(usize::MAX)
+    }
+}
