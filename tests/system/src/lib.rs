@@ -1,6 +1,7 @@
 //! Support code for the tests in `tests/system/`. It starts members with the `harness` crate.
 
 pub mod backup;
+pub mod cgroup;
 pub mod crash;
 pub mod discovery;
 pub mod small_disk;

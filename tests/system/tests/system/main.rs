@@ -46,6 +46,11 @@ mod discovery {
 }
 mod known_bugs;
 mod log_lines;
+mod memory_limit {
+    mod cluster;
+    mod runs;
+    mod steps;
+}
 mod new_cluster_permit;
 mod root_password;
 mod switch {
