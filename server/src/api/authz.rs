@@ -10,8 +10,8 @@ use tonic::Status;
 
 use super::{ApiContext, Method, call_info::CallInfo, status::ApiError};
 use crate::auth::{AccessKind, Identity, entry_of};
-use crate::engine::EngineError;
 use crate::lease::LeaseTable;
+use crate::mvcc::ReadError;
 use crate::net::Remote;
 
 /// What a caller shows to prove who they are; nothing when they show nothing, or nobody asked. Cheap to clone.
@@ -177,7 +177,7 @@ impl ApiContext {
                 permitted = permitted.clone().and_then(|()| table.permits(&who, right, &key, &[]));
                 Ok(())
             });
-            read.map_err(|error: EngineError| Status::unknown(error.to_string()))?;
+            read.map_err(|error: ReadError| Status::unknown(error.to_string()))?;
             permitted.map_err(ApiError::from)?;
         }
         Ok(())

@@ -89,8 +89,8 @@ pub struct Net {
     pub max_entry_bytes: usize,
     /// The member that announces no batch IDs, as an older release does.
     pub older_member: Option<usize>,
-    /// A transfer of a snapshot is under way.
-    pub sending: Vec<bool>,
+    /// The life of the sender whose snapshot is under way. A restarted sender does not wait for that transfer.
+    pub sending: Vec<Option<u32>>,
     /// When a sender last reported a receiver as unreachable.
     pub reported: Vec<Time>,
 }
@@ -120,7 +120,7 @@ impl Net {
             without_appends: Vec::new(),
             max_entry_bytes: usize::MAX,
             older_member: None,
-            sending: vec![false; pairs],
+            sending: vec![None; pairs],
             reported: vec![0; pairs],
         }
     }

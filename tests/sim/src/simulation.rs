@@ -412,7 +412,7 @@ impl Simulation {
             Event::Report { at, life, about, ok } => {
                 if let Some(to) = self.index_of(about) {
                     let pair = self.net.pair(at, to);
-                    self.net.sending[pair] = false;
+                    self.net.sending[pair].take_if(|sender| *sender == life);
                 }
                 self.inside(at, life, |node| node.handle().report_snapshot(about, ok));
             }

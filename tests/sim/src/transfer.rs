@@ -32,10 +32,10 @@ pub struct Transfer {
 impl Simulation {
     pub fn begin_transfer(&mut self, from: usize, to: usize, message: Message) {
         let pair = self.net.pair(from, to);
-        if std::mem::replace(&mut self.net.sending[pair], true) {
+        let lives = (self.members[from].life, self.members[to].life);
+        if self.net.sending[pair].replace(lives.0) == Some(lives.0) {
             return;
         }
-        let lives = (self.members[from].life, self.members[to].life);
         let id = self.transfers.len();
         self.transfers.push(Transfer { from, to, lives, message, stage: Stage::Offer });
         let delay = self.chance.between(MS, 5 * MS);
@@ -53,7 +53,7 @@ impl Simulation {
         }
         let handed = matches!(stage, Stage::Handed { .. });
         if !handed && !alive(self, from, lives.0) {
-            return self.sent(from, to);
+            return;
         }
         let reached = alive(self, to, lives.1)
             && !self.refuses(to, from)
@@ -91,17 +91,11 @@ impl Simulation {
         }
     }
 
-    /// The channel of snapshots between two members is free again.
-    fn sent(&mut self, from: usize, to: usize) {
-        let pair = self.net.pair(from, to);
-        self.net.sending[pair] = false;
-    }
-
     /// The sender learns how it ended, if it is still there.
     fn transferred(&mut self, id: usize, ok: bool) {
         let Transfer { from, to, lives, .. } = self.transfers[id];
         if self.members[from].life != lives.0 {
-            return self.sent(from, to);
+            return;
         }
         let about = self.members[to].id;
         let delay = if ok { MS } else { PAUSE };

@@ -10,7 +10,7 @@ use super::inbox::{CheckedChange, ECHO, LoopEvent, PROPOSAL, READ, READ_REQUEST}
 use super::observer::NodeObserver;
 use super::outage::Outage;
 use super::proposal_claim::{self, WithdrawClaim};
-use super::settings::RaftMemory;
+use super::raft_memory::RaftMemory;
 use super::timeline::{Phase, Timeline};
 use super::wait::{PendingResponse, WaitError, WaitTable};
 use crate::env::clock::Clock;

@@ -13,7 +13,8 @@ use super::hasher::HashWorker;
 use super::inbox::{ApplyTask, CheckedChange, LoopEvent};
 use super::proposal_claim::WithdrawClaim;
 use super::raft_loop::{Log, PeerSink, RaftLoop};
-use super::settings::{NodeSettings, RaftMemory};
+use super::raft_memory::RaftMemory;
+use super::settings::NodeSettings;
 use super::start::{NodeBuilder, NodeEnv, NodeParts};
 use super::wait::PendingResponse;
 use crate::data_dir::open::check_consistent;
@@ -678,7 +679,7 @@ mod tests {
         node.step_apply();
         assert_eq!((node.handle().shared().applied_index(), node.handle().shared().lease_count()), (applied + 1, 9000 - 32));
         // The others follow without a tick.
-        step_all(&mut node, true);
+        (0..4).for_each(|_| step_all(&mut node, true));
         assert_eq!(node.handle().shared().leases().iter().map(|lease| lease.id).collect::<Vec<_>>(), [2000]);
     }
 

@@ -8,10 +8,14 @@
 
 use std::collections::VecDeque;
 
+/// Steps of this fraction of 2^32 spread evenly, also if a stream sees only every nth of them.
+const GOLDEN_RATIO: u32 = 0x9e37_79b9;
+
 #[derive(Default)]
 pub(super) struct Turns {
     pass: VecDeque<i64>,
-    last: i64,
+    /// Where the next pass after an idle time starts, as a fraction of 2^32.
+    start: u32,
     /// No watcher could resume at the previous call.
     was_idle: bool,
     is_turn_of_oldest: bool,
@@ -34,13 +38,13 @@ impl Turns {
             self.pass.extend(std::iter::successors(wanted(0), |from| wanted(from.checked_add(1)?)));
         }
         // A slow stream has room again. Starting at the oldest revision would always give it to the same watchers.
-        if self.was_idle {
-            self.pass.rotate_left(self.pass.partition_point(|from| *from <= self.last));
+        if self.was_idle && !self.pass.is_empty() {
+            self.pass.rotate_left(((u64::from(self.start) * self.pass.len() as u64) >> 32) as usize);
+            self.start = self.start.wrapping_add(GOLDEN_RATIO);
         }
         self.was_idle = self.pass.is_empty();
-        self.last = self.pass.pop_front()?;
-        self.is_turn_of_oldest = true;
-        Some(self.last)
+        self.is_turn_of_oldest = !self.was_idle;
+        self.pass.pop_front()
     }
 }
 
@@ -82,7 +86,8 @@ mod tests {
                     }
                 }
             }
-            assert!(resume_at.iter().all(|from| from % 1000 >= 10), "{resume_at:?}");
+            // The oldest watcher takes up to half of the room.
+            assert!(resume_at.iter().all(|from| from % 1000 >= 40 * room / watchers / 2), "{resume_at:?}");
         }
     }
 }

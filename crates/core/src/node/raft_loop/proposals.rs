@@ -47,7 +47,7 @@ pub(super) struct Proposals {
 impl Proposals {
     /// Returns the proposal if the queue is full. Unlike the API layer, it also counts those whose clients have left.
     fn push(&mut self, arrived: Duration, bytes: Bytes, claim: Option<SendClaim>, max_bytes: usize) -> Option<Bytes> {
-        if self.queue.len() >= MAX_WAITING || self.bytes > max_bytes {
+        if self.queue.len() >= MAX_WAITING || self.bytes >= max_bytes {
             return Some(bytes);
         }
         self.bytes += bytes.len();

@@ -244,7 +244,7 @@ fn catching_up_is_shared_and_fair() {
     }
     hub.drive();
     let reads = log.state.lock().reads.clone();
-    assert_eq!(reads[..4], [2, 30, 7, 35]);
+    assert_eq!(reads[..4], [2, 7, 30, 12]);
     assert!(reads.len() <= 12, "{reads:?}");
     for (at, (_, receiver)) in streams.iter_mut().enumerate() {
         let count: usize = drain(receiver).iter().map(|line| line.matches('@').count()).sum();

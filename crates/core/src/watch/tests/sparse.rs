@@ -93,11 +93,12 @@ fn searches_with_a_long_backlog_do_not_starve_a_watcher_behind_them() {
 fn finished_search_continues_while_new_watchers_arrive() {
     let hub = WatchHub::without_threads(store().0, HubOptions { shards: 1, chunk_bytes: 1 << 20, ..HubOptions::default() });
     let (mut turns, mut streams) = (Turns::default(), Vec::new());
-    for _ in 0..20 {
+    for _ in 0..200 {
         let (stream, receiver) = hub.open(limits(1 << 20));
         stream.create(&wish("none", 2));
         streams.push((stream, receiver));
         hub.shared.catch_up_round(&mut turns);
     }
-    assert!(hub.counters().lagging() <= 3, "{} of 20 watchers still lag", hub.counters().lagging());
+    // The newest watcher is also the oldest, and takes every second turn.
+    assert!(hub.counters().lagging() <= 6, "{} of 200 watchers still lag", hub.counters().lagging());
 }
