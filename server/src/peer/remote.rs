@@ -32,7 +32,7 @@ use tonic::transport::Channel;
 /// Control messages that may wait: a few heartbeats of many rounds.
 const CONTROL_MESSAGES: usize = 1024;
 const CONTROL_BYTES: usize = 1 << 20;
-/// Entries that may wait: what raft itself lets be in flight to one follower, within the node's memory for entries.
+/// Messages with entries, or their responses, that may wait.
 const APPEND_MESSAGES: usize = 4096;
 /// Raft messages put into one envelope, in bytes.
 const ENVELOPE: usize = 1 << 20;
@@ -74,6 +74,7 @@ struct Proposals {
     /// Set once the peer has accepted the append lane's connection.
     session: Option<u64>,
     accepts_batch_ids: bool,
+    max_forwarded_bytes: Option<u64>,
     queue: VecDeque<Batch>,
     bytes: usize,
     /// The append lane's task, while it has none to send.
@@ -106,7 +107,8 @@ pub(crate) struct RemotePeer {
 impl RemotePeer {
     /// Makes a link and its tasks; must be called on the transport's home.
     pub fn open(inner: Arc<Inner>, id: MemberId, urls: Vec<String>) -> Arc<Self> {
-        let append_bytes = inner.node.get().map(NodeHandle::memory).unwrap_or_default().entries;
+        // Raft limits the messages in flight to the memory for entries. It counts a large entry as only one message.
+        let append_bytes = 3 * inner.node.get().map(NodeHandle::memory).unwrap_or_default().entries;
         let link = Arc::new(Self {
             id,
             urls: ArcSwap::from_pointee(urls),
@@ -314,8 +316,9 @@ impl RemotePeer {
                     return causes(&e);
                 }
                 if kind == ChannelKind::Append {
+                    let Ack { accepts_batch_ids, max_forwarded_bytes, .. } = ack;
                     *self.proposals.lock() =
-                        Proposals { session: Some(session), accepts_batch_ids: ack.accepts_batch_ids, ..Proposals::default() };
+                        Proposals { session: Some(session), accepts_batch_ids, max_forwarded_bytes, ..Proposals::default() };
                 }
             }
             Ok(Ok(Some(ack))) => {
@@ -431,10 +434,10 @@ impl RemotePeer {
     // === proposals ===
 
     pub fn state(&self) -> PeerLink {
-        let Proposals { session, accepts_batch_ids, bytes: queued_bytes, .. } = *self.proposals.lock();
+        let Proposals { session, accepts_batch_ids, max_forwarded_bytes, bytes: queued_bytes, .. } = *self.proposals.lock();
         let (is_refused, partial_reads) =
             (self.is_refused.load(Ordering::Relaxed), self.count.partial_reads.load(Ordering::Relaxed));
-        PeerLink { session, accepts_batch_ids, queued_bytes, is_refused, partial_reads }
+        PeerLink { session, accepts_batch_ids, max_forwarded_bytes, queued_bytes, is_refused, partial_reads }
     }
 
     /// Queues one envelope of proposals for the current session. The caller bounds the queue by [`PeerLink::queued_bytes`].

@@ -194,7 +194,9 @@ impl Reader {
     /// Takes in what comes until the line is over.
     async fn run(self, mut line: FramedStream) -> io::Result<()> {
         line.partial_reads = self.count.partial_reads.clone();
-        line.send(&Ack { received: 1, accepts_zstd: true, accepts_batch_ids: true, ..Default::default() }).await?;
+        let max_forwarded_bytes = Some(self.node.memory().entries as u64);
+        line.send(&Ack { received: 1, accepts_zstd: true, accepts_batch_ids: true, max_forwarded_bytes, ..Default::default() })
+            .await?;
         let (mut received, mut told) = (1, None::<Instant>);
         while let Some(envelope) = line.next::<Envelope>().await? {
             received += 1;

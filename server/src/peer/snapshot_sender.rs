@@ -103,7 +103,7 @@ impl SnapshotTarget {
         let mut end = SnapshotEnd::default();
         let mut waiting = 0;
         let mut pace = self.inner.snapshot_rate.map(|rate| SendThrottle::new(rate, tokio::time::Instant::now()));
-        // The transfer takes the memory of the entries that this follower cannot get meanwhile. A chunk exists twice.
+        // The transfer takes the memory of the entries that this follower cannot get meanwhile. A chunk exists as rows and as an encoded message.
         let size = pace.as_ref().map_or(CHUNK, SendThrottle::chunk).min(node.memory().entries / (2 * UNACKNOWLEDGED));
         while from.is_some() || waiting > 0 {
             while waiting < UNACKNOWLEDGED

@@ -18,8 +18,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// The memory of the rows in one command, give or take one.
-const PORTION: usize = 1 << 20;
+/// The memory of the rows in one command. It takes as much again to complete a revision.
+const PORTION: usize = 512 << 10;
 /// The memory of a row beside its bytes.
 const ROW_BYTES: usize = 64;
 /// The minimum time for which a command is retried while the cluster has no leader.
@@ -154,8 +154,9 @@ fn read(
     let (mut next, mut bytes) = (ImportRows::default(), 0);
     store
         .each_kept(|revision, deletion, kv| {
-            if bytes >= PORTION {
-                next.goes_on = next.versions.last().is_some_and(|last| last.main == revision.main);
+            // One step applies portions until one ends with a revision, and keeps their lease attachments in memory.
+            next.goes_on = next.versions.last().is_some_and(|last| last.main == revision.main);
+            if bytes >= if next.goes_on { 2 * PORTION } else { PORTION } {
                 send(std::mem::take(&mut next))?;
                 bytes = 0;
             }
@@ -164,7 +165,7 @@ fn read(
             Ok(())
         })
         .map_err(failed)?;
-    send(next).map_err(failed)?;
+    send(ImportRows { goes_on: false, ..next }).map_err(failed)?;
     (next, bytes) = (ImportRows::default(), 0);
     for tag in sys::SIDE {
         let copied = store.for_each_sys(sys::tag_range(tag), |key, value| {

@@ -72,7 +72,7 @@ impl MemoryBudget {
             // Smaller ones mean more checkpoints, so only limits below 128 MiB get less than 4 MiB.
             memtable: share(64, 2, 32).max(share(32, 2, 4)),
             write_buffer: share(32, 2, 64),
-            block_cache: (process.saturating_sub(64 * MIB) / 8).max(4 * MIB),
+            block_cache: (process.saturating_sub(48 * MIB) / 8).max(4 * MIB),
             open_files: process / 10,
             watch_queue: share(64, 1, 32),
             downloads,
@@ -86,9 +86,13 @@ impl MemoryBudget {
         }
     }
 
-    /// Returns the number of leases that fit. They leave the clients 33% of their share.
+    fn lease_bytes(&self) -> usize {
+        self.process.saturating_sub(RESERVED) / 3 * 2
+    }
+
+    /// Returns the number of leases that fit.
     pub fn max_leases(&self, has_checkpoints: bool) -> usize {
-        2 * self.clients / lease::memory_bytes(has_checkpoints) as usize
+        self.lease_bytes() / lease::memory_bytes(has_checkpoints) as usize
     }
 
     /// Makes the clients' `account` shrink by the memory of the leases in `shared`. A follower counts
@@ -126,7 +130,7 @@ mod tests {
         let manual = include_str!("../../../docs/reference/limits.md");
         let shares: [(&str, Share); 12] = [
             ("[Clients]", |budget| budget.clients),
-            ("[Leases]", |budget| 2 * budget.clients),
+            ("[Leases]", MemoryBudget::lease_bytes),
             ("Raft entries", |budget| budget.raft.entries),
             ("For each peer", |budget| budget.raft.entries),
             ("Applied entries", |budget| budget.raft.entry_cache),
@@ -147,8 +151,20 @@ mod tests {
     }
 
     #[test]
+    fn shares_of_three_members_fit_without_leases() {
+        for mib in (128..=65_536).step_by(16) {
+            let budget = budget(mib, false);
+            let raft = 3 * budget.raft.entries + budget.raft.entry_cache + budget.peer_calls;
+            let store = 5 * budget.memtable + 2 * budget.write_buffer + budget.block_cache + budget.open_files;
+            let clients = budget.clients + budget.watch_queue + budget.downloads * (budget.download_window + 2 * MIB);
+            assert!(raft + store + clients <= budget.process, "{mib} MiB");
+        }
+    }
+
+    #[test]
     fn leases_and_clients_share_the_memory_limit() {
         assert_eq!([64, 256, 2048].map(|mib| budget(mib, false).max_leases(false)), [149_130, 1_043_915, 9_395_240]);
+        assert_eq!(budget(64, true).max_leases(false), 55_924);
         assert_eq!(budget(256, false).max_leases(true), 626_349);
         assert_eq!([0, 149, 999].map(|mib| client_bytes(256 * MIB, mib * MIB) >> 20), [74, 25, 10]);
     }

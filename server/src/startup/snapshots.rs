@@ -17,6 +17,8 @@ pub(super) struct Snapshots {
     member_dir: PathBuf,
     wal_dir: PathBuf,
     downloads: DownloadQueue,
+    /// Full backups have a queue of their own, so that slow clients cannot delay them.
+    backups: DownloadQueue,
     window_bytes: usize,
 }
 
@@ -25,7 +27,14 @@ impl Snapshots {
         let member_dir = config.data_dir.join("member");
         let wal_dir = config.wal_dir.clone().unwrap_or_else(|| member_dir.join("wal"));
         let budget = MemoryBudget::of(config);
-        Self { node, member_dir, wal_dir, downloads: DownloadQueue::new(budget.downloads), window_bytes: budget.download_window }
+        Self {
+            node,
+            member_dir,
+            wal_dir,
+            downloads: DownloadQueue::new(budget.downloads),
+            backups: DownloadQueue::new(1),
+            window_bytes: budget.download_window,
+        }
     }
 
     /// Returns an error with the reason if a checkpoint would fail or wait for disk space.
@@ -79,7 +88,8 @@ fn check_directories(member_dir: &Path, wal_dir: &Path) -> Result<(), String> {
 #[tonic::async_trait]
 impl SnapshotSource for Snapshots {
     async fn open(&self, format: SnapshotFormat, storage_version: String) -> Result<OpenSnapshot, SnapshotError> {
-        let turn = self.downloads.wait_for_turn().await;
+        let queue = if format == SnapshotFormat::QuorateWithSummary { &self.backups } else { &self.downloads };
+        let turn = queue.wait_for_turn().await;
         let Export { total_bytes, blobs } =
             self.start_export(format, storage_version).await.map_err(|e| SnapshotError(e.to_string()))?;
         Ok(OpenSnapshot { total_bytes, blobs: turn.relay(blobs) })

@@ -13,7 +13,7 @@ use tonic::{Code, Status, Streaming};
 use super::error::{Error, ErrorCode};
 use super::node::{CHANGE, Event, NodePath, PREFIX, Stored};
 use super::request::KeyRequest;
-use super::store::{ChangeRecord, Store, max_buffered_bytes, now, removed, stored};
+use super::store::{ChangeRecord, Store, now, removed, stored};
 
 /// Events that wait for a client.
 const AHEAD: usize = 1;
@@ -33,12 +33,13 @@ impl Store {
             range_end: prefix_end(PREFIX.as_bytes()).into(),
             start_revision: request.wait_index,
             prev_kv: true,
+            fragment: true,
             ..Default::default()
         };
         let (ask, asked) = mpsc::channel(1);
         let wish = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         ask.try_send(wish).map_err(|_| Status::internal("a queue of one is full"))?;
-        let mut client = WatchClient::new(self.router.clone()).max_decoding_message_size(max_buffered_bytes());
+        let mut client = WatchClient::new(self.router.clone()).max_decoding_message_size(usize::MAX);
         let mut answers = client.watch(self.call(ReceiverStream::new(asked))).await?.into_inner();
         let created = answers.message().await?.ok_or_else(|| Status::unavailable("the watch ended"))?;
         if created.canceled {
@@ -76,11 +77,16 @@ impl Store {
 
 /// Tells a client what is about its node, once or until it leaves.
 async fn follow(answers: &mut Streaming<pb::WatchResponse>, request: &KeyRequest, tell: &mpsc::Sender<Event>) {
+    let mut pending = PendingEvents::default();
     while let Some(Ok(answer)) = answers.next().await {
         if answer.canceled {
             return;
         }
-        for revision in answer.events.chunk_by(|a, b| revision_of(a) == revision_of(b)) {
+        answer.events.into_iter().for_each(|event| pending.push(event));
+        if answer.fragment {
+            continue;
+        }
+        for revision in std::mem::take(&mut pending).events.chunk_by(|a, b| revision_of(a) == revision_of(b)) {
             for event in events(revision).into_iter().filter(|event| concerns(request, event)) {
                 let is_last = !request.stream;
                 if tell.send(event).await.is_err() || is_last {
@@ -88,6 +94,27 @@ async fn follow(answers: &mut Streaming<pb::WatchResponse>, request: &KeyRequest
                 }
             }
         }
+    }
+}
+
+/// Collects the fragments of a response. It omits the contents of a deleted directory, which clients do not see.
+#[derive(Default)]
+struct PendingEvents {
+    events: Vec<mvccpb::Event>,
+    /// The revision and the path of the last deletion that was kept.
+    deleted: Option<(i64, NodePath)>,
+}
+
+impl PendingEvents {
+    fn push(&mut self, event: mvccpb::Event) {
+        let pair = event.kv.as_ref().filter(|_| event.r#type() == EventType::Delete).and_then(|pair| pair.decode().ok());
+        if let Some((revision, path)) = pair.and_then(|pair| Some((pair.mod_revision, NodePath::of_key(&pair.key)?))) {
+            if self.deleted.as_ref().is_some_and(|(at, dir)| *at == revision && path.is_below(dir)) {
+                return;
+            }
+            self.deleted = Some((revision, path));
+        }
+        self.events.push(event);
     }
 }
 
@@ -160,6 +187,15 @@ mod tests {
         let request = KeyRequest { path: NodePath::new(path), recursive, ..Default::default() };
         let events = events(revision).into_iter().filter(|event| concerns(&request, event));
         events.map(|event| format!("{} {}", event.action, event.node.unwrap().key)).collect()
+    }
+
+    #[test]
+    fn contents_of_a_deleted_directory_take_no_memory() {
+        let mut pending = PendingEvents::default();
+        for key in ["/_v2/keys//d", "/_v2/keys/d//e", "/_v2/keys/d/e//f", "/_v2/keys//other"] {
+            pending.push(change(key, "", EventType::Delete, Some("{}")));
+        }
+        assert_eq!((pending.events.len(), told(&pending.events, "", true)), (2, vec!["expire /d".into(), "expire /other".into()]));
     }
 
     /// Of one revision each client hears what is about its node: the change and not the directories made for it, the top of what expired,

@@ -26,7 +26,7 @@ impl ApplyHost for Checkpointing {
 }
 
 /// Applies what a log holds beyond the rows, durably as far as memory has to be given back.
-/// Never checkpoints the last entry, so that it becomes durable together with the caller's changes.
+/// The last entry's position becomes durable only with the caller's changes, although its rows may be written earlier.
 pub fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), StartError> {
     for entry in replay.entries_after(machine.position().index) {
         if machine.settle(false) {

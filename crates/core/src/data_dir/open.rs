@@ -4,7 +4,7 @@ use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io, no_log};
 use crate::engine::{Engine, EngineError, RocksEngine};
 use crate::env::files::Files;
-use crate::mvcc::Store;
+use crate::mvcc::{Store, read_applied};
 use crate::snapshot::{SnapshotError, data_dirs};
 use crate::state::StateMachine;
 use crate::wal::{self, Identity, Replay, VerifiedLog, Wal, replace};
@@ -39,7 +39,7 @@ pub fn open_log(
     let torn = rows?;
     let log = log.map_err(|e| no_log(e, &paths.wal))?;
     if torn {
-        open_read_only(paths, settings, log.replay())?;
+        find_database(paths, settings, log.replay())?;
     }
     Ok(log.open(wal::Options::default())?)
 }
@@ -58,22 +58,26 @@ pub fn open_read_only(paths: &Paths, settings: &DiskSettings, replay: &Replay) -
 
 /// The folder of the rows that go with a log, and the machine over them, which changes nothing there.
 pub fn find_rows(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<(PathBuf, StateMachine), StartError> {
-    let open = |rows: &std::path::Path| -> Result<StateMachine, StartError> {
-        RocksEngine::verify(rows, settings.rocks)?;
-        let base: Arc<dyn Engine> = Arc::new(RocksEngine::open_read_only(rows, settings.rocks)?);
-        Ok(StateMachine::open(Arc::new(Store::open(base, settings.delta)?))?)
+    let (rows, base) = find_database(paths, settings, replay)?;
+    Ok((rows, StateMachine::open(Arc::new(Store::open(Arc::new(base), settings.delta)?))?))
+}
+
+/// Opens the database that belongs to the WAL, read-only. It opens no store, which may need memory for a repair.
+fn find_database(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<(PathBuf, RocksEngine), StartError> {
+    let open = |rows: PathBuf| -> Result<_, StartError> {
+        RocksEngine::verify(&rows, settings.rocks)?;
+        let base = RocksEngine::open_read_only(&rows, settings.rocks)?;
+        Ok((read_applied(&base)?.map_or(0, |applied| applied.index), rows, base))
     };
     let mark = replay.snapshot.as_ref().map_or(0, |s| s.index);
-    let mut rows = database_in_use(paths)?;
-    let mut machine = open(&rows)?;
-    if machine.position().index < mark
+    let (mut applied, mut rows, mut base) = open(database_in_use(paths)?)?;
+    if applied < mark
         && let Some(name) = data_dirs::staged(&paths.dir, mark)?
     {
-        rows = paths.dir.join(name);
-        machine = open(&rows)?;
+        (applied, rows, base) = open(paths.dir.join(name))?;
     }
-    refuse_lost(&machine, replay)?;
-    Ok((rows, machine))
+    refuse_lost(applied, replay)?;
+    Ok((rows, base))
 }
 
 pub fn open_rows(path: &Path, settings: &DiskSettings) -> Result<Arc<Store>, StartError> {
@@ -86,7 +90,7 @@ pub fn open_state(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Re
     match open_and_clean(paths, settings, replay) {
         // A replaced database or a partial snapshot may take the space that opening needs.
         Err(StartError::Base(EngineError::NoSpace(_))) => {
-            let needed = find_rows(paths, settings, replay)?.0;
+            let needed = find_database(paths, settings, replay)?.0;
             if needed != data_dirs::current(&paths.dir)?
                 && let Some(name) = needed.file_name()
             {
@@ -113,14 +117,13 @@ fn open_and_clean(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Re
         machine = StateMachine::open(store.clone())?;
     }
     data_dirs::clean(&paths.dir)?;
-    refuse_lost(&machine, replay)?;
+    refuse_lost(machine.position().index, replay)?;
     Ok((store, machine))
 }
 
 /// Refuses rows and a log that together have lost something.
-pub(crate) fn refuse_lost(machine: &StateMachine, replay: &Replay) -> Result<(), StartError> {
+pub(crate) fn refuse_lost(applied: u64, replay: &Replay) -> Result<(), StartError> {
     let mark = replay.snapshot.as_ref().map_or(0, |s| s.index);
-    let applied = machine.position().index;
     let last = replay.last.map_or(mark, |(_, index)| index);
     let committed = replay.hard_state.commit;
     let torn =

@@ -9,17 +9,18 @@ use prost::Message;
 use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::state::Applied;
 
+use super::import::UNKNOWN;
 use super::{StoreVersion, corrupt};
 use crate::engine::schema::{log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
 use crate::env::paths::{self, Path};
 
-/// Set in the database's format until the next complete checkpoint. Releases up to 0.4.0 reject such a format.
+/// Set in the database's format until the next complete checkpoint or writable open. Releases up to 0.4.0 reject such a format.
 pub(crate) const DETACHED_FORMAT: u32 = 1 << 17;
 const BATCH_BYTES: usize = 128 << 10;
 
 /// Returns the durable applied position, if there is one.
-pub(super) fn read_applied(base: &dyn Engine) -> Result<Option<Applied>, EngineError> {
+pub fn read_applied(base: &dyn Engine) -> Result<Option<Applied>, EngineError> {
     let row = base.get(ColumnFamilyId::Sys, &sys::single(sys::APPLIED))?;
     row.map(Applied::decode).transpose().map_err(|error| EngineError::Corrupt(format!("applied position: {error}")))
 }
@@ -42,7 +43,7 @@ impl StoreVersion {
         let mut cursor = base.passing_cursor(ColumnFamilyId::Log, &log::lower(revision + 1), None)?;
         while let Some((place, row)) = cursor.row() {
             let key = KeyValue::decode(row).map_err(|_| corrupt("log", place))?.key;
-            let version = self.get_at(&key, revision)?.filter(|version| !version.tombstone);
+            let version = self.get_at(&key, revision)?.filter(|version| !version.tombstone && version.rev != UNKNOWN);
             match version.map(|version| self.numbers(&version)).transpose()? {
                 None | Some((.., 0)) => {}
                 Some((.., lease)) if base.is_read_only() => self.put_sys(sys::lease_key(lease, &key), Some(Bytes::new())),

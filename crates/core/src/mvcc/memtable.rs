@@ -61,7 +61,7 @@ impl Row {
 /// Rough bytes of memory a row costs beside its KeyValue and the copy of its key.
 const ROW_COST: usize = 184;
 
-/// The same for a row of `sys`, beside its key and value.
+/// The approximate memory of a `sys` row, beside its key and value.
 const SYS_ROW_COST: usize = 112;
 
 /// Returns true if this change of `sys` takes a key off its lease.
@@ -92,9 +92,9 @@ pub struct Memtable {
     sys_bytes: usize,
     usage: i64,
     live: i64,
-    /// It was frozen in the middle of an entry, and has only rows and detachments.
+    /// This memtable was frozen in the middle of an entry, and has only rows and detachments.
     is_part: bool,
-    /// It holds what such a part has left behind.
+    /// The previous memtable was frozen in the middle of an entry.
     follows_part: bool,
     /// The published revision when it was frozen.
     revision: i64,
@@ -238,7 +238,7 @@ impl Memtable {
         self.row_bytes + self.sys_bytes
     }
 
-    /// Those of its rows and detachments alone.
+    /// Returns the memory of the rows and the detachments.
     pub fn row_bytes(&self) -> usize {
         self.row_bytes
     }

@@ -49,6 +49,7 @@ mod write;
 pub use changed_revisions::ChangedRevisions;
 pub use compact::CompactionScan;
 pub(crate) use detachments::DETACHED_FORMAT;
+pub use detachments::read_applied;
 pub use events::{Event, EventPage, EventSink, RevisionEvents};
 pub use hash::HashKv;
 pub use history::{History, HistoryRow};

@@ -42,7 +42,7 @@ impl Versions {
 
     /// Returns the memory of the list, without its pairs.
     pub fn bytes(&self) -> usize {
-        self.steps.len()
+        self.steps.len() + self.held.len() * size_of::<(usize, Bytes)>()
     }
 
     /// The next `most` of them; none at the end.

@@ -73,7 +73,7 @@ pub(super) struct DriverEffects {
 
 /// Largest number of entry bytes in one append message.
 const MAX_MESSAGE: u64 = 1 << 20;
-/// Append messages on their way to one follower.
+/// The most append messages on their way to one follower, if the memory allows it.
 const MAX_INFLIGHT: usize = 128;
 /// Committed entry bytes handed out at once.
 const MAX_COMMITTED: u64 = 16 << 20;
@@ -133,7 +133,7 @@ impl RaftDriver {
             heartbeat_tick: settings.heartbeat_ticks,
             applied: settings.replay_end,
             max_size_per_msg: MAX_MESSAGE,
-            max_inflight_msgs: MAX_INFLIGHT,
+            max_inflight_msgs: (settings.max_entry_bytes / MAX_MESSAGE as usize).clamp(2, MAX_INFLIGHT),
             max_committed_size_per_ready: MAX_COMMITTED,
             check_quorum: true,
             pre_vote: settings.pre_vote,
@@ -178,7 +178,13 @@ impl RaftDriver {
     // === inputs ===
 
     pub fn tick(&mut self) {
-        if (self.lone_voter() && !self.is_leader() && !self.writing.is_empty()) || self.lacks_unapplied_entries() {
+        if self.lacks_unapplied_entries() {
+            // It must not campaign, but it may vote once its leader has been silent for an election timeout.
+            let raft = &mut self.raw.raft;
+            raft.election_elapsed = raft.election_timeout().min(raft.election_elapsed + 1);
+            return;
+        }
+        if self.lone_voter() && !self.is_leader() && !self.writing.is_empty() {
             return;
         }
         // A campaign that is withheld must not raise the term, or a complete member's term would never pass it.
@@ -310,7 +316,6 @@ impl RaftDriver {
                 }
                 self.forget_request(&message);
                 self.reset_progress(&message);
-                self.limit_in_flight(message.from);
                 self.withhold_entries(&mut message);
                 self.reveal_term(&mut message);
                 let needs_reset = self.distrust_commit(&mut message);

@@ -479,7 +479,8 @@ impl NodeHandle {
 
     /// Waits up to `timeout` until this member has memory for the entries in `messages`.
     pub async fn wait_for_room(&self, messages: &[Message], timeout: Duration) {
-        if !self.0.entry_room.fits(messages) {
+        // Raft ignores the entries of an earlier term.
+        if !self.0.entry_room.fits(messages) && messages.iter().any(|message| message.term >= self.status().term) {
             let _ = tokio::time::timeout(timeout, self.0.entry_room.wait_for(messages)).await;
         }
     }

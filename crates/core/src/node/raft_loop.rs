@@ -7,6 +7,7 @@
 
 mod catch_up;
 mod elections;
+mod expiry;
 mod failover;
 mod forward;
 mod health;
@@ -68,6 +69,8 @@ pub struct PeerLink {
     pub session: Option<u64>,
     /// False for a peer of an older release.
     pub accepts_batch_ids: bool,
+    /// The peer's limit for this member's uncommitted proposals, if it has stated one.
+    pub max_forwarded_bytes: Option<u64>,
     /// The size of the proposals that wait for that connection.
     pub queued_bytes: usize,
     /// The last attempt to connect was refused, so the peer's process has probably ended.
@@ -142,7 +145,7 @@ pub(super) struct RaftLoop {
     keeps_time: bool,
     /// The log's last index at the previous tick.
     last_index_at_tick: u64,
-    expiry: leases::Expiry,
+    expiry: expiry::Expiry,
     /// A view was asked for and has not come.
     view_asked: bool,
     /// How the view for followers is getting on.
@@ -229,7 +232,7 @@ impl RaftLoop {
             caught_up: LocalReadState::default(),
             keeps_time: false,
             last_index_at_tick: 0,
-            expiry: leases::Expiry::IDLE,
+            expiry: expiry::Expiry::IDLE,
             view_asked: false,
             view_use: SnapshotUsage::default(),
             catch_ups: catch_up::CatchUps::default(),

@@ -677,7 +677,7 @@ mod tests {
         }
         assert!(node.log_end() != end && node.handle().shared().applied_index() == applied);
         node.step_apply();
-        assert_eq!((node.handle().shared().applied_index(), node.handle().shared().lease_count()), (applied + 1, 9000 - 32));
+        assert_eq!((node.handle().shared().applied_index(), node.handle().shared().lease_count()), (applied + 1, 9000 - 8));
         // The others follow without a tick.
         (0..4).for_each(|_| step_all(&mut node, true));
         assert_eq!(node.handle().shared().leases().iter().map(|lease| lease.id).collect::<Vec<_>>(), [2000]);

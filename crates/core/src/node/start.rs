@@ -104,7 +104,7 @@ impl NodeBuilder {
         machine: StateMachine,
         seed: Option<u64>,
     ) -> Result<Self, StartError> {
-        refuse_lost(&machine, &replay)?;
+        refuse_lost(machine.position().index, &replay)?;
         let mark = replay.snapshot.clone().unwrap_or_default();
         let position = machine.position();
         let conf = conf_state(machine.configuration()?.unwrap_or_default());
@@ -123,7 +123,8 @@ impl NodeBuilder {
             ancestry.extend(entry.index, entry.term, &entry.context);
             bytes += weight(&entry);
             entries.push_back(entry);
-            while bytes > settings.memory.entries
+            // The other half is for new entries, which this member must acknowledge during the replay.
+            while bytes > settings.memory.entries / 2
                 && entries.len() > 1
                 && let Some(oldest) = entries.pop_front_if(|oldest| oldest.index < hard_state.commit)
             {

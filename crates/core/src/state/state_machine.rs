@@ -522,6 +522,7 @@ impl StateMachine {
             LeaseTable::for_each_key(&self.store, id, |start| {
                 if !std::mem::take(&mut skips) {
                     write.txn().delete_range(&KeyRange { start, end: RangeEnd::Single })?;
+                    self.shared.revoked_keys.fetch_add(1, Ordering::Relaxed);
                 }
                 write.make_room()
             })?;

@@ -67,6 +67,11 @@ impl WalReader {
         self.index.read().bounds()
     }
 
+    /// Returns the entries of `lo..hi` that are in the same record as the first.
+    pub(super) fn read_record(&self, lo: u64, hi: u64) -> Result<Vec<LogEntry>, ReadError> {
+        self.read(lo, self.find(lo)?.2.min(hi), u64::MAX)
+    }
+
     /// Entries `lo..hi`, cut short once their payloads exceed `max_bytes` (but never below one entry).
     ///
     /// Blocks on the disk. What was appended but not synced is readable too.

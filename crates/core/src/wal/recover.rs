@@ -32,9 +32,6 @@ pub struct Replay {
     reader: WalReader,
 }
 
-/// Bytes of entries read at once.
-const READ_SIZE: u64 = 1 << 20;
-
 impl Replay {
     /// Leaves out the entries after the one at `index`, whose term is `term`.
     #[must_use]
@@ -47,7 +44,7 @@ impl Replay {
         let end = self.last.map_or(0, |(_, last)| last + 1);
         let mut next = index.max(self.snapshot.as_ref().map_or(0, |mark| mark.index)) + 1;
         let chunks = std::iter::from_fn(move || {
-            let read = (next < end).then(|| self.reader.read(next, end, READ_SIZE))?;
+            let read = (next < end).then(|| self.reader.read_record(next, end))?;
             next = read.as_ref().ok().and_then(|entries| entries.last()).map_or(end, |entry| entry.index + 1);
             Some(read)
         });

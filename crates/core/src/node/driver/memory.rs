@@ -1,6 +1,6 @@
-//! Bounds the memory of the unapplied entries, and of those on their way to a follower.
+//! Bounds the memory of the unapplied entries.
 
-use super::{MAX_INFLIGHT, MAX_MESSAGE, MAX_UNWRITTEN_GROUPS, RaftDriver};
+use super::{MAX_UNWRITTEN_GROUPS, RaftDriver};
 
 impl RaftDriver {
     fn entry_bytes(&self) -> usize {
@@ -17,7 +17,7 @@ impl RaftDriver {
         if self.writing.len() >= MAX_UNWRITTEN_GROUPS {
             return 0;
         }
-        // If all entries are written and uncommitted, the leader may need further ones acknowledged to commit them.
+        // A new leader commits only through an entry of its own term, which may follow more uncommitted ones than fit.
         let waits_for_leader = self.taken == 0 && self.writing.is_empty() && self.given <= self.applied;
         self.max_entry_bytes.saturating_sub(self.entry_bytes()).max(waits_for_leader.into())
     }
@@ -30,14 +30,5 @@ impl RaftDriver {
     /// Returns true if more than half of the room is free.
     pub fn has_caught_up(&self) -> bool {
         self.writing.len() < MAX_UNWRITTEN_GROUPS / 2 && self.entry_bytes() < self.max_entry_bytes / 2
-    }
-
-    /// Limits the messages to `follower` while they are read from the WAL, because each of those takes its own memory.
-    pub(super) fn limit_in_flight(&mut self, follower: u64) {
-        if let Some(progress) = self.raw.raft.prs().get(follower).filter(|_| self.is_leader()) {
-            let reads_wal = progress.next_idx < self.raw.store().cached_first();
-            let messages = if reads_wal { self.max_entry_bytes / MAX_MESSAGE as usize } else { MAX_INFLIGHT };
-            self.raw.raft.adjust_max_inflight_msgs(follower, messages.clamp(2, MAX_INFLIGHT));
-        }
     }
 }

@@ -350,6 +350,33 @@ fn no_election_during_a_replay() {
     }
 }
 
+#[test]
+fn replaying_member_votes_after_its_leader_falls_silent() {
+    let conf = ConfState { voters: vec![1, 2, 3], ..Default::default() };
+    let state = raft::eraftpb::HardState { term: 1, commit: 5, ..Default::default() };
+    let settings = DriverSettings {
+        id: 1,
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+        pre_vote: true,
+        applied: 1,
+        replay_end: 5,
+        max_entry_bytes: MAX_ENTRY_BYTES,
+        ancestry: Ancestry::new(9, 1, 5),
+        seed: None,
+    };
+    let store = LogStore::new(state, conf, (1, 1), vec![crate::node::log_store::entry(5, 1, b"a")], 0);
+    let mut driver = RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).unwrap();
+    driver.raw.raft.become_follower(1, 2);
+    let mut request = Message { from: 3, to: 1, term: 2, index: 5, log_term: 1, ..Default::default() };
+    request.set_msg_type(MessageType::MsgRequestVote);
+    for (ticks, vote) in [(5, 0), (5, 3)] {
+        (0..ticks).for_each(|_| driver.tick());
+        driver.raw.step(request.clone()).unwrap();
+        assert_eq!(driver.raw.raft.vote, vote);
+    }
+}
+
 /// A member that is offered leadership, or whose election timeout runs out, while its snapshot is being put in place waits for it.
 #[test]
 fn no_election_before_a_snapshot_is_in_place() {

@@ -28,8 +28,9 @@ impl RaftLoop {
         }
         self.waiting.take_claims();
         let mut sent_bytes = self.in_flight.bytes().max(link.queued_bytes);
-        // Further proposals wait here. This bounds a follower's share of the leader's queue.
-        while !self.waiting.is_empty() && sent_bytes < self.inner.memory.entries {
+        // Further proposals wait here, so that the forwarded ones fit in the memory of both members.
+        let max_bytes = link.max_forwarded_bytes.unwrap_or(u64::MAX).min(self.inner.memory.entries as u64);
+        while !self.waiting.is_empty() && (sent_bytes as u64) < max_bytes {
             // An older leader may append a proposal in any term, so it is never sent again.
             let id = link.accepts_batch_ids.then(|| self.in_flight.new_batch(term));
             let mut proposals = Vec::new();

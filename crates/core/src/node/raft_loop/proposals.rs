@@ -29,7 +29,7 @@ pub(super) struct Queued {
 }
 
 impl Queued {
-    /// A follower bounds its own batches, so they take no room from this member's clients.
+    /// A follower keeps its batches within this member's limit for them, so they take no room from this member's clients.
     fn counted_bytes(&self) -> usize {
         if self.is_for_term { 0 } else { self.bytes.len() }
     }
@@ -147,7 +147,7 @@ impl RaftLoop {
         if !self.driver.is_leader() {
             // What a leader decided by its clock is not to be carried out under another, whose clients may have kept leases alive.
             let own = std::mem::take(&mut self.own);
-            self.expiry = leases::Expiry::IDLE;
+            self.expiry = expiry::Expiry::IDLE;
             if mutation::is(Mutation::ForwardedExpiry) {
                 own.into_iter().for_each(|p| self.enqueue(self.driver.time(), p, None));
             }

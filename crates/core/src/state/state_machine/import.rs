@@ -352,6 +352,66 @@ mod tests {
         }
     }
 
+    /// The first imported row is a deletion whose key has no earlier version.
+    #[test]
+    fn import_survives_a_crash_after_each_flush() {
+        struct Crash(std::cell::Cell<usize>);
+        impl ApplyHost for Crash {
+            fn awaits(&self, _: u64, _: u64) -> bool {
+                true
+            }
+            fn make_room(&self, store: &Store) -> Result<(), EngineError> {
+                assert!(store.freeze_rows());
+                store.checkpoint(true)?;
+                if self.0.replace(self.0.get().wrapping_sub(1)) == 0 { Err(EngineError::Io("crash".into())) } else { Ok(()) }
+            }
+        }
+        let source = Store::open(Arc::<MemEngine>::default(), FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap();
+        for number in 0..20 {
+            let (key, mut write) = (Bytes::from(format!("k{number}")), source.write());
+            write.put(&key, b"v", 7).unwrap();
+            write.finish();
+            let mut write = source.write();
+            write.delete_range(&KeyRange { start: key, end: RangeEnd::Single }).unwrap();
+            write.finish();
+        }
+        source.compact(3).unwrap();
+        let mut versions = Vec::new();
+        let mut add = |at: Revision, deletion, kv: &Bytes| {
+            versions.push(ImportedVersion { main: at.main, sub: at.sub, deletion, kv: kv.clone() })
+        };
+        source
+            .each_kept(|at, deletion, kv| {
+                add(at, deletion, kv);
+                Ok(())
+            })
+            .unwrap();
+        assert!(versions[0].deletion);
+        let wrap = |op| Op::Import(entry::Import { op: Some(op) });
+        let rows = ImportRows { id: 1, versions, ..ImportRows::default() };
+        let seal = ImportSeal { id: 1, count: 1, revision: source.revision(), compacted: 3 };
+        for flushes in 0..8 {
+            let base = Arc::<MemEngine>::default();
+            let open = || StateMachine::open(Arc::new(Store::open(base.clone(), POLICY).unwrap())).unwrap();
+            let mut machine = open();
+            for (op, index) in [import::Op::Begin(ImportBegin { id: 1 }), import::Op::Rows(rows.clone()), import::Op::Seal(seal)]
+                .into_iter()
+                .zip(1..)
+            {
+                apply(&mut machine, index, wrap(op)).unwrap();
+            }
+            machine.settle(true);
+            machine.store().checkpoint(true).unwrap();
+            let step = wrap(import::Op::Step(ImportStep {}));
+            let proposals = vec![Proposal { command: Some(Command { op: Some(step.clone()) }), ..Default::default() }];
+            let entry = Batch { version: IMPORT_LEVEL, time_ms: 1, proposals }.encode_to_vec();
+            assert!(machine.apply(4, 1, entry.into(), &Crash(flushes.into())).is_err());
+            let mut machine = open();
+            apply(&mut machine, 4, step).unwrap();
+            assert_eq!(machine.store().hash_kv(0).unwrap().hash, source.hash_kv(0).unwrap().hash);
+        }
+    }
+
     fn staged_rows(store: &Store) -> usize {
         [sys::single(sys::IMPORT), sys::import_rows(0), sys::import_rows(1)]
             .iter()

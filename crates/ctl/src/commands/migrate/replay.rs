@@ -115,7 +115,7 @@ impl Replay {
                 Err(error) if cluster::passes(&error) || error.is_etcd("not leader") => sleep(PAUSE).await,
                 Err(_) if cluster::revision(&self.to).await? >= revision => break,
                 Err(error) => {
-                    let advice = "give it the source's --quota-backend-bytes, --max-request-bytes and --max-txn-ops, and run this command again";
+                    let advice = "give it the source's --quota-backend-bytes, --max-request-bytes and --max-txn-ops, or a larger --memory-limit, and run this command again";
                     return Err(failure::error(format!("the destination refuses revision {revision}: {error}; {advice}")));
                 }
             }

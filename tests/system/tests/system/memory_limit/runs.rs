@@ -20,9 +20,12 @@ use system_tests::backup::{Bucket, Place};
 use system_tests::text;
 
 use super::cluster::{Cluster, MEMBERS, client, retry, wait_until};
-use super::steps::{DOOMED, KEPT, STEPS, Size, count, fill, fill_large};
+use super::steps::{DOOMED, KEPT, STEPS, Size, count, fill, fill_large, fill_leases};
 
 const USUAL: Size = Size { keys: 100_000, bytes: 25 << 20 };
+
+/// Ten times as many exceed what 64 and 128 MiB allow.
+const USUAL_LEASES: usize = 40_000;
 
 /// The small writes that go on during all steps.
 #[derive(Default)]
@@ -69,6 +72,7 @@ async fn run_steps(cluster: &Cluster, ledger: &Ledger, scale: usize, random: &mu
     let Size { keys, bytes } = size(random);
     fill(&cluster.client, "kept/small/", keys, &[], random).await;
     let kept = keys + fill_large(&cluster.client, "kept/large/", bytes, random).await;
+    println!("{} idle leases", fill_leases(&cluster.client, scale * USUAL_LEASES).await);
     let mut steps = STEPS;
     steps.shuffle(random);
     for step in steps {

@@ -14,6 +14,7 @@ use super::cluster::{Cluster, MEMBERS, retry, wait_until};
 const PUTS_PER_TXN: usize = 125;
 const SMALL_VALUE_BYTES: usize = 200;
 const KEYS_PER_LEASE: usize = 1000;
+const SPARE_LEASES: usize = 2000;
 const WATCHERS: usize = 200;
 /// Keys under this prefix stay, so that snapshots and backups have a size.
 pub(super) const KEPT: &str = "kept/";
@@ -116,6 +117,25 @@ async fn grant(client: &Client, leases: usize, ttl: i64) -> Vec<i64> {
     stream::iter(0..leases).map(grant).buffered(16).collect().await
 }
 
+/// Grants leases until a member has no room for more, or there are `most`. Then it frees enough for the steps.
+pub(super) async fn fill_leases(client: &Client, most: usize) -> usize {
+    let grant = async |_| client.lease_grant(pb::LeaseGrantRequest { ttl: 86_400, id: 0 }).await;
+    let has_room = |result: &Result<_, Error>| future::ready(!result.as_ref().is_err_and(|error| error.is_etcd("too many leases")));
+    let granted =
+        stream::iter(0..most).map(grant).buffer_unordered(128).take_while(has_room).filter_map(async |result| result.ok());
+    let ids: Vec<_> = granted.map(|response: pb::LeaseGrantResponse| response.id).collect().await;
+    stream::iter(&ids[..SPARE_LEASES]).for_each_concurrent(128, |id| revoke(client, *id)).await;
+    ids.len() - SPARE_LEASES
+}
+
+async fn revoke(client: &Client, id: i64) {
+    retry(async || match client.lease_revoke(pb::LeaseRevokeRequest { id }).await {
+        Err(error) if !error.is_etcd("requested lease not found") => Err(error),
+        _ => Ok(()),
+    })
+    .await;
+}
+
 async fn keep_alive(client: &Client, leases: &[i64]) -> ! {
     loop {
         stream::iter(leases).for_each_concurrent(16, async |id| drop(client.keep_alive_once(*id).await)).await;
@@ -159,11 +179,7 @@ impl Step {
             Self::Revocation => {
                 let id = grant(client, 1, 3600).await[0];
                 fill(client, DOOMED, size.keys, &[id], random).await;
-                let revoke = retry(async || match client.lease_revoke(pb::LeaseRevokeRequest { id }).await {
-                    Err(error) if !error.is_etcd("etcdserver: requested lease not found") => Err(error),
-                    _ => Ok(()),
-                });
-                tokio::join!(revoke, disturb);
+                tokio::join!(revoke(client, id), disturb);
             }
             Self::Transaction => {
                 fill(client, DOOMED, size.keys, &grant(client, 10, 3600).await, random).await;
