@@ -67,7 +67,7 @@ impl Cluster {
             member.environment.clone_from(&bucket.environment);
             member
                 .env("AWS_EC2_METADATA_DISABLED", "true")
-                .args(["--backup-url", &backup_url, "--backup-full-interval=1m"])
+                .args(["--backup-url", &backup_url, "--backup-full-interval=2m"])
                 .start();
             Slot { member: member.into(), cgroup, should_run: true.into() }
         });

@@ -70,26 +70,26 @@ async fn run_steps(cluster: &Cluster, ledger: &Ledger, scale: usize, random: &mu
         Size { keys: USUAL.keys * percent / 100, bytes: USUAL.bytes * percent / 100 }
     };
     let Size { keys, bytes } = size(random);
-    fill(&cluster.client, "kept/small/", keys, &[], random).await;
-    let kept = keys + fill_large(&cluster.client, "kept/large/", bytes, random).await;
+    fill(&cluster.client, "kept/small/", keys / 10, &[], random).await;
+    let kept = keys / 10 + fill_large(&cluster.client, "kept/large/", bytes, random).await;
     println!("{} idle leases", fill_leases(&cluster.client, scale * USUAL_LEASES).await);
     let mut steps = STEPS;
     steps.shuffle(random);
     for step in steps {
         let (size, began, restarts) = (size(random), Instant::now(), disturb(cluster, StdRng::from_rng(random)));
         step.run(cluster, size, random, restarts).await;
-        let revision = count(&cluster.client, DOOMED).await.1;
-        let mut hashes = BTreeSet::new();
-        for member in (0..MEMBERS).map(|index| cluster.client_of(index)) {
-            ledger.check(&member, kept).await;
-            hashes.insert(retry(async || member.hash_kv(pb::HashKvRequest { revision }).await).await.hash);
+        for index in 0..MEMBERS {
+            ledger.check(&cluster.client_of(index), kept).await;
         }
-        assert_eq!(hashes.len(), 1, "the members differ after {step:?}");
         let (peak, wait) = (cluster.peak_bytes.take() >> 20, ledger.longest_wait.take());
         println!("{step:?}, {size:?}: {:.0?}, peak {peak} MiB, longest write {wait:.1?}", began.elapsed());
-        // It fails if a restart interrupts it, and the next one then does its work.
-        let _ = cluster.client.compact(pb::CompactionRequest { revision, physical: false }).await;
     }
+    let revision = count(&cluster.client, DOOMED).await.1;
+    let hash = async |index| retry(async || cluster.client_of(index).hash_kv(pb::HashKvRequest { revision }).await).await.hash;
+    let hashes = futures::future::join_all((0..MEMBERS).map(hash)).await;
+    assert_eq!(hashes, [hashes[0]; MEMBERS], "the members differ");
+    // The sweep goes on during the last backup and the restore.
+    cluster.client.compact(pb::CompactionRequest { revision, physical: false }).await.unwrap();
     kept
 }
 

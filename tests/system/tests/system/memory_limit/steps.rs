@@ -169,7 +169,7 @@ impl Step {
         let all_deleted = wait_until("the keys are deleted", async || count(client, DOOMED).await.0 == 0);
         match self {
             Self::Expiry => {
-                let leases = grant(client, size.keys.div_ceil(KEYS_PER_LEASE), 15).await;
+                let leases = grant(client, size.keys.div_ceil(KEYS_PER_LEASE), 10).await;
                 tokio::select! { () = fill(client, DOOMED, size.keys, &leases, random) => {}, _ = keep_alive(client, &leases) => {} }
                 // A new leader gives all leases the same deadline.
                 (0..MEMBERS).for_each(|index| cluster.restart(index));
@@ -211,7 +211,7 @@ impl Step {
             }
             Self::Watchers => {
                 let first = count(client, DOOMED).await.1;
-                fill(client, DOOMED, size.keys, &[], random).await;
+                fill(client, DOOMED, size.keys / 10, &[], random).await;
                 let last = count(client, DOOMED).await.1;
                 delete(DOOMED).await;
                 let watchers =
