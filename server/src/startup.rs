@@ -136,6 +136,7 @@ pub struct Extensions {
 
 /// Starts everything; returns when clients are served.
 pub async fn start(config: &Config, extensions: Extensions) -> Result<Server, ExitError> {
+    memory_budget::check_backup_agent(config).map_err(|error| ExitError::new(1, error))?;
     let budget = MemoryBudget::of(config);
     memory::keep_freed_for(budget.keeps_freed_for);
     let sign_in = Arc::new(sign_in::sign_in(config)?);

@@ -5,6 +5,8 @@ use crate::upload::PART;
 const MIB: usize = 1 << 20;
 /// The smallest part that S3 and GCS accept.
 const MIN_PART: usize = 5 * MIB;
+/// The memory of the program, its connections and its compressors.
+const FIXED: usize = 24 * MIB;
 
 /// The sizes of an agent's buffers, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,10 +20,10 @@ pub struct Buffers {
 }
 
 impl Buffers {
-    /// Returns the sizes for a process that may take `bytes`. The rest is for the program and its compressors.
+    /// Returns the sizes for a process that may take `bytes`.
     pub fn within(bytes: usize) -> Self {
-        let upload = (bytes / 3).min(128 * MIB);
-        Self { upload, part: (upload / 2).clamp(MIN_PART, PART), file: (bytes / 32).min(PART) }
+        let upload = (bytes.saturating_sub(FIXED) / 2).min(128 * MIB);
+        Self { upload, part: (upload / 2).clamp(MIN_PART, PART), file: (bytes / 48).min(PART) }
     }
 }
 

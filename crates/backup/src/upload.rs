@@ -310,7 +310,7 @@ mod tests {
             assert!(parts.size <= PART.max((found / 8_000) as usize));
         }
         assert_eq!([0, 200 << 30, 5 << 40].map(|about| Parts::of(about, Buffers::default()).at_once(0)), [4, 4, 0]);
-        let small = Parts::of(0, Buffers::within(20 << 20));
+        let small = Parts::of(0, Buffers::within(32 << 20));
         assert_eq!((small.size, small.at_once(0)), (5 << 20, 0));
     }
 }

@@ -464,6 +464,7 @@ async fn a_fenced_member_serves_nobody() {
     assert_eq!(maintenance.alarm(alarm(2)).await.unwrap().into_inner().alarms.len(), 1);
     assert!(maintenance.alarm(alarm(0)).await.unwrap().into_inner().alarms.is_empty());
     assert_eq!(kv.range(pb::RangeRequest { key: "k".into(), ..Default::default() }).await.unwrap().into_inner().count, 1);
+    world.stop().await;
 }
 
 /// A write over the quota is refused and raises the alarm; disarming it lets smaller writes through.

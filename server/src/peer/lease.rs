@@ -3,7 +3,6 @@
 use super::refusal::Refusal;
 use super::{Inner, MAX_MESSAGE};
 use crate::lease::LeaseTable;
-use crate::mvcc::ReadError;
 use crate::node::{LeaderLeaseState, NodeHandle, ProposeError, Renewal};
 use crate::types::LeaseId;
 use bytes::Bytes;
@@ -36,7 +35,7 @@ pub(super) async fn keys_of(node: &NodeHandle, id: LeaseId) -> Result<Vec<Bytes>
     let read = quorate_http2::admission::run_blocking(move || LeaseTable::keys(&store, id));
     match read.await {
         Ok(Ok(keys)) => Ok(keys),
-        Ok(Err(ReadError::SelectionTooLarge)) => Err(ProposeError::TooManyKeys),
+        Ok(Err(e)) if e.is_too_large() => Err(ProposeError::TooManyKeys),
         Ok(Err(e)) => {
             tracing::error!(error = %e, "cannot read the keys of a lease");
             Err(ProposeError::Stopped)

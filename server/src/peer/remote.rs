@@ -107,7 +107,7 @@ pub(crate) struct RemotePeer {
 impl RemotePeer {
     /// Makes a link and its tasks; must be called on the transport's home.
     pub fn open(inner: Arc<Inner>, id: MemberId, urls: Vec<String>) -> Arc<Self> {
-        // Raft limits the messages in flight to the memory for entries. It counts a large entry as only one message.
+        // Two thirds are for messages that share their memory with the unapplied and the cached entries.
         let append_bytes = 3 * inner.node.get().map(NodeHandle::memory).unwrap_or_default().entries;
         let link = Arc::new(Self {
             id,

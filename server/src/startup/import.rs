@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-/// The memory of the rows in one command. It takes as much again to complete a revision.
+/// The memory of the rows in one command. A command may grow to twice this size to end at a revision.
 const PORTION: usize = 512 << 10;
 /// The memory of a row beside its bytes.
 const ROW_BYTES: usize = 64;

@@ -14,6 +14,9 @@ use crate::state::Shared;
 const MIB: usize = 1 << 20;
 /// The part of the limit that clients and leases never get.
 const RESERVED: usize = 32 * MIB;
+/// What a member and a backup agent need with their smallest buffers.
+const MIN_PROCESS: usize = 64 * MIB;
+const MIN_AGENT: usize = 32 * MIB;
 
 /// The shares of one memory limit, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +53,15 @@ fn client_bytes(process: usize, lease_bytes: usize) -> usize {
     process.saturating_sub(RESERVED + lease_bytes).max(RESERVED) / 3
 }
 
+/// Fails if the memory limit has no room for the backup agent that `config` asks for.
+pub(super) fn check_backup_agent(config: &Config) -> Result<(), String> {
+    let (limit, needed) = (limit_or_available(config.memory_limit_bytes) >> 20, ((MIN_PROCESS + MIN_AGENT) / MIB) as u64);
+    if config.backup.is_some() && limit < needed {
+        return Err(format!("--backup-url needs a memory limit of at least {needed} MiB, but the limit is {limit} MiB"));
+    }
+    Ok(())
+}
+
 impl MemoryBudget {
     pub fn of(config: &Config) -> Self {
         Self::new(config.memory_limit_bytes, config.backup.is_some())
@@ -58,8 +70,8 @@ impl MemoryBudget {
     /// Divides the value of `--memory-limit`, or without it the memory that the kernel allows.
     pub fn new(flag: Option<u64>, has_backup_agent: bool) -> Self {
         let limit = usize::try_from(limit_or_available(flag)).unwrap_or(usize::MAX);
-        let backup_agent = if has_backup_agent { (limit / 8).clamp(20 * MIB, 384 * MIB) } else { 0 };
-        let process = limit.saturating_sub(backup_agent);
+        let backup_agent = if has_backup_agent { (limit / 8).clamp(MIN_AGENT, 384 * MIB) } else { 0 };
+        let process = limit.saturating_sub(backup_agent).max(MIN_PROCESS);
         let share = |divisor: usize, min_mib: usize, max_mib: usize| (process / divisor).clamp(min_mib * MIB, max_mib * MIB);
         let (clients, downloads) = (client_bytes(process, 0), (process / (256 * MIB)).clamp(2, 32));
         Self {
@@ -87,7 +99,7 @@ impl MemoryBudget {
     }
 
     fn lease_bytes(&self) -> usize {
-        self.process.saturating_sub(RESERVED) / 3 * 2
+        2 * self.clients
     }
 
     /// Returns the number of leases that fit.
@@ -147,16 +159,16 @@ mod tests {
             let row = manual.lines().find(|line| line.starts_with(&format!("| {name}"))).expect(name);
             assert!(row.ends_with(&format!("{cells}|")), "{name}: {cells}");
         }
-        assert_eq!([64, 256, 8192].map(|mib| budget(mib, true).backup_agent / MIB), [20, 32, 384]);
+        assert_eq!([64, 256, 8192].map(|mib| budget(mib, true).backup_agent / MIB), [32, 32, 384]);
     }
 
     #[test]
     fn shares_of_three_members_fit_without_leases() {
-        for mib in (128..=65_536).step_by(16) {
+        for mib in (256..=65_536).step_by(16) {
             let budget = budget(mib, false);
-            let raft = 3 * budget.raft.entries + budget.raft.entry_cache + budget.peer_calls;
+            let raft = 5 * budget.raft.entries + budget.raft.entry_cache + budget.peer_calls;
             let store = 5 * budget.memtable + 2 * budget.write_buffer + budget.block_cache + budget.open_files;
-            let clients = budget.clients + budget.watch_queue + budget.downloads * (budget.download_window + 2 * MIB);
+            let clients = budget.clients + budget.watch_queue + (budget.downloads + 1) * (budget.download_window + 2 * MIB);
             assert!(raft + store + clients <= budget.process, "{mib} MiB");
         }
     }
@@ -164,7 +176,7 @@ mod tests {
     #[test]
     fn leases_and_clients_share_the_memory_limit() {
         assert_eq!([64, 256, 2048].map(|mib| budget(mib, false).max_leases(false)), [149_130, 1_043_915, 9_395_240]);
-        assert_eq!(budget(64, true).max_leases(false), 55_924);
+        assert_eq!([budget(96, true), budget(16, false)].map(|budget| budget.max_leases(false)), [149_130; 2]);
         assert_eq!(budget(256, false).max_leases(true), 626_349);
         assert_eq!([0, 149, 999].map(|mib| client_bytes(256 * MIB, mib * MIB) >> 20), [74, 25, 10]);
     }

@@ -15,6 +15,8 @@ use super::node::{CHANGE, Event, NodePath, PREFIX, Stored};
 use super::request::KeyRequest;
 use super::store::{ChangeRecord, Store, now, removed, stored};
 
+/// The deletions of one revision that are kept. A v2 request or an expiry deletes only one node with its contents.
+const MAX_DELETION_BYTES: usize = 256 << 10;
 /// Events that wait for a client.
 const AHEAD: usize = 1;
 
@@ -101,18 +103,23 @@ async fn follow(answers: &mut Streaming<pb::WatchResponse>, request: &KeyRequest
 #[derive(Default)]
 struct PendingEvents {
     events: Vec<mvccpb::Event>,
-    /// The revision and the path of the last deletion that was kept.
-    deleted: Option<(i64, NodePath)>,
+    /// The revision and the path of the last deletion that was kept, and the size of that revision's kept deletions.
+    deleted: Option<(i64, NodePath, usize)>,
 }
 
 impl PendingEvents {
     fn push(&mut self, event: mvccpb::Event) {
         let pair = event.kv.as_ref().filter(|_| event.r#type() == EventType::Delete).and_then(|pair| pair.decode().ok());
         if let Some((revision, path)) = pair.and_then(|pair| Some((pair.mod_revision, NodePath::of_key(&pair.key)?))) {
-            if self.deleted.as_ref().is_some_and(|(at, dir)| *at == revision && path.is_below(dir)) {
-                return;
+            let mut bytes = prost::Message::encoded_len(&event);
+            if let Some((_, last, kept_bytes)) = self.deleted.as_ref().filter(|(at, ..)| *at == revision) {
+                // A directory can also follow its contents. It is then higher up than all of them.
+                if path.is_below(last) || (*kept_bytes > MAX_DELETION_BYTES && path.way().len() >= last.way().len()) {
+                    return;
+                }
+                bytes += kept_bytes;
             }
-            self.deleted = Some((revision, path));
+            self.deleted = Some((revision, path, bytes));
         }
         self.events.push(event);
     }
@@ -196,6 +203,15 @@ mod tests {
             pending.push(change(key, "", EventType::Delete, Some("{}")));
         }
         assert_eq!((pending.events.len(), told(&pending.events, "", true)), (2, vec!["expire /d".into(), "expire /other".into()]));
+    }
+
+    #[test]
+    fn contents_before_their_directory_take_bounded_memory() {
+        let (mut pending, value) = (PendingEvents::default(), format!(r#"{{"value":"{}"}}"#, "x".repeat(10_000)));
+        (0..100).for_each(|number| pending.push(change(&format!("/_v2/keys/.d//{number}"), "", EventType::Delete, Some(&value))));
+        pending.push(change("/_v2/keys//.d", "", EventType::Delete, Some("{}")));
+        assert!(pending.events.len() < 30);
+        assert_eq!(told(&pending.events, "", true), ["expire /.d"]);
     }
 
     /// Of one revision each client hears what is about its node: the change and not the directories made for it, the top of what expired,

@@ -51,6 +51,7 @@ impl Simulation {
         let lasts = self.chance.between(SECOND, 6 * SECOND);
         let leader = self.leader().unwrap_or(at);
         let target = if self.chance.chance(50) { leader } else { at };
+        self.crashes_in_deletion = true;
         match kind {
             0 if may_lose => self.crash(at, true, 4 * SECOND),
             1 if may_lose => self.crash(leader, true, 5 * SECOND),
@@ -214,6 +215,14 @@ impl Simulation {
         self.heals += 1;
         let number = self.heals;
         self.after(delay, Event::Heal { number });
+    }
+
+    /// Sometimes kills a member that has just written a part of a deletion, which a random crash rarely hits.
+    pub fn detachments_written(&mut self, at: usize) {
+        let is_calm = self.now + CALM >= self.settings.seconds * SECOND;
+        if std::mem::take(&mut self.crashes_in_deletion) && !is_calm && self.may_lose() && self.chance.chance(50) {
+            self.crash(at, false, SECOND);
+        }
     }
 
     pub fn crash(&mut self, at: usize, power: bool, most: u64) {

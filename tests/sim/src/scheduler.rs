@@ -9,6 +9,7 @@ use crate::net::KINDS;
 use crate::ops::Response;
 use crate::simulation::{Event, HEARTBEAT, MS, SECOND, Simulation};
 use quorate::env::abort;
+use quorate::env::paths::{self, Path};
 use quorate::mvcc::RevisionEvents;
 use quorate::node::ConflictKind;
 use quorate::node::Status;
@@ -134,7 +135,7 @@ impl Simulation {
         // The log is told apart below: its next step may be a sync, which takes longer.
         running.busy[part as usize] = part == Part::Log;
         let slow = self.members[at].slow_disk;
-        let mut logged = LogStep::Done;
+        let (mut logged, detachments) = (LogStep::Done, paths::hits(Path::DetachmentsWritten));
         self.inside(at, life, |node| match part {
             Part::Loop => node.step_loop(64),
             Part::Apply => node.step_apply(),
@@ -142,6 +143,9 @@ impl Simulation {
             Part::Log => logged = node.step_log(),
             Part::Watch => {}
         });
+        if paths::hits(Path::DetachmentsWritten) > detachments {
+            self.detachments_written(at);
+        }
         if self.members[at].life != life {
             return;
         }

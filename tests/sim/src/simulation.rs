@@ -269,6 +269,8 @@ pub struct Simulation {
     pub flapping: Option<usize>,
     /// The number of requests that clients sent again.
     pub retries: u32,
+    /// Set by each random fault, so that at most one such crash follows it.
+    pub crashes_in_deletion: bool,
     pub snapshots: u32,
     pub rebuilt: u32,
     /// Machines that joined.
@@ -323,6 +325,7 @@ impl Simulation {
             split: false,
             flapping: None,
             retries: 0,
+            crashes_in_deletion: false,
             snapshots: 0,
             rebuilt: 0,
             joined: 0,

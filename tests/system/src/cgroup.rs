@@ -53,6 +53,15 @@ impl Cgroup {
         ["/bin/sh", "-c", r#"echo $$ >"$0" && exec "$@""#, text(&self.dir.join("cgroup.procs"))].map(String::from).into()
     }
 
+    /// Moves every process but `pid` to `other`.
+    pub fn move_others(&self, pid: u32, other: &Self) {
+        let members = std::fs::read_to_string(self.dir.join("cgroup.procs")).expect("a file of the cgroup");
+        for member in members.lines().filter(|member| member.parse() != Ok(pid)) {
+            // The process may have exited.
+            let _ = std::fs::write(other.dir.join("cgroup.procs"), member);
+        }
+    }
+
     /// Returns the number of processes that the kernel has killed for lack of memory.
     #[must_use]
     pub fn oom_kills(&self) -> usize {

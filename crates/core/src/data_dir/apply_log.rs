@@ -26,13 +26,16 @@ impl ApplyHost for Checkpointing {
 }
 
 /// Applies what a log holds beyond the rows, durably as far as memory has to be given back.
-/// The last entry's position becomes durable only with the caller's changes, although its rows may be written earlier.
+/// The last entry's position becomes durable only with the caller's changes, although a committed entry's rows may be written earlier.
 pub fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), StartError> {
     for entry in replay.entries_after(machine.position().index) {
         if machine.settle(false) {
             machine.store().checkpoint(true)?;
         }
-        apply_with(machine, entry?, &Checkpointing)?;
+        // After a crash, the member may rejoin a cluster that has replaced an uncommitted entry.
+        let entry = entry?;
+        let host: &dyn ApplyHost = if entry.index <= replay.hard_state.commit { &Checkpointing } else { &() };
+        apply_with(machine, entry, host)?;
     }
     Ok(check_consistent(machine)?)
 }

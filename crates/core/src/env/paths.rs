@@ -41,6 +41,7 @@ paths! {
     UnknownDescentReplaced,
     WalSegmentRecycled,
     DeletionInParts,
+    DetachmentsWritten,
     AttachmentsRestored,
     /// A large write froze rows before it published its revision.
     RowsFrozenDuringWrite,

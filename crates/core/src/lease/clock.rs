@@ -293,11 +293,16 @@ impl LeaseClock {
         kept.map_or(lease.ttl, |kept| kept.remaining(now).as_secs() as i64)
     }
 
+    /// Returns the leases that [`LeaseClock::expired`] takes next.
+    pub fn due(&self, now: Duration, max: usize) -> Vec<LeaseId> {
+        let due = self.order.range(..=(nanos(now), LeaseId::MAX)).map(|(_, id)| *id);
+        due.filter(|id| !self.expiring.contains_key(id)).take(max).collect()
+    }
+
     /// Up to `max` leases that have run out and should be revoked now.
     pub fn expired(&mut self, now: Duration, max: usize) -> Vec<LeaseId> {
         self.expiring.retain(|_, retry| *retry > now);
-        let due = self.order.range(..=(nanos(now), LeaseId::MAX)).map(|(_, id)| *id);
-        let ids: Vec<_> = due.filter(|id| !self.expiring.contains_key(id)).take(max).collect();
+        let ids = self.due(now, max);
         for id in &ids {
             self.expiring.insert(*id, now + RETRY);
         }

@@ -12,6 +12,7 @@ use crate::engine::schema::latest::Latest;
 use crate::engine::schema::{hist, kv_bytes, log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
 use crate::env::failpoint::{self, Failpoint};
+use crate::env::paths::{self, Path};
 use crate::types::KeyRange;
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -100,6 +101,7 @@ impl StoreVersion {
             last.put(ColumnFamilyId::Sys, sys::single(sys::INTERVAL_COUNTS), counts.encode(delta.revision()));
             base.fit_cache(usage.unsigned_abs());
         } else if !delta.sys().is_empty() {
+            paths::hit(Path::DetachmentsWritten);
             detachments::mark(base, &mut last, true)?;
         }
         // Where the store falls behind, RocksDB holds up this one.

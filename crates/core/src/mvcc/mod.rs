@@ -94,6 +94,14 @@ pub enum ReadError {
     Io(String),
 }
 
+impl ReadError {
+    /// Returns true if only the memory limit has prevented the read.
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        matches!(self, Self::SelectionTooLarge)
+    }
+}
+
 impl From<EngineError> for ReadError {
     fn from(e: EngineError) -> Self {
         match e {

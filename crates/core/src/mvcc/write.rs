@@ -85,7 +85,8 @@ impl StoreVersion {
     }
 
     /// Freezes the rows of the active memtable in the middle of an entry. They become durable ahead of the applied
-    /// position, as after an interrupted checkpoint. Without a checkpointer, it returns false if the freeze at the entry's end would then exceed [`MAX_FROZEN`].
+    /// position, as after an interrupted checkpoint. Without a checkpointer, it returns false
+    /// if the freeze at the entry's end would then exceed [`MAX_FROZEN`].
     pub(crate) fn freeze_rows(&self) -> bool {
         let may = self.policy.has_keeper || self.layers.read().frozen.len() + 1 < MAX_FROZEN;
         if may {

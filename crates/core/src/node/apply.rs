@@ -12,6 +12,7 @@ use crate::data_dir::open::check_consistent;
 use crate::data_dir::raft_types::{configuration, from_log};
 use crate::engine::EngineError;
 use crate::env::paths::{self, Path};
+use crate::lease::LeaseTable;
 use crate::mvcc::{EventSink, Store};
 use crate::queue::{Receiver, Sender};
 use crate::state::{Applied, ApplyHost, EntryResult, LeaseChange, StateMachine, brief};
@@ -30,6 +31,9 @@ use std::time::Duration;
 const LEASE_BATCH: usize = 1024;
 /// The batches of a new leader's leases that delay the next entry, by about 1 ms each.
 const INHERITED_BATCHES: usize = 8;
+/// The most leases and keys in one expiry command. Deleting those keys takes about 0.1 s.
+const MAX_EXPIRED_LEASES: usize = 1024;
+const MAX_EXPIRED_KEYS: usize = 8192;
 /// A checkpoint follows this many entries even if they wrote nothing, because the WAL's index grows with each.
 const MAX_ENTRIES_PER_CHECKPOINT: u64 = 100_000;
 
@@ -175,10 +179,13 @@ impl Applier {
 
     /// Applies one entry on this thread, and waits for a checkpoint if the memtables are full.
     fn apply_queued(&mut self, entry: Entry) {
-        let index = entry.index;
+        let (index, revoked_leases) = (entry.index, self.inner.shared.revoked_leases());
         if !self.apply(std::iter::once((entry, None))) {
             // The next start goes on with the entry that was not applied.
             return;
+        }
+        if self.inner.shared.revoked_leases() > revoked_leases {
+            self.size_expiry();
         }
         // The index was moved before; see the loop's side.
         std::sync::atomic::fence(Ordering::SeqCst);
@@ -189,6 +196,14 @@ impl Applier {
         if self.wants_freeze() && (store.policy().has_keeper || !store.freeze_waits()) {
             self.settle();
         }
+    }
+
+    /// Counts the keys of a leader's due leases, because its Raft loop must not read the database.
+    fn size_expiry(&self) {
+        let due = self.inner.clock.lock().due(self.inner.time.now(), MAX_EXPIRED_LEASES);
+        let size =
+            LeaseTable::count_within(self.machine.store(), &due, MAX_EXPIRED_KEYS).unwrap_or_else(|error| cannot_apply(&error));
+        self.inner.gauges.expiry_size.store(size, Ordering::Relaxed);
     }
 
     fn wants_freeze(&self) -> bool {

@@ -133,7 +133,7 @@ impl RaftDriver {
             heartbeat_tick: settings.heartbeat_ticks,
             applied: settings.replay_end,
             max_size_per_msg: MAX_MESSAGE,
-            max_inflight_msgs: (settings.max_entry_bytes / MAX_MESSAGE as usize).clamp(2, MAX_INFLIGHT),
+            max_inflight_msgs: MAX_INFLIGHT,
             max_committed_size_per_ready: MAX_COMMITTED,
             check_quorum: true,
             pre_vote: settings.pre_vote,
@@ -179,7 +179,7 @@ impl RaftDriver {
 
     pub fn tick(&mut self) {
         if self.lacks_unapplied_entries() {
-            // It must not campaign, but it may vote once its leader has been silent for an election timeout.
+            // This member must not campaign, but it may vote once its leader has been silent for an election timeout.
             let raft = &mut self.raw.raft;
             raft.election_elapsed = raft.election_timeout().min(raft.election_elapsed + 1);
             return;
@@ -316,6 +316,7 @@ impl RaftDriver {
                 }
                 self.forget_request(&message);
                 self.reset_progress(&message);
+                self.limit_in_flight(message.from);
                 self.withhold_entries(&mut message);
                 self.reveal_term(&mut message);
                 let needs_reset = self.distrust_commit(&mut message);

@@ -142,6 +142,8 @@ pub(super) struct Gauges {
     pub leader_priority: AtomicI32,
     /// Bytes of proposals between the API layer and their application.
     pub pending_bytes: AtomicI64,
+    /// How many of the due leases fit in the next expiry command, or 0 if that is unknown.
+    pub expiry_size: std::sync::atomic::AtomicUsize,
     pub pending: AtomicI64,
     pub failed: AtomicU64,
     pub leader_changes: Arc<AtomicU64>,

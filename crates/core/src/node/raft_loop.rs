@@ -7,7 +7,6 @@
 
 mod catch_up;
 mod elections;
-mod expiry;
 mod failover;
 mod forward;
 mod health;
@@ -145,7 +144,7 @@ pub(super) struct RaftLoop {
     keeps_time: bool,
     /// The log's last index at the previous tick.
     last_index_at_tick: u64,
-    expiry: expiry::Expiry,
+    expiry: leases::Expiry,
     /// A view was asked for and has not come.
     view_asked: bool,
     /// How the view for followers is getting on.
@@ -232,7 +231,7 @@ impl RaftLoop {
             caught_up: LocalReadState::default(),
             keeps_time: false,
             last_index_at_tick: 0,
-            expiry: expiry::Expiry::IDLE,
+            expiry: leases::Expiry::IDLE,
             view_asked: false,
             view_use: SnapshotUsage::default(),
             catch_ups: catch_up::CatchUps::default(),

@@ -188,6 +188,16 @@ mod tests {
     }
 
     #[test]
+    fn expiry_is_sized_by_the_keys_of_its_leases() {
+        let policy = FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false };
+        let mut machine = StateMachine::open(Arc::new(Store::open(Arc::new(MemEngine::new()), policy).unwrap())).unwrap();
+        let puts = (0..10).map(|n| leased(format!("k{n}")));
+        machine.apply(1, 1, entry([Op::LeaseGrant(LeaseGrant { id: LEASE, ttl: 60 })].into_iter().chain(puts)), &()).unwrap();
+        let count = |ids: &[i64], max_keys| LeaseTable::count_within(machine.store(), ids, max_keys).unwrap();
+        assert_eq!([count(&[1, 2, LEASE, 3], 10), count(&[1, 2, LEASE, 3], 9), count(&[LEASE, 3], 9), count(&[], 9)], [4, 2, 1, 0]);
+    }
+
+    #[test]
     fn events_of_many_small_commands_are_bounded() {
         let policy = FlushPolicy { freeze_bytes: 6 << 10, has_keeper: false };
         let mut machine = StateMachine::open(Arc::new(Store::open(Arc::new(MemEngine::new()), policy).unwrap())).unwrap();

@@ -30,7 +30,7 @@ pub struct Shared {
     pub(super) recoveries: ArcSwap<Vec<Recovery>>,
     pub(super) alarms: ArcSwap<Vec<AlarmEntry>>,
     pub(super) leases: RwLock<LeaseTable>,
-    pub(super) revoked_keys: AtomicU64,
+    pub(super) revoked_leases: AtomicU64,
     pub(super) cluster_version: ArcSwap<String>,
     pub(super) feature_level: AtomicU32,
     pub(super) downgrade: ArcSwap<Option<String>>,
@@ -176,9 +176,9 @@ impl Shared {
         self.leases.read().len()
     }
 
-    /// Returns the number of keys that revocations have deleted since the process started.
-    pub fn revoked_keys(&self) -> u64 {
-        self.revoked_keys.load(Ordering::Relaxed)
+    /// Returns the number of leases that were revoked since the process started.
+    pub fn revoked_leases(&self) -> u64 {
+        self.revoked_leases.load(Ordering::Relaxed)
     }
 
     /// Returns the IDs of all leases, in ascending order.

@@ -522,7 +522,6 @@ impl StateMachine {
             LeaseTable::for_each_key(&self.store, id, |start| {
                 if !std::mem::take(&mut skips) {
                     write.txn().delete_range(&KeyRange { start, end: RangeEnd::Single })?;
-                    self.shared.revoked_keys.fetch_add(1, Ordering::Relaxed);
                 }
                 write.make_room()
             })?;
@@ -530,6 +529,7 @@ impl StateMachine {
             self.shared.leases.write().remove(&self.store, id);
             self.position.digest = digest::revoked(self.position.digest, id);
             applied.leases.push(LeaseChange::Revoked { id });
+            self.shared.revoked_leases.fetch_add(1, Ordering::Relaxed);
             revoked += 1;
         }
         if revoked == 0 { Err(ApplyError::LeaseNotFound.into()) } else { Ok(ApplyResult::LeaseRevoke) }

@@ -15,7 +15,7 @@ use super::record::{self, RecordPosition, Slot};
 use super::{LogEntry, WalError};
 use crate::env::files::Files;
 
-/// Entries are copied out of a larger record.
+/// Entries are copied out of a larger record, unless the reader asks for that much.
 const MAX_SHARED_BYTES: u64 = 1 << 20;
 
 /// Why entries could not be read.
@@ -98,7 +98,7 @@ impl WalReader {
             };
             let upto = end.min(hi);
             // A slice of a large record would keep all of it in memory.
-            let is_shared = read.len() > 1 && u64::from(group.size) > MAX_SHARED_BYTES;
+            let is_shared = read.len() > 1 && u64::from(group.size) > MAX_SHARED_BYTES.max(max_bytes);
             for mut entry in read.into_iter().filter(|entry| (wanted..upto).contains(&entry.index)) {
                 bytes += (entry.data.len() + entry.context.len()) as u64;
                 if bytes > max_bytes && !entries.is_empty() {

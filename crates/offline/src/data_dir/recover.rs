@@ -289,10 +289,6 @@ fn reduce_to_member(
         // This comes first: a database with uncommitted entries must never serve the former cluster.
         let cluster = recovered_cluster(former.cluster, id);
         machine.begin_recovery(Recovery { former: former.cluster, cluster, id: id.clone(), member: own, index, term });
-        // A large entry writes its rows before the next checkpoint.
-        if index > replay.hard_state.commit.max(machine.position().index) && machine.settle(true) {
-            store.checkpoint(true)?;
-        }
     } else {
         refuse_half_recovered(&machine, former, settings)?;
     }

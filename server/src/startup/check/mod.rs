@@ -46,6 +46,7 @@ pub async fn check(
     warnings.iter().for_each(|warning| warn(format!("prefix-quota-file: {warning}")));
     config.leader_priority_file.as_deref().map(leader_priority::read).transpose().map_err(failed)?;
     config.backup.as_ref().map(backups::check).transpose().map_err(|error| failed(format!("backups cannot start: {error}")))?;
+    super::memory_budget::check_backup_agent(config).map_err(failed)?;
     traces::start(config, &Metrics::new(false))?;
     paths::check_outputs(config)?;
     let mut own_urls = config.advertise_peer_urls.clone();

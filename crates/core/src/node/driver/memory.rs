@@ -1,6 +1,6 @@
-//! Bounds the memory of the unapplied entries.
+//! Bounds the memory of the unapplied entries, and of those on their way to a follower.
 
-use super::{MAX_UNWRITTEN_GROUPS, RaftDriver};
+use super::{MAX_INFLIGHT, MAX_MESSAGE, MAX_UNWRITTEN_GROUPS, RaftDriver};
 
 impl RaftDriver {
     fn entry_bytes(&self) -> usize {
@@ -30,5 +30,14 @@ impl RaftDriver {
     /// Returns true if more than half of the room is free.
     pub fn has_caught_up(&self) -> bool {
         self.writing.len() < MAX_UNWRITTEN_GROUPS / 2 && self.entry_bytes() < self.max_entry_bytes / 2
+    }
+
+    /// Limits the messages to `follower` once they are the only copy of their entries in memory.
+    pub(super) fn limit_in_flight(&mut self, follower: u64) {
+        if let Some(progress) = self.raw.raft.prs().get(follower).filter(|_| self.is_leader()) {
+            let is_cached = progress.matched + 1 >= self.raw.store().cached_first();
+            let messages = if is_cached { MAX_INFLIGHT } else { self.max_entry_bytes / MAX_MESSAGE as usize };
+            self.raw.raft.adjust_max_inflight_msgs(follower, messages.clamp(2, MAX_INFLIGHT));
+        }
     }
 }

@@ -56,7 +56,7 @@ impl RaftLoop {
         }
         for proposal in proposals {
             match id {
-                Some(_) => self.waiting.push_for_term(self.driver.time(), proposal),
+                Some(_) => self.waiting.push_for_term(self.driver.time(), proposal, self.inner.memory.proposals),
                 None => self.enqueue(self.driver.time(), proposal, None),
             }
         }

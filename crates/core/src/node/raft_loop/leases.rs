@@ -4,12 +4,27 @@ use super::RaftLoop;
 use crate::types::LeaseId;
 use bytes::Bytes;
 use quorate_proto::entry::{LeaseCheckpoint, LeaseRemaining, LeaseRevoke, command::Op};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+/// The leases in an expiry command that the applier has not sized. kube-apiserver attaches up to 1,000 keys to a lease.
+const UNSIZED_LEASES: usize = 8;
 /// Leases in one `LeaseCheckpoint` command.
 const MAX_RECORDS: usize = 1024;
 /// Records cleared at once.
 const MAX_CLEARED: usize = 16 * MAX_RECORDS;
+
+/// Keeps the leader at one unapplied expiry command, so that a write waits for at most one.
+pub(super) struct Expiry {
+    /// The entry of the last command, or `None` while that command waits for one.
+    pub index: Option<u64>,
+    /// Leases may be due, so the next command does not wait for a tick.
+    pub has_more: bool,
+}
+
+impl Expiry {
+    pub const IDLE: Self = Self { index: Some(0), has_more: false };
+}
 
 impl RaftLoop {
     /// Proposes to revoke the next expired leases, once the previous command is applied.
@@ -17,13 +32,16 @@ impl RaftLoop {
         if !self.expiry.has_more || self.expiry.index.is_none_or(|index| index > self.driver.applied_index()) {
             return;
         }
-        let max_leases = self.expiry.next_size(self.inner.shared.revoked_keys());
+        let max_leases = match self.inner.gauges.expiry_size.swap(0, Ordering::Relaxed) {
+            0 => UNSIZED_LEASES,
+            leases => leases,
+        };
         let ids = {
             let mut clock = self.inner.clock.lock();
             let may_expire = self.driver.is_leader() && !self.inner.is_fenced() && !clock.is_held(self.inner.time.wall());
             if may_expire { clock.expired(self.driver.time(), max_leases) } else { Vec::new() }
         };
-        self.expiry.selected(ids.len() == max_leases);
+        self.expiry.has_more = ids.len() == max_leases;
         if !ids.is_empty() {
             self.expiry.index = None;
             self.propose_own(Op::LeaseRevoke(LeaseRevoke { ids }));

@@ -28,26 +28,20 @@ pub(super) struct Queued {
     is_for_term: bool,
 }
 
-impl Queued {
-    /// A follower keeps its batches within this member's limit for them, so they take no room from this member's clients.
-    fn counted_bytes(&self) -> usize {
-        if self.is_for_term { 0 } else { self.bytes.len() }
-    }
-}
-
 /// Encoded proposals that wait to be put into an entry or sent to the leader.
 #[derive(Default)]
 pub(super) struct Proposals {
     queue: VecDeque<Queued>,
-    /// The size of those that [`Queued::counted_bytes`] counts.
     bytes: usize,
+    /// The part of `bytes` that followers have forwarded. It takes no room from this member's clients.
+    forwarded_bytes: usize,
     has_claims: bool,
 }
 
 impl Proposals {
     /// Returns the proposal if the queue is full. Unlike the API layer, it also counts those whose clients have left.
     fn push(&mut self, arrived: Duration, bytes: Bytes, claim: Option<SendClaim>, max_bytes: usize) -> Option<Bytes> {
-        if self.queue.len() >= MAX_WAITING || self.bytes >= max_bytes {
+        if self.queue.len() >= MAX_WAITING || self.bytes - self.forwarded_bytes >= max_bytes {
             return Some(bytes);
         }
         self.bytes += bytes.len();
@@ -56,8 +50,14 @@ impl Proposals {
         None
     }
 
-    /// Queues a proposal of an accepted batch even above the limits, because its origin bounds those.
-    pub(super) fn push_for_term(&mut self, arrived: Duration, bytes: Bytes) {
+    /// Queues a proposal of an accepted batch. Its origin bounds those, but forgets the ones that time out and then
+    /// sends more. Beyond `max_bytes` the proposal is therefore dropped, and times out too.
+    pub(super) fn push_for_term(&mut self, arrived: Duration, bytes: Bytes, max_bytes: usize) {
+        if self.forwarded_bytes >= max_bytes {
+            return;
+        }
+        self.bytes += bytes.len();
+        self.forwarded_bytes += bytes.len();
         self.queue.push_back(Queued { arrived, bytes, claim: None, is_for_term: true });
     }
 
@@ -79,7 +79,14 @@ impl Proposals {
 
     fn retain(&mut self, is_kept: impl FnMut(&mut Queued) -> bool) {
         self.queue.retain_mut(is_kept);
-        self.bytes = self.queue.iter().map(Queued::counted_bytes).sum();
+        (self.bytes, self.forwarded_bytes) = self.bytes_of_first(usize::MAX);
+    }
+
+    /// Returns the size of the first `count` proposals, and of the forwarded ones among them.
+    fn bytes_of_first(&self, count: usize) -> (usize, usize) {
+        let first = self.queue.iter().take(count);
+        let size = |proposal: &Queued| proposal.bytes.len();
+        (first.clone().map(size).sum(), first.filter(|proposal| proposal.is_for_term).map(size).sum())
     }
 
     /// Returns how many of the first proposals fit into `max_bytes`, but at least 1.
@@ -98,7 +105,9 @@ impl Proposals {
 
     /// Removes the first `count` proposals.
     pub(super) fn take(&mut self, count: usize) -> impl Iterator<Item = Queued> {
-        self.bytes -= self.queue.iter().take(count).map(Queued::counted_bytes).sum::<usize>();
+        let (bytes, forwarded_bytes) = self.bytes_of_first(count);
+        self.bytes -= bytes;
+        self.forwarded_bytes -= forwarded_bytes;
         self.queue.drain(..count)
     }
 }
@@ -147,7 +156,7 @@ impl RaftLoop {
         if !self.driver.is_leader() {
             // What a leader decided by its clock is not to be carried out under another, whose clients may have kept leases alive.
             let own = std::mem::take(&mut self.own);
-            self.expiry = expiry::Expiry::IDLE;
+            self.expiry = leases::Expiry::IDLE;
             if mutation::is(Mutation::ForwardedExpiry) {
                 own.into_iter().for_each(|p| self.enqueue(self.driver.time(), p, None));
             }
@@ -376,6 +385,15 @@ mod tests {
         assert_eq!(waiting.queue.len(), 256);
         waiting.forget(Duration::from_secs(7), Duration::from_secs(7));
         assert_eq!((waiting.queue.len(), waiting.bytes), (6, 6 << 20));
+    }
+
+    #[test]
+    fn forwarded_proposals_have_a_bound_of_their_own() {
+        let (mut waiting, proposal) = (Proposals::default(), Bytes::from(vec![0; 10]));
+        (0..5).for_each(|_| waiting.push_for_term(Duration::ZERO, proposal.clone(), 30));
+        assert_eq!(waiting.push(Duration::ZERO, proposal.clone(), None, 30), None);
+        assert_eq!(waiting.take(1).count(), 1);
+        assert_eq!((waiting.bytes, waiting.forwarded_bytes), (30, 20));
     }
 
     #[test]

@@ -12,6 +12,8 @@ use system_tests::cgroup::Cgroup;
 pub(super) const MEMBERS: usize = 3;
 /// The time limit for one request with its retries, or for a member to catch up.
 const PATIENCE: Duration = Duration::from_secs(300);
+const MIN_AGENT_BYTES: usize = 32 << 20;
+const MIN_SHARED_BYTES: usize = 96 << 20;
 
 struct Slot {
     // The process is dropped before its cgroup.
@@ -22,6 +24,8 @@ struct Slot {
 
 pub(super) struct Cluster {
     slots: Vec<Slot>,
+    /// Where the agents run if the limit has no room for them, like the operator's agents in their own pods.
+    agents: Option<Cgroup>,
     pub client: Client,
     pub backup_url: String,
     /// The most anonymous memory seen in one cgroup.
@@ -53,7 +57,7 @@ pub(super) fn client(endpoints: impl IntoIterator<Item = String>) -> Client {
 }
 
 impl Cluster {
-    /// The members find their limit in the cgroup, as they do in a container.
+    /// Members that share their cgroup with the agent find their limit there, as they do in a container.
     pub fn start(limit_bytes: usize, bucket: &Place) -> Self {
         let flag = |name| bucket.flags.iter().find_map(|flag| flag.strip_prefix(name)).unwrap();
         let backup_url = format!("s3://{}/kv?endpoint={}", flag("--bucket="), flag("--s3-endpoint="));
@@ -61,7 +65,10 @@ impl Cluster {
         let members: Vec<_> = (0..MEMBERS).map(|index| Member::new(&program, &format!("m{index}"))).collect();
         let (initial_cluster, client) =
             (harness::initial_cluster(&members), client(members.iter().map(|member| member.client.clone())));
+        let agents = (limit_bytes < MIN_SHARED_BYTES).then(|| Cgroup::new("agents", 512 << 20));
+        let limit_flag = agents.is_some().then(|| format!("--memory-limit={}", limit_bytes + MIN_AGENT_BYTES));
         let slots = members.into_iter().map(|mut member| {
+            member.args(&limit_flag);
             let cgroup = Cgroup::new(&member.name, limit_bytes);
             (member.wrapper, member.initial_cluster) = (cgroup.wrapper(), Some(initial_cluster.clone()));
             member.environment.clone_from(&bucket.environment);
@@ -71,7 +78,7 @@ impl Cluster {
                 .start();
             Slot { member: member.into(), cgroup, should_run: true.into() }
         });
-        Self { slots: slots.collect(), client, backup_url, peak_bytes: 0.into() }
+        Self { slots: slots.collect(), agents, client, backup_url, peak_bytes: 0.into() }
     }
 
     /// Panics as soon as the kernel kills a process, or a member exits by itself.
@@ -85,6 +92,9 @@ impl Cluster {
     pub fn assert_healthy(&self) {
         for Slot { member, cgroup, should_run } in &self.slots {
             let mut member = member.borrow_mut();
+            if let Some(agents) = &self.agents {
+                cgroup.move_others(member.process().id(), agents);
+            }
             self.peak_bytes.update(|peak| peak.max(cgroup.anonymous_bytes()));
             let (status, kills) = (member.exit_status().filter(|_| should_run.get()), cgroup.oom_kills());
             assert!(

@@ -24,8 +24,8 @@ use super::steps::{DOOMED, KEPT, STEPS, Size, count, fill, fill_large, fill_leas
 
 const USUAL: Size = Size { keys: 100_000, bytes: 25 << 20 };
 
-/// Ten times as many exceed what 64 and 128 MiB allow.
-const USUAL_LEASES: usize = 40_000;
+/// Ten times as many exceed what 64 MiB allow.
+const USUAL_LEASES: usize = 15_000;
 
 /// The small writes that go on during all steps.
 #[derive(Default)]
