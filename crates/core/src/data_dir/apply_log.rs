@@ -12,8 +12,11 @@ use prost::Message as _;
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeV2, EntryType};
 
-/// Writes the rows of a large entry while it is applied.
-struct Checkpointing;
+/// Writes the rows of a large committed entry while it is applied.
+struct Checkpointing {
+    /// After a crash, the member may rejoin a cluster that has replaced an uncommitted entry.
+    is_committed: bool,
+}
 
 impl ApplyHost for Checkpointing {
     fn awaits(&self, _: u64, _: u64) -> bool {
@@ -21,7 +24,7 @@ impl ApplyHost for Checkpointing {
     }
 
     fn make_room(&self, store: &Store) -> Result<(), EngineError> {
-        if store.freeze_rows() { store.checkpoint(false).map(drop) } else { Ok(()) }
+        if self.is_committed && store.freeze_rows() { store.checkpoint(false).map(drop) } else { Ok(()) }
     }
 }
 
@@ -32,10 +35,9 @@ pub fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), Star
         if machine.settle(false) {
             machine.store().checkpoint(true)?;
         }
-        // After a crash, the member may rejoin a cluster that has replaced an uncommitted entry.
         let entry = entry?;
-        let host: &dyn ApplyHost = if entry.index <= replay.hard_state.commit { &Checkpointing } else { &() };
-        apply_with(machine, entry, host)?;
+        let host = Checkpointing { is_committed: entry.index <= replay.hard_state.commit };
+        apply_with(machine, entry, &host)?;
     }
     Ok(check_consistent(machine)?)
 }

@@ -1,10 +1,12 @@
 //! Leases: the table every member keeps alike ([`table`]) and the leader's clockwork ([`clock`]).
 
 pub mod clock;
-pub mod table;
+pub mod expiry_size;
+mod table;
 mod unapplied;
 
 pub use clock::LeaseClock;
+pub use expiry_size::ExpirySize;
 pub use table::{Lease, LeaseTable};
 pub use unapplied::UnappliedLeaseChanges;
 

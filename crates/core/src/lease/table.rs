@@ -160,19 +160,6 @@ impl LeaseTable {
         store.for_each_sys(sys::lease_key_range(id), |row, _| visit(sys::lease_key_of(&row)))
     }
 
-    /// Returns how many of the first leases in `ids` have at most `max_keys` keys together, but at least one.
-    pub fn count_within(store: &Store, ids: &[LeaseId], max_keys: usize) -> Result<usize, EngineError> {
-        let mut keys = 0;
-        for (count, id) in ids.iter().enumerate() {
-            let (lower, upper) = sys::lease_key_range(*id);
-            keys += store.sys_scan(&lower, &upper, max_keys + 1 - keys)?.len();
-            if keys > max_keys {
-                return Ok(count.max(1));
-            }
-        }
-        Ok(ids.len())
-    }
-
     /// Returns the keys attached to a lease, in order, if one response may hold them.
     pub fn keys(store: &Store, id: LeaseId) -> Result<Vec<Bytes>, ReadError> {
         let (mut keys, mut bytes) = (Vec::new(), 0);

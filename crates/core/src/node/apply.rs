@@ -12,7 +12,7 @@ use crate::data_dir::open::check_consistent;
 use crate::data_dir::raft_types::{configuration, from_log};
 use crate::engine::EngineError;
 use crate::env::paths::{self, Path};
-use crate::lease::LeaseTable;
+use crate::lease::ExpirySize;
 use crate::mvcc::{EventSink, Store};
 use crate::queue::{Receiver, Sender};
 use crate::state::{Applied, ApplyHost, EntryResult, LeaseChange, StateMachine, brief};
@@ -31,9 +31,6 @@ use std::time::Duration;
 const LEASE_BATCH: usize = 1024;
 /// The batches of a new leader's leases that delay the next entry, by about 1 ms each.
 const INHERITED_BATCHES: usize = 8;
-/// The most leases and keys in one expiry command. Deleting those keys takes about 0.1 s.
-const MAX_EXPIRED_LEASES: usize = 1024;
-const MAX_EXPIRED_KEYS: usize = 8192;
 /// A checkpoint follows this many entries even if they wrote nothing, because the WAL's index grows with each.
 const MAX_ENTRIES_PER_CHECKPOINT: u64 = 100_000;
 
@@ -185,7 +182,7 @@ impl Applier {
             return;
         }
         if self.inner.shared.revoked_leases() > revoked_leases {
-            self.size_expiry();
+            self.size_expiry(index);
         }
         // The index was moved before; see the loop's side.
         std::sync::atomic::fence(Ordering::SeqCst);
@@ -199,11 +196,18 @@ impl Applier {
     }
 
     /// Counts the keys of a leader's due leases, because its Raft loop must not read the database.
-    fn size_expiry(&self) {
-        let due = self.inner.clock.lock().due(self.inner.time.now(), MAX_EXPIRED_LEASES);
-        let size =
-            LeaseTable::count_within(self.machine.store(), &due, MAX_EXPIRED_KEYS).unwrap_or_else(|error| cannot_apply(&error));
-        self.inner.gauges.expiry_size.store(size, Ordering::Relaxed);
+    fn size_expiry(&self, index: u64) {
+        let due = {
+            let clock = self.inner.clock.lock();
+            if clock.is_held(self.inner.time.wall()) {
+                Vec::new()
+            } else {
+                clock.due(self.inner.time.now(), ExpirySize::MAX_LEASES)
+            }
+        };
+        // Without a size, the next tick proposes a small command, whose revocation reports the error.
+        let size = ExpirySize::count(self.machine.store(), &due, ExpirySize::MAX_KEYS);
+        *self.inner.expiry_size.lock() = size.ok().map(|size| (index, size));
     }
 
     fn wants_freeze(&self) -> bool {

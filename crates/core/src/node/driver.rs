@@ -316,7 +316,7 @@ impl RaftDriver {
                 }
                 self.forget_request(&message);
                 self.reset_progress(&message);
-                self.limit_in_flight(message.from);
+                self.limit_in_flight(message.from, message.get_msg_type());
                 self.withhold_entries(&mut message);
                 self.reveal_term(&mut message);
                 let needs_reset = self.distrust_commit(&mut message);

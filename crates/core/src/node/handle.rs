@@ -15,7 +15,7 @@ use super::timeline::{Phase, Timeline};
 use super::wait::{PendingResponse, WaitError, WaitTable};
 use crate::env::clock::Clock;
 use crate::env::mutation::{self, Mutation};
-use crate::lease::{LeaseClock, UnappliedLeaseChanges};
+use crate::lease::{ExpirySize, LeaseClock, UnappliedLeaseChanges};
 use crate::mvcc::Store;
 use crate::queue::{Sender, WakeClass};
 use crate::snapshot::{PinnedSnapshot, Receiver, SnapshotError};
@@ -142,8 +142,6 @@ pub(super) struct Gauges {
     pub leader_priority: AtomicI32,
     /// Bytes of proposals between the API layer and their application.
     pub pending_bytes: AtomicI64,
-    /// How many of the due leases fit in the next expiry command, or 0 if that is unknown.
-    pub expiry_size: std::sync::atomic::AtomicUsize,
     pub pending: AtomicI64,
     pub failed: AtomicU64,
     pub leader_changes: Arc<AtomicU64>,
@@ -193,6 +191,8 @@ pub(super) struct Inner {
     pub limits: RequestLimits,
     pub memory: RaftMemory,
     pub entry_room: EntryRoom,
+    /// The size of the next expiry command, and the index after which the applier has counted it.
+    pub expiry_size: Mutex<Option<(u64, ExpirySize)>>,
     pub meter: Arc<dyn NodeObserver>,
     /// What this member says of its state.
     pub standing: LocalDigests,

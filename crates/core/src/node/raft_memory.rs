@@ -8,7 +8,7 @@ pub struct RaftMemory {
     pub entries: usize,
     /// The applied entries that are kept for followers.
     pub entry_cache: usize,
-    /// The proposals of this member's clients that wait for an entry, and separately those of all followers.
+    /// The proposals of this member's clients that wait for an entry.
     pub proposals: usize,
 }
 

@@ -247,6 +247,7 @@ impl NodeBuilder {
             limits,
             memory: settings.memory,
             entry_room: EntryRoom::default(),
+            expiry_size: Mutex::default(),
             meter: settings.meter.clone(),
             standing,
             fenced: tokio::sync::watch::Sender::new(is_fenced),

@@ -193,7 +193,7 @@ mod tests {
         let mut machine = StateMachine::open(Arc::new(Store::open(Arc::new(MemEngine::new()), policy).unwrap())).unwrap();
         let puts = (0..10).map(|n| leased(format!("k{n}")));
         machine.apply(1, 1, entry([Op::LeaseGrant(LeaseGrant { id: LEASE, ttl: 60 })].into_iter().chain(puts)), &()).unwrap();
-        let count = |ids: &[i64], max_keys| LeaseTable::count_within(machine.store(), ids, max_keys).unwrap();
+        let count = |ids: &[i64], max_keys| crate::lease::ExpirySize::count(machine.store(), ids, max_keys).unwrap().leases;
         assert_eq!([count(&[1, 2, LEASE, 3], 10), count(&[1, 2, LEASE, 3], 9), count(&[LEASE, 3], 9), count(&[], 9)], [4, 2, 1, 0]);
     }
 

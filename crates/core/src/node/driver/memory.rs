@@ -1,5 +1,7 @@
 //! Bounds the memory of the unapplied entries, and of those on their way to a follower.
 
+use raft::eraftpb::MessageType;
+
 use super::{MAX_INFLIGHT, MAX_MESSAGE, MAX_UNWRITTEN_GROUPS, RaftDriver};
 
 impl RaftDriver {
@@ -32,12 +34,15 @@ impl RaftDriver {
         self.writing.len() < MAX_UNWRITTEN_GROUPS / 2 && self.entry_bytes() < self.max_entry_bytes / 2
     }
 
-    /// Limits the messages to `follower` once they are the only copy of their entries in memory.
-    pub(super) fn limit_in_flight(&mut self, follower: u64) {
-        if let Some(progress) = self.raw.raft.prs().get(follower).filter(|_| self.is_leader()) {
-            let is_cached = progress.matched + 1 >= self.raw.store().cached_first();
-            let messages = if is_cached { MAX_INFLIGHT } else { self.max_entry_bytes / MAX_MESSAGE as usize };
-            self.raw.raft.adjust_max_inflight_msgs(follower, messages.clamp(2, MAX_INFLIGHT));
+    /// Limits the messages to `follower`, which has sent one of `kind`, once they are the only copy of their entries.
+    pub(super) fn limit_in_flight(&mut self, follower: u64, kind: MessageType) {
+        let Some(progress) = self.raw.raft.prs().get(follower).filter(|_| self.is_leader()) else { return };
+        let is_cached = progress.matched + 1 >= self.raw.store().cached_first();
+        let messages = if is_cached { MAX_INFLIGHT } else { (self.max_entry_bytes / MAX_MESSAGE as usize).clamp(2, MAX_INFLIGHT) };
+        // The follower may have dropped the excess, and each heartbeat response would free only one message.
+        if kind == MessageType::MsgHeartbeatResponse && progress.ins.count() > messages {
+            self.raw.report_unreachable(follower);
         }
+        self.raw.raft.adjust_max_inflight_msgs(follower, messages);
     }
 }

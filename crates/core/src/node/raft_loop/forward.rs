@@ -10,6 +10,8 @@ use quorate_proto::peer::BatchId;
 
 /// A larger proposal is a batch by itself.
 const MAX_BATCH_BYTES: usize = 1 << 20;
+/// A leader queues the forwarded proposals of this many followers.
+const MAX_WINDOWS: usize = 8;
 
 impl RaftLoop {
     /// Sends the waiting proposals to the leader, as far as the connection takes them.
@@ -56,7 +58,7 @@ impl RaftLoop {
         }
         for proposal in proposals {
             match id {
-                Some(_) => self.waiting.push_for_term(self.driver.time(), proposal, self.inner.memory.proposals),
+                Some(_) => self.waiting.push_for_term(self.driver.time(), proposal, MAX_WINDOWS * self.inner.memory.entries),
                 None => self.enqueue(self.driver.time(), proposal, None),
             }
         }

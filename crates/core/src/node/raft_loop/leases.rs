@@ -1,14 +1,12 @@
 //! Proposes the leader's own lease commands: expiry, checkpoints and the clearing of checkpoints.
 
 use super::RaftLoop;
+use crate::lease::ExpirySize;
 use crate::types::LeaseId;
 use bytes::Bytes;
 use quorate_proto::entry::{LeaseCheckpoint, LeaseRemaining, LeaseRevoke, command::Op};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The leases in an expiry command that the applier has not sized. kube-apiserver attaches up to 1,000 keys to a lease.
-const UNSIZED_LEASES: usize = 8;
 /// Leases in one `LeaseCheckpoint` command.
 const MAX_RECORDS: usize = 1024;
 /// Records cleared at once.
@@ -27,21 +25,23 @@ impl Expiry {
 }
 
 impl RaftLoop {
-    /// Proposes to revoke the next expired leases, once the previous command is applied.
+    /// Proposes to revoke the next expired leases, once the applier has applied the previous command and counted them.
     pub(super) fn continue_expiry(&mut self) {
-        if !self.expiry.has_more || self.expiry.index.is_none_or(|index| index > self.driver.applied_index()) {
-            return;
+        if self.expiry.has_more
+            && let Some(last) = self.expiry.index
+            && let Some((_, size)) = { self.inner.expiry_size.lock().take_if(|(index, _)| *index >= last) }
+        {
+            self.expire(size);
         }
-        let max_leases = match self.inner.gauges.expiry_size.swap(0, Ordering::Relaxed) {
-            0 => UNSIZED_LEASES,
-            leases => leases,
-        };
+    }
+
+    fn expire(&mut self, ExpirySize { leases: max_leases, is_cut }: ExpirySize) {
         let ids = {
             let mut clock = self.inner.clock.lock();
             let may_expire = self.driver.is_leader() && !self.inner.is_fenced() && !clock.is_held(self.inner.time.wall());
             if may_expire { clock.expired(self.driver.time(), max_leases) } else { Vec::new() }
         };
-        self.expiry.has_more = ids.len() == max_leases;
+        self.expiry.has_more = is_cut && ids.len() == max_leases;
         if !ids.is_empty() {
             self.expiry.index = None;
             self.propose_own(Op::LeaseRevoke(LeaseRevoke { ids }));
@@ -60,8 +60,10 @@ impl RaftLoop {
         // Checkpoints repeat, so they would pile up while the log accepts no entries.
         let (last_index, _) = self.driver.last();
         let is_log_blocked = std::mem::replace(&mut self.last_index_at_tick, last_index) == last_index && !self.own.is_empty();
-        self.expiry.has_more = self.driver.is_leader();
         self.continue_expiry();
+        if self.expiry.index.is_some_and(|index| index <= self.driver.applied_index()) {
+            self.expire(ExpirySize::UNCOUNTED);
+        }
         self.clear_lease_records();
         if !self.driver.is_leader() || self.inner.is_fenced() || is_log_blocked {
             return;

@@ -151,6 +151,7 @@ runs! {
     usual_size_in_128_mib: 128, 1;
     usual_size_in_512_mib: 512, 1;
     tenfold_size_in_64_mib: 64, 10;
+    tenfold_size_in_96_mib: 96, 10;
     tenfold_size_in_128_mib: 128, 10;
     tenfold_size_in_512_mib: 512, 10;
 }
