@@ -217,11 +217,11 @@ impl Simulation {
         self.after(delay, Event::Heal { number });
     }
 
-    /// Sometimes kills a member that has just written a part of a deletion, which a random crash rarely hits.
+    /// Sometimes cuts the power of a member that has just written a part of a deletion, which a random crash rarely hits.
     pub fn detachments_written(&mut self, at: usize) {
         let is_calm = self.now + CALM >= self.settings.seconds * SECOND;
         if std::mem::take(&mut self.crashes_in_deletion) && !is_calm && self.may_lose() && self.chance.chance(50) {
-            self.crash(at, false, SECOND);
+            self.crash(at, true, SECOND);
         }
     }
 

@@ -56,9 +56,9 @@ fn noise(random: &mut StdRng, count: usize) -> Bytes {
     bytes.into()
 }
 
-/// Keys take turns at 100 groups.
+/// Runs of keys take turns at 100 groups.
 fn key(prefix: &str, number: usize) -> Bytes {
-    format!("{prefix}{:02}/{number:08}", number % 100).into()
+    format!("{prefix}{:02}/{number:08}", number / KEYS_PER_LEASE % 100).into()
 }
 
 fn range(prefix: &str) -> pb::RangeRequest {
@@ -83,11 +83,11 @@ pub(super) async fn count(client: &Client, prefix: &str) -> (usize, i64) {
     (response.count as usize, response.header.unwrap().revision)
 }
 
-/// Puts `keys` keys under `prefix`. They take turns at `leases`, if there are any.
+/// Puts `keys` keys under `prefix`. Runs of them take turns at `leases`, if there are any.
 pub(super) async fn fill(client: &Client, prefix: &str, keys: usize, leases: &[i64], random: &mut StdRng) {
     let value = noise(random, SMALL_VALUE_BYTES);
     let put = |number: usize| {
-        let lease = leases.get(number % leases.len().max(1)).copied().unwrap_or_default();
+        let lease = leases.get(number / KEYS_PER_LEASE % leases.len().max(1)).copied().unwrap_or_default();
         Request::RequestPut(pb::PutRequest { key: key(prefix, number), value: value.clone(), lease, ..Default::default() })
     };
     let requests = (0..keys).step_by(PUTS_PER_TXN).map(|first| txn((first..keys.min(first + PUTS_PER_TXN)).map(put)));
