@@ -29,7 +29,7 @@ pub(super) fn node_settings(config: &Config, metrics: &Arc<Metrics>) -> NodeSett
         meter: MetricsObserver::new(metrics.clone(), config.warning_apply_duration),
         checks: CorruptionSettings {
             history: config.corrupt_check_interval,
-            compactions: Some(config.compact_hash_check_interval).filter(|_| config.features.compact_hash_check),
+            compactions: config.features.compact_hash_check.then_some(config.compact_hash_check_interval),
         },
     }
 }
