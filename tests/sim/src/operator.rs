@@ -125,6 +125,7 @@ impl Simulation {
                 self.members[at].held = false;
                 self.after(MS, Event::Mend { at });
             }
+            Step::LoseDisk(_) if self.has_member_behind_the_epochs() => return self.operate_in(100 * MS),
             Step::LoseDisk(at) => {
                 self.note(&format!("operator: the disk of member {at} is lost"));
                 self.take_down(at);
@@ -133,6 +134,15 @@ impl Simulation {
         }
         self.operator.steps.pop_front();
         self.operate_in(pause);
+    }
+
+    /// Returns true if one member's log ends in a term that another member may have forgotten. Those two form no
+    /// quorum by design. It takes 1,024 elections in a real cluster, but a simulated member may record only one.
+    fn has_member_behind_the_epochs(&self) -> bool {
+        let term = |at: usize| self.members[at].running.as_ref().map(|running| running.node.log_end().0);
+        let terms: Vec<_> =
+            self.current().into_iter().filter_map(|at| Some((term(at)?, self.members[at].max_epochs as u64))).collect();
+        terms.iter().any(|(newer, epochs)| terms.iter().any(|(older, _)| older + epochs <= *newer))
     }
 
     fn take_down(&mut self, at: usize) {
@@ -345,11 +355,13 @@ impl Simulation {
             let Some(node) = self.members[at].running.as_ref().map(|running| &running.node) else { continue };
             let ((term, last), (voters, _), status) = (node.log_end(), node.configuration(), node.handle().status());
             let text = format!(
-                "member {at}: term {term}, leader {:x}, log to {last}, committed {}, applied {}, {} voters",
+                "member {at}: term {term}, leader {:x}, log to {last}, committed {}, applied {}, {} voters, {} epochs, conflicts {:?}",
                 status.leader,
                 status.raft_index,
                 status.applied_index,
-                voters.len()
+                voters.len(),
+                self.members[at].max_epochs,
+                node.handle().history_conflicts().iter().map(|conflict| conflict.kind).collect::<Vec<_>>()
             );
             self.note(&text);
         }
