@@ -136,13 +136,15 @@ impl Simulation {
         self.operate_in(pause);
     }
 
-    /// Returns true if one member's log ends in a term that another member may have forgotten. Those two form no
+    /// Returns true if one member's last commit is in a term that another member may have forgotten. Those two form no
     /// quorum by design. It takes 1,024 elections in a real cluster, but a simulated member may record only one.
     fn has_member_behind_the_epochs(&self) -> bool {
-        let term = |at: usize| self.members[at].running.as_ref().map(|running| running.node.log_end().0);
-        let terms: Vec<_> =
-            self.current().into_iter().filter_map(|at| Some((term(at)?, self.members[at].max_epochs as u64))).collect();
-        terms.iter().any(|(newer, epochs)| terms.iter().any(|(older, _)| older + epochs <= *newer))
+        let members = || self.current().into_iter().map(|at| &self.members[at]);
+        let newest = self.leaders.iter().map(|(term, _)| term.to_owned()).max().unwrap_or(0);
+        let epochs = members().map(|member| member.max_epochs as u64).min().unwrap_or(0);
+        members()
+            .flat_map(|member| &member.running)
+            .any(|running| running.node.committed_ancestry().position().term + epochs <= newest)
     }
 
     fn take_down(&mut self, at: usize) {
