@@ -12,11 +12,19 @@ use std::process::ExitCode;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// `cargo install` builds jemalloc without `scripts/jemalloc.sh`, which sets the same number of arenas.
-/// Transparent huge pages would make 2 MiB resident for each page in use.
+/// `thp:never` covers the allocations before `main`.
 #[expect(unsafe_code, reason = "jemalloc reads this symbol as a C string")]
 #[unsafe(export_name = "malloc_conf")]
 #[used]
 static ALLOCATOR_OPTIONS: &[u8; 20] = b"narenas:4,thp:never\0";
+
+/// Transparent huge pages would make 2 MiB resident for each page in use.
+#[expect(unsafe_code, reason = "libc has no safe wrapper for prctl")]
+fn disable_huge_pages() {
+    let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
+    // SAFETY: this option takes only integers.
+    unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, on, unused, unused, unused) };
+}
 
 /// Writes to standard output. Whoever reads it may have enough and close it, as `head` does; that is no failure.
 fn print(text: &str) -> ExitCode {
@@ -32,6 +40,7 @@ fn print(text: &str) -> ExitCode {
 }
 
 fn main() -> ExitCode {
+    disable_huge_pages();
     if let Some(code) = quorate::backups::agent::run_if_requested() {
         return code;
     }
