@@ -67,11 +67,6 @@ fn charged(body: Body) -> Body {
     }))
 }
 
-/// Returns the size of the largest v3 response that the calling handler may hold.
-pub(super) fn max_buffered_bytes() -> usize {
-    Charge::current().connection().map_or(usize::MAX, |connection| connection.total().limit() / 2)
-}
-
 impl Store {
     /// A call in the caller's name.
     pub fn call<T>(&self, message: T) -> Request<T> {
@@ -103,7 +98,8 @@ impl Store {
         let mut success: Vec<_> = way.iter().map(|node| range(node.key(), Vec::new(), 0)).collect();
         success.push(range(prefix.clone(), prefix_end(prefix.as_bytes()), limit));
         // A listing has no limit on its nodes, and is held in memory as a whole.
-        let max_bytes = if limit == 0 { max_buffered_bytes() } else { usize::MAX };
+        let account_bytes = Charge::current().connection().map(|connection| connection.total().limit());
+        let max_bytes = account_bytes.filter(|_| limit == 0).map_or(usize::MAX, |bytes| bytes / 2);
         let answer = match self.txn(pb::TxnRequest { success, ..Default::default() }, max_bytes).await {
             Err(status) if status.code() == Code::OutOfRange => {
                 let cause = format!("the listing is larger than {max_bytes} bytes; list a subdirectory, or raise --memory-limit");

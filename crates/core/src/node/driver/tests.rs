@@ -321,12 +321,11 @@ fn follower_takes_uncommitted_entries_beyond_its_limit() {
     assert_eq!(driver.last(), (last + 1, term));
 }
 
-/// The entries that a start has left on disk may change the membership.
-#[test]
-fn no_election_during_a_replay() {
-    let conf = ConfState { voters: vec![1], ..Default::default() };
-    let state = raft::eraftpb::HardState { term: 1, commit: 6, ..Default::default() };
-    let entries = [5, 6].map(|index| crate::node::log_store::entry(index, 1, b"a")).into();
+/// Returns a driver whose applier replays the WAL up to entry 5. Its log is committed, and ends at `last`.
+fn replaying(voters: Vec<u64>, last: u64) -> RaftDriver {
+    let conf = ConfState { voters, ..Default::default() };
+    let state = raft::eraftpb::HardState { term: 1, commit: last, ..Default::default() };
+    let entries = (5..=last).map(|index| crate::node::log_store::entry(index, 1, b"a")).collect();
     let settings = DriverSettings {
         id: 1,
         election_ticks: 10,
@@ -335,11 +334,17 @@ fn no_election_during_a_replay() {
         applied: 1,
         replay_end: 5,
         max_entry_bytes: MAX_ENTRY_BYTES,
-        ancestry: Ancestry::new(9, 1, 6),
+        ancestry: Ancestry::new(9, 1, last),
         seed: None,
     };
     let store = LogStore::new(state, conf, (1, 1), entries, 0);
-    let mut driver = RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).unwrap();
+    RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).unwrap()
+}
+
+/// The entries that a start has left on disk may change the membership.
+#[test]
+fn no_election_during_a_replay() {
+    let mut driver = replaying(vec![1], 6);
     assert_eq!(driver.ready().committed.iter().map(|entry| entry.index).collect::<Vec<_>>(), [6]);
     for (applied, leads) in [(4, false), (5, true)] {
         driver.applied(applied);
@@ -351,22 +356,8 @@ fn no_election_during_a_replay() {
 }
 
 #[test]
-fn replaying_member_votes_after_its_leader_falls_silent() {
-    let conf = ConfState { voters: vec![1, 2, 3], ..Default::default() };
-    let state = raft::eraftpb::HardState { term: 1, commit: 5, ..Default::default() };
-    let settings = DriverSettings {
-        id: 1,
-        election_ticks: 10,
-        heartbeat_ticks: 1,
-        pre_vote: true,
-        applied: 1,
-        replay_end: 5,
-        max_entry_bytes: MAX_ENTRY_BYTES,
-        ancestry: Ancestry::new(9, 1, 5),
-        seed: None,
-    };
-    let store = LogStore::new(state, conf, (1, 1), vec![crate::node::log_store::entry(5, 1, b"a")], 0);
-    let mut driver = RaftDriver::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).unwrap();
+fn replaying_member_votes_after_its_leader_stops_responding() {
+    let mut driver = replaying(vec![1, 2, 3], 5);
     driver.raw.raft.become_follower(1, 2);
     let mut request = Message { from: 3, to: 1, term: 2, index: 5, log_term: 1, ..Default::default() };
     request.set_msg_type(MessageType::MsgRequestVote);
