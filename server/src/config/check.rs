@@ -33,7 +33,7 @@ const MIN_PEER_TIMEOUT: Duration = Duration::from_secs(5);
 const DOWNGRADE_CHECK: Duration = Duration::from_secs(5);
 const MIN_WATCH_PROGRESS: Duration = Duration::from_millis(100);
 /// Below this the fixed cost of threads and buffers leaves nothing for data.
-const MIN_MEMORY_BYTES: u64 = 64 * MIB;
+pub(crate) const MIN_MEMORY_BYTES: u64 = 64 * MIB;
 
 /// Makes the configuration.
 pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: &mut Vec<Warning>) -> Result<Config, ConfigError> {
@@ -174,7 +174,7 @@ pub(super) fn config(s: &Settings, find_host: fn() -> Option<IpAddr>, warnings: 
         tracing: tracing::settings(s, warnings)?,
         features: feature_gates::settle(s.text("feature-gates"), warnings)?,
         unsafe_no_fsync,
-        memory_limit_bytes: memory_limit(s)?,
+        memory_limit_bytes: memory_limit(s.uint("memory-limit")?).map_err(|why| ConfigError::refused("memory-limit", why))?,
         reject_when_unavailable: s.bool("reject-when-unavailable")?,
         peer_compression: s.bool("peer-compression")?,
         bootstrap_config: s.path("bootstrap-config"),
@@ -450,12 +450,11 @@ fn metrics(s: &Settings, warnings: &mut Vec<Warning>) -> bool {
     }
 }
 
-fn memory_limit(s: &Settings) -> Result<Option<u64>, ConfigError> {
-    match s.uint("memory-limit")? {
+/// Checks the value of `--memory-limit`. Returns `None` for 0, which leaves the limit to the kernel.
+pub(crate) fn memory_limit(bytes: u64) -> Result<Option<u64>, String> {
+    match bytes {
         0 => Ok(None),
-        bytes if bytes < MIN_MEMORY_BYTES => {
-            Err(ConfigError::refused("memory-limit", format!("{bytes} bytes is below the minimum of 64MiB")))
-        }
+        ..MIN_MEMORY_BYTES => Err(format!("{bytes} bytes is below the minimum of {}MiB", MIN_MEMORY_BYTES / MIB)),
         bytes => Ok(Some(bytes)),
     }
 }

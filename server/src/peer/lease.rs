@@ -181,7 +181,7 @@ impl LeaseForwarder {
 fn refused(status: Status) -> ProposeError {
     match Refusal::of(&status) {
         Some(Refusal::NotLeader) => ProposeError::NotLeader,
-        _ if status.message() == ProposeError::TooManyKeys.to_string() => ProposeError::TooManyKeys,
+        Some(Refusal::TooManyKeys) => ProposeError::TooManyKeys,
         _ => ProposeError::TimedOut,
     }
 }

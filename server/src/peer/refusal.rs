@@ -27,6 +27,8 @@ pub(super) enum Refusal {
     NotLeader,
     /// The caller belongs to another cluster.
     OtherCluster,
+    /// The lease has too many keys for one response.
+    TooManyKeys,
 }
 
 impl Refusal {
@@ -35,10 +37,11 @@ impl Refusal {
             Self::Removed => "removed",
             Self::NotLeader => "not-leader",
             Self::OtherCluster => "other-cluster",
+            Self::TooManyKeys => "too-many-keys",
         }
     }
 
-    fn status(self, code: Code, text: impl Into<String>) -> Status {
+    pub fn status(self, code: Code, text: impl Into<String>) -> Status {
         let mut status = Status::new(code, text);
         status.metadata_mut().insert(NAME, self.name().parse().expect("a name is ASCII"));
         status
@@ -61,7 +64,7 @@ impl Refusal {
 
     /// What another member's refusal asks for, if anything.
     pub fn of(status: &Status) -> Option<Self> {
-        let all = [Self::Removed, Self::NotLeader, Self::OtherCluster];
+        let all = [Self::Removed, Self::NotLeader, Self::OtherCluster, Self::TooManyKeys];
         if let Some(name) = status.metadata().get(NAME) {
             return all.into_iter().find(|known| name == known.name());
         }

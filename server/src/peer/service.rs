@@ -160,6 +160,7 @@ impl Service {
     fn lease_refusal(e: ProposeError) -> Status {
         match e {
             ProposeError::NotLeader => Refusal::not_leader(),
+            ProposeError::TooManyKeys => Refusal::TooManyKeys.status(tonic::Code::Unavailable, e.to_string()),
             e => Status::unavailable(e.to_string()),
         }
     }

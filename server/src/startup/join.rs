@@ -4,7 +4,9 @@
 use super::connection_limits::ConnectionLimits;
 use super::{ExitError, announce};
 use crate::config::{self, Config, Discovery};
-use crate::data_dir::{BootstrapPlan, DiskSettings, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign, survey};
+use crate::data_dir::{
+    BootstrapPlan, DiskSettings, Membership, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign,
+};
 use crate::discovery;
 use crate::env::files::RealFiles;
 use crate::gateway::{self, StatusSources, Versions};
@@ -282,12 +284,9 @@ fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner) 
     let files = RealFiles::shared();
     // Who joined the recovered cluster without hearing of the recovery knows it from the cluster's own rows; so does a member of it
     // that is named now, whose cluster must not be taken apart a second time.
-    let (is_behind, begun, cluster) = {
-        let survey = survey(settings, &files)?;
-        let behind = survey.recoveries.iter().any(|r| r.id == asked.id && r.cluster == survey.identity.cluster);
-        (behind, survey.begun, survey.identity.cluster)
-    };
-    if is_behind {
+    let membership = Membership::read(settings, &files)?;
+    let (cluster, recoveries) = (membership.identity.cluster, membership.recoveries);
+    if recoveries.iter().any(|recovery| recovery.id == asked.id && recovery.cluster == cluster) {
         return Ok(());
     }
     if asked.slot != config.name {
@@ -303,7 +302,7 @@ fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner) 
     }
     tracing::warn!(
         recovery = asked.id,
-        begun = begun.is_some(),
+        begun = recoveries.iter().any(|recovery| recovery.former == cluster),
         former_cluster_id = format!("{cluster:016x}"),
         "recovering the cluster from this member alone, as requested by the bootstrap config"
     );

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::available_memory::limit_or_available;
-use crate::config::Config;
+use crate::config::{Config, MIN_MEMORY_BYTES};
 use crate::env::memory::is_nearly_full;
 use crate::lease;
 use crate::net::MemoryAccount;
@@ -15,7 +15,7 @@ const MIB: usize = 1 << 20;
 /// The part of the limit that clients and leases never get.
 const RESERVED: usize = 32 * MIB;
 /// What a member and a backup agent need with their smallest buffers.
-const MIN_PROCESS: usize = 64 * MIB;
+const MIN_PROCESS: usize = MIN_MEMORY_BYTES as usize;
 const MIN_AGENT: usize = 32 * MIB;
 
 /// The shares of one memory limit, in bytes.

@@ -125,7 +125,8 @@ impl KeysApi {
     }
 
     fn waiting(&self, wait: Wait) -> Response {
-        let lines = ReceiverStream::new(wait.events).map(|event| Ok::<_, Infallible>(Bytes::from(line(&event))));
+        let lines = ReceiverStream::new(wait.events).map(|event| event.map_or_else(|error| error.body(), |event| line(&event)));
+        let lines = lines.map(Ok::<_, Infallible>);
         self.framed(StatusCode::OK, wait.index, Body::from_stream(lines))
     }
 

@@ -2,6 +2,8 @@
 //!
 //! Each change wrote down what it was about. A revision in which nodes only went, and that has no such record, is the end of a lease.
 
+use std::collections::BTreeMap;
+
 use quorate_client::prefix_end;
 use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient, watch_client::WatchClient, watch_request::RequestUnion};
 use quorate_proto::mvccpb::{self, event::EventType};
@@ -23,7 +25,8 @@ const AHEAD: usize = 1;
 /// A wait that has begun: the index of then, and what is to be told.
 pub struct Wait {
     pub index: i64,
-    pub events: mpsc::Receiver<Event>,
+    /// An error is the last item.
+    pub events: mpsc::Receiver<Result<Event, Error>>,
 }
 
 impl Store {
@@ -78,7 +81,7 @@ impl Store {
 }
 
 /// Tells a client what is about its node, once or until it leaves.
-async fn follow(answers: &mut Streaming<pb::WatchResponse>, request: &KeyRequest, tell: &mpsc::Sender<Event>) {
+async fn follow(answers: &mut Streaming<pb::WatchResponse>, request: &KeyRequest, tell: &mpsc::Sender<Result<Event, Error>>) {
     let mut pending = PendingEvents::default();
     while let Some(Ok(answer)) = answers.next().await {
         if answer.canceled {
@@ -88,12 +91,10 @@ async fn follow(answers: &mut Streaming<pb::WatchResponse>, request: &KeyRequest
         if answer.fragment {
             continue;
         }
-        for revision in std::mem::take(&mut pending).events.chunk_by(|a, b| revision_of(a) == revision_of(b)) {
-            for event in events(revision).into_iter().filter(|event| concerns(request, event)) {
-                let is_last = !request.stream;
-                if tell.send(event).await.is_err() || is_last {
-                    return;
-                }
+        for event in std::mem::take(&mut pending).finish(request) {
+            let is_last = !request.stream || event.is_err();
+            if tell.send(event).await.is_err() || is_last {
+                return;
             }
         }
     }
@@ -105,6 +106,8 @@ struct PendingEvents {
     events: Vec<mvccpb::Event>,
     /// The revision and the path of the last deletion that was kept, and the size of that revision's kept deletions.
     deleted: Option<(i64, NodePath, usize)>,
+    /// For each revision with deletions beyond the limit, the innermost directory that contains all of those.
+    omitted: BTreeMap<i64, NodePath>,
 }
 
 impl PendingEvents {
@@ -113,8 +116,15 @@ impl PendingEvents {
         if let Some((revision, path)) = pair.and_then(|pair| Some((pair.mod_revision, NodePath::of_key(&pair.key)?))) {
             let mut bytes = prost::Message::encoded_len(&event);
             if let Some((_, last, kept_bytes)) = self.deleted.as_ref().filter(|(at, ..)| *at == revision) {
+                if path.is_below(last) {
+                    return;
+                }
                 // A directory can also follow its contents. It is then higher up than all of them.
-                if path.is_below(last) || (*kept_bytes > MAX_DELETION_BYTES && path.way().len() >= last.way().len()) {
+                if *kept_bytes > MAX_DELETION_BYTES && path.way().len() >= last.way().len() {
+                    let directory = self.omitted.entry(revision).or_insert_with(|| path.parent());
+                    while !directory.is_root() && !path.is_below(directory) {
+                        *directory = directory.parent();
+                    }
                     return;
                 }
                 bytes += kept_bytes;
@@ -122,6 +132,24 @@ impl PendingEvents {
             self.deleted = Some((revision, path, bytes));
         }
         self.events.push(event);
+    }
+
+    /// Returns the events for `request`, and an error for each revision whose events are incomplete.
+    fn finish(self, request: &KeyRequest) -> Vec<Result<Event, Error>> {
+        let mut results = Vec::new();
+        for revision in self.events.chunk_by(|a, b| revision_of(a) == revision_of(b)) {
+            let (index, events) = (revision_of(&revision[0]), events(revision));
+            let is_reported = |directory: &NodePath| {
+                let mut paths = events.iter().filter_map(|event| event.node.as_ref()).map(|node| NodePath::new(&node.key));
+                paths.any(|path| *directory == path || directory.is_below(&path))
+            };
+            if self.omitted.get(&index).is_some_and(|directory| !is_reported(directory)) {
+                let cause = format!("a v3 client deleted too many nodes at index {index}");
+                results.push(Err(Error::new(ErrorCode::EventIndexCleared, cause, index)));
+            }
+            results.extend(events.into_iter().filter(|event| concerns(request, event)).map(Ok));
+        }
+        results
     }
 }
 
@@ -212,6 +240,15 @@ mod tests {
         pending.push(change("/_v2/keys//.d", "", EventType::Delete, Some("{}")));
         assert!(pending.events.len() < 30);
         assert_eq!(told(&pending.events, "", true), ["expire /.d"]);
+        assert!(pending.finish(&KeyRequest::default()).iter().all(Result::is_ok));
+    }
+
+    #[test]
+    fn omitted_deletions_end_the_wait_with_an_error() {
+        let (mut pending, value) = (PendingEvents::default(), format!(r#"{{"value":"{}"}}"#, "x".repeat(10_000)));
+        (0..100).for_each(|number| pending.push(change(&format!("/_v2/keys/d//{number}"), "", EventType::Delete, Some(&value))));
+        let results = pending.finish(&KeyRequest { path: NodePath::new("d/99"), ..Default::default() });
+        assert!(matches!(results[..], [Err(Error { code: ErrorCode::EventIndexCleared, index: 9, .. })]));
     }
 
     /// Of one revision each client hears what is about its node: the change and not the directories made for it, the top of what expired,

@@ -89,6 +89,7 @@ row "a key of another user" one "Permission denied" "issue a $address; $nobody" 
 row "a key of another certificate" one "do not match" "issue a $address; cp ca.key a.key" "${https[@]}"
 row "an RSA key of 1024 bits" one "use RSA with 2048" "openssl genrsa -out a.key 1024; issue a $address" "${https[@]}"
 row "critical policies" one "not marked critical" "issue a $address certificatePolicies=critical,1.2.3.4" "${https[@]}"
+row "backups with too little memory" one "at least 96 MiB" true --memory-limit 95MiB --backup-url /unused
 
 running() { serve 1 && prints "a running member" check_member 1 && ctl 1 put still serving; }
 row "a running member" running

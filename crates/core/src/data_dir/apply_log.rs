@@ -28,15 +28,16 @@ impl ApplyHost for Checkpointing {
     }
 }
 
-/// Applies what a log holds beyond the rows, durably as far as memory has to be given back.
-/// The last entry's position becomes durable only with the caller's changes, although a committed entry's rows may be written earlier.
-pub fn apply_log(machine: &mut StateMachine, replay: &Replay) -> Result<(), StartError> {
+/// Applies the WAL's entries after the applied index, with checkpoints as the memtable fills. Entries up to index
+/// `committed` may write their rows while they are applied. The last index becomes durable only with the caller's changes.
+pub fn apply_log(machine: &mut StateMachine, replay: &Replay, committed: u64) -> Result<(), StartError> {
     for entry in replay.entries_after(machine.position().index) {
         if machine.settle(false) {
             machine.store().checkpoint(true)?;
         }
         let entry = entry?;
-        let host = Checkpointing { is_committed: entry.index <= replay.hard_state.commit };
+        // The stored commit index lags. Rows of a later revision show that the member had reached this entry.
+        let host = Checkpointing { is_committed: entry.index <= committed || machine.has_rows_ahead()? };
         apply_with(machine, entry, &host)?;
     }
     Ok(check_consistent(machine)?)

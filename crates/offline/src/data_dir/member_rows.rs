@@ -43,7 +43,7 @@ pub(super) fn take_over(
     let base = Arc::new(RocksEngine::open(folder, settings.rocks)?);
     let store = Arc::new(Store::open(base.clone(), settings.delta)?);
     let mut machine = StateMachine::open(store.clone())?;
-    apply_log(&mut machine, &replay)?;
+    apply_log(&mut machine, &replay, u64::MAX)?;
     require_data(&machine, source)?;
     refuse_fenced(&machine, identity.member)?;
     machine.settle(true);

@@ -20,10 +20,10 @@ use crate::env::failpoint::{self, Failpoint};
 use crate::env::files::{FileLock, Files};
 use crate::mvcc::Store;
 use crate::state::{AppliedPosition, StateMachine};
-use crate::wal::{Group, HardState, Identity, Replay, SnapshotMark, replace};
+use crate::wal::{Group, HardState, Identity, LogEntry, Replay, SnapshotMark, replace};
 use prost::Message as _;
 use quorate_proto::state::{Member, Recovery};
-use raft::eraftpb::{ConfChangeType, ConfState};
+use raft::eraftpb::{ConfChangeType, ConfState, EntryType};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
@@ -129,7 +129,7 @@ pub(super) fn open_even_if_empty(settings: &DiskSettings, files: &Arc<dyn Files>
     let (replay, lock) = replace::inspect(&paths.wal, identity, files)?;
     let mut machine = open_read_only(&paths, settings, &replay)?;
     let last = last_position(&machine, &replay);
-    catch_up(&mut machine, &replay)?;
+    catch_up(&mut machine, &replay, |_| {})?;
     refuse_fenced(&machine, identity.member)?;
     Ok(OfflineMember { store: machine.store().clone(), machine, identity, last, _lock: lock })
 }
@@ -145,19 +145,66 @@ pub(super) fn refuse_fenced(machine: &StateMachine, member: u64) -> Result<(), S
     }
 }
 
-/// Applies the log after the rows, in memory only. Returns every voter set that Raft had meanwhile.
-fn catch_up(machine: &mut StateMachine, replay: &Replay) -> Result<Vec<Vec<u64>>, StartError> {
+/// Applies the WAL in memory, each entry as `edit` leaves it. Returns the distinct voter sets that Raft had meanwhile, sorted.
+fn catch_up(machine: &mut StateMachine, replay: &Replay, edit: impl Fn(&mut LogEntry)) -> Result<Vec<Vec<u64>>, StartError> {
     let conf = conf_state(machine.configuration()?.unwrap_or_default());
     let mut voters = conf.voters.clone();
     let mut sets = vec![conf.voters, conf.voters_outgoing];
     for entry in replay.entries_after(machine.position().index) {
-        for step in apply(machine, entry?)? {
+        let mut entry = entry?;
+        edit(&mut entry);
+        for step in apply(machine, entry)? {
             voters.retain(|id| *id != step.node_id);
             voters.extend((step.get_change_type() == ConfChangeType::AddNode).then_some(step.node_id));
             sets.push(voters.clone());
         }
     }
+    sets.iter_mut().for_each(|set| set.sort_unstable());
+    sets.sort();
+    sets.dedup();
+    sets.retain(|set| !set.is_empty());
     Ok(sets)
+}
+
+/// The membership at the end of a member's WAL.
+pub struct Membership {
+    pub identity: Identity,
+    pub recoveries: Vec<Recovery>,
+    member_count: usize,
+    voters: Vec<Vec<u64>>,
+    has_data: bool,
+    last: (u64, u64),
+}
+
+impl Membership {
+    /// Reads the membership for a start, within the member's memory limit. Unlike [`survey`], it opens
+    /// the files for writing, and applies no write to keys.
+    ///
+    /// # Errors
+    /// As [`survey`].
+    pub fn read(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<Self, StartError> {
+        let (identity, _) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
+        let paths = Paths::of(settings, "member");
+        let (wal, replay) = open_log(&paths, settings, identity, files)?;
+        let (_, mut machine) = open_state(&paths, settings, &replay)?;
+        let last = last_position(&machine, &replay);
+        let voters = catch_up(&mut machine, &replay, drop_commands)?;
+        wal.close()?;
+        let (shared, has_data) = (machine.shared(), has_data(&machine));
+        let member_count = shared.members().len();
+        Ok(Self { identity, recoveries: shared.recoveries().to_vec(), member_count, voters, has_data, last })
+    }
+
+    /// Works like [`Self::read`], but fails if the member has no data yet.
+    fn read_with_data(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<Self, StartError> {
+        Some(Self::read(settings, files)?).filter(|membership| membership.has_data).ok_or_else(|| no_data(&settings.data_dir))
+    }
+}
+
+fn drop_commands(entry: &mut LogEntry) {
+    if i32::from(entry.kind) == EntryType::EntryNormal as i32 {
+        entry.data.clear();
+    }
 }
 
 /// Returns the term and index of the newest entry, before `machine` has applied the log.
@@ -174,12 +221,8 @@ fn finish_survey(
 ) -> Result<MemberDiskState, StartError> {
     let applied = machine.position();
     let last = last_position(&machine, &replay);
-    let mut voters = catch_up(&mut machine, &replay)?;
+    let voters = catch_up(&mut machine, &replay, |_| {})?;
     let members = machine.shared().members().to_vec();
-    voters.iter_mut().for_each(|v| v.sort_unstable());
-    voters.sort();
-    voters.dedup();
-    voters.retain(|v| !v.is_empty());
     let recoveries = machine.shared().recoveries().to_vec();
     Ok(MemberDiskState {
         identity,
@@ -240,7 +283,7 @@ pub fn recover(
     if stamp.recovered.contains(&asked.id) {
         return Ok((None, former));
     }
-    survey_for_recovery(settings, files)?;
+    Membership::read_with_data(settings, files)?;
     let identity = Identity { cluster: recovered_cluster(former.cluster, &asked.id), member: former.member };
     let (wal, replay) = open_log(&paths, settings, former, files)?;
     let (position, first) = reduce_to_member(settings, former, &replay, Some(asked))?;
@@ -261,10 +304,9 @@ pub fn recover(
 /// # Errors
 /// As [`recover`].
 pub fn stand_alone(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<AppliedPosition, StartError> {
-    let (identity, (term, index), members, voters) =
-        survey_for_recovery(settings, files).map(|member| (member.identity, member.last, member.members, member.voters))?;
+    let Membership { identity, last: (term, index), member_count, voters, .. } = Membership::read_with_data(settings, files)?;
     // The flag often stays set for later starts, which need no rewrite.
-    if members.len() == 1 && voters == [[identity.member]] {
+    if member_count == 1 && voters == [[identity.member]] {
         return Ok(AppliedPosition { index, term, ..AppliedPosition::default() });
     }
     let (mut wal, replay) = open_log(&Paths::of(settings, "member"), settings, identity, files)?;
@@ -292,7 +334,7 @@ fn reduce_to_member(
     } else {
         refuse_half_recovered(&machine, former, settings)?;
     }
-    apply_log(&mut machine, replay)?;
+    apply_log(&mut machine, replay, replay.hard_state.commit)?;
     let (name, peer_urls) = recovery.map_or((None, &[][..]), |asked| (asked.name.as_deref(), &asked.peer_urls));
     if !machine.stand_alone_as(own, name, peer_urls) {
         return Err(StartError::Raft(format!("member {own:016x} is not in its own member list: it was removed, or never joined")));

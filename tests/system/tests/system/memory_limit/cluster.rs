@@ -130,6 +130,13 @@ impl Cluster {
         self.slots[index].should_run.set(true);
     }
 
+    /// Kills all members, and starts the first as a cluster of its own.
+    pub fn force_new_cluster(&self) {
+        (0..MEMBERS).for_each(|index| self.kill(index));
+        self.slots[0].member.borrow_mut().args(["--force-new-cluster"]);
+        self.restart(0);
+    }
+
     /// Removes a member, and adds it again without its data.
     pub async fn replace(&self, index: usize) {
         self.kill(index);

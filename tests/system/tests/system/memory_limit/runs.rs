@@ -20,7 +20,7 @@ use system_tests::backup::{Bucket, Place};
 use system_tests::text;
 
 use super::cluster::{Cluster, MEMBERS, client, retry, wait_until};
-use super::steps::{DOOMED, KEPT, STEPS, Size, count, fill, fill_large, fill_leases};
+use super::steps::{DOOMED, KEPT, STEPS, Size, count, fill, fill_large, fill_leases, force_after_deletion};
 
 const USUAL: Size = Size { keys: 100_000, bytes: 25 << 20 };
 
@@ -133,6 +133,11 @@ async fn run(limit_mib: usize, scale: usize) {
     let kept = tokio::select! { kept = work => kept, never = cluster.guard() => never };
     let restored = restore(&cluster, &bucket.place);
     ledger.check(&client([restored.client.clone()]), kept).await;
+    let forced = async {
+        force_after_deletion(&cluster, scale * USUAL.keys, &mut random).await;
+        ledger.check(&cluster.client_of(0), kept).await;
+    };
+    tokio::select! { () = forced => {}, never = cluster.guard() => never }
     cluster.assert_healthy();
 }
 

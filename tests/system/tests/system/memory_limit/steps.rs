@@ -161,6 +161,14 @@ async fn watch(client: Client, start: i64, number: usize) {
     while !watcher.next().await.unwrap().events.into_iter().any(|event| event.kv.unwrap().decode().unwrap().version == 0) {}
 }
 
+/// Continues from the first member alone, whose WAL ends with the deletion of `keys` leased keys.
+pub(super) async fn force_after_deletion(cluster: &Cluster, keys: usize, random: &mut StdRng) {
+    let survivor = cluster.client_of(0);
+    fill(&survivor, DOOMED, keys, &grant(&survivor, 10, 3600).await, random).await;
+    retry(async || survivor.delete_range(deletion(DOOMED)).await).await;
+    cluster.force_new_cluster();
+}
+
 impl Step {
     /// Runs the step. `disturb` runs beside its heavy part.
     pub async fn run(self, cluster: &Cluster, size: Size, random: &mut StdRng, disturb: impl Future<Output = ()>) {
