@@ -160,8 +160,11 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
     opts.set_level_compaction_dynamic_level_bytes(true);
     opts.set_paranoid_checks(true);
     opts.set_compression_options(WINDOW_BITS, LZ4_LEVEL, 0, 0);
-    // These two bound the extra disk space of a compaction.
-    opts.set_max_bytes_for_level_base(64 << 20);
+    // Every few checkpoints rewrite the base level, so it shrinks with them.
+    let base_bytes = (2 * o.write_buffer as u64).clamp(4 << 20, 64 << 20);
+    opts.set_max_bytes_for_level_base(base_bytes);
+    opts.set_target_file_size_base(base_bytes / 2);
+    // This and the base level's size bound the extra disk space of a compaction.
     opts.set_max_compaction_bytes(128 << 20);
     match family {
         ColumnFamilyId::Log => {
@@ -186,13 +189,11 @@ fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, write
             table.set_whole_key_filtering(true);
             opts.set_level_zero_file_num_compaction_trigger(UNJOINED_FILES);
             opts.set_compression_type(DBCompressionType::Lz4);
-            opts.set_target_file_size_base(32 << 20);
         }
         ColumnFamilyId::Hist => {
             table.set_block_size(8 << 10);
             opts.set_level_zero_file_num_compaction_trigger(UNJOINED_FILES);
             opts.set_compression_type(DBCompressionType::Lz4);
-            opts.set_target_file_size_base(32 << 20);
             opts.add_compact_on_deletion_collector_factory(4096, 2048, 0.5);
         }
         ColumnFamilyId::Sys => {
