@@ -12,7 +12,6 @@ mod sign_in;
 mod store;
 mod watch;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::Router;
@@ -20,8 +19,8 @@ use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
+use futures::StreamExt;
 use http::{HeaderName, HeaderValue, Method, StatusCode, header};
-use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
@@ -125,8 +124,12 @@ impl KeysApi {
     }
 
     fn waiting(&self, wait: Wait) -> Response {
-        let lines = ReceiverStream::new(wait.events).map(|event| event.map_or_else(|error| error.body(), |event| line(&event)));
-        let lines = lines.map(Ok::<_, Infallible>);
+        // The status is sent already, and clients would decode a complete body as an event.
+        let parts = |event: Result<Event, Error>| match event {
+            Ok(event) => vec![Ok(line(&event))],
+            Err(error) => vec![Ok(error.body()), Err(std::io::Error::other(error.cause))],
+        };
+        let lines = ReceiverStream::new(wait.events).flat_map(move |event| tokio_stream::iter(parts(event)));
         self.framed(StatusCode::OK, wait.index, Body::from_stream(lines))
     }
 

@@ -143,7 +143,11 @@ impl PendingEvents {
                 let mut paths = events.iter().filter_map(|event| event.node.as_ref()).map(|node| NodePath::new(&node.key));
                 paths.any(|path| *directory == path || directory.is_below(&path))
             };
-            if self.omitted.get(&index).is_some_and(|directory| !is_reported(directory)) {
+            let is_watched = |directory: &&NodePath| {
+                let wanted = &request.path;
+                wanted == *directory || wanted.is_below(directory) || (request.recursive && directory.is_below(wanted))
+            };
+            if self.omitted.get(&index).filter(is_watched).is_some_and(|directory| !is_reported(directory)) {
                 let cause = format!("a v3 client deleted too many nodes at index {index}");
                 results.push(Err(Error::new(ErrorCode::EventIndexCleared, cause, index)));
             }

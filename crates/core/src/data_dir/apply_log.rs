@@ -28,16 +28,16 @@ impl ApplyHost for Checkpointing {
     }
 }
 
-/// Applies the WAL's entries after the applied index, with checkpoints as the memtable fills. Entries up to index
-/// `committed` may write their rows while they are applied. The last index becomes durable only with the caller's changes.
+/// Applies the WAL's entries after the applied index. Checkpoints bound the memory of those up to index `committed`.
+/// Later entries, and the last index, become durable only with the caller's changes.
 pub fn apply_log(machine: &mut StateMachine, replay: &Replay, committed: u64) -> Result<(), StartError> {
     for entry in replay.entries_after(machine.position().index) {
-        if machine.settle(false) {
-            machine.store().checkpoint(true)?;
-        }
         let entry = entry?;
         // The stored commit index lags. Rows of a later revision show that the member had reached this entry.
         let host = Checkpointing { is_committed: entry.index <= committed || machine.has_rows_ahead()? };
+        if host.is_committed && machine.settle(false) {
+            machine.store().checkpoint(true)?;
+        }
         apply_with(machine, entry, &host)?;
     }
     Ok(check_consistent(machine)?)

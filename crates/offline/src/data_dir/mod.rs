@@ -28,7 +28,7 @@ pub use member_rows::is_member;
 pub use quorate_core::data_dir::*;
 pub use raise::raise_revision;
 pub use recover::{
-    MemberDiskState, Membership, OfflineMember, RecoveryOptions, open_still, recover, recovered_cluster, stand_alone, survey,
+    MemberDiskState, OfflineMember, RecoveryOptions, open_still, recover, recovered_cluster, stand_alone, survey,
     survey_for_recovery,
 };
 pub use restore::{

@@ -167,38 +167,31 @@ fn catch_up(machine: &mut StateMachine, replay: &Replay, edit: impl Fn(&mut LogE
 }
 
 /// The membership at the end of a member's WAL.
-pub struct Membership {
-    pub identity: Identity,
-    pub recoveries: Vec<Recovery>,
+struct Membership {
     member_count: usize,
     voters: Vec<Vec<u64>>,
-    has_data: bool,
     last: (u64, u64),
 }
 
-impl Membership {
-    /// Reads the membership for a start, within the member's memory limit. Unlike [`survey`], it opens
-    /// the files for writing, and applies no write to keys.
-    ///
-    /// # Errors
-    /// As [`survey`].
-    pub fn read(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<Self, StartError> {
-        let (identity, _) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
-        let paths = Paths::of(settings, "member");
-        let (wal, replay) = open_log(&paths, settings, identity, files)?;
-        let (_, mut machine) = open_state(&paths, settings, &replay)?;
-        let last = last_position(&machine, &replay);
-        let voters = catch_up(&mut machine, &replay, drop_commands)?;
-        wal.close()?;
-        let (shared, has_data) = (machine.shared(), has_data(&machine));
-        let member_count = shared.members().len();
-        Ok(Self { identity, recoveries: shared.recoveries().to_vec(), member_count, voters, has_data, last })
+/// Reads the membership within the member's memory limit: unlike [`survey`], it opens the files for
+/// writing, and applies no write to keys. Fails unless a cluster can continue from this member.
+fn read_membership(settings: &DiskSettings, identity: Identity, files: &Arc<dyn Files>) -> Result<Membership, StartError> {
+    let paths = Paths::of(settings, "member");
+    let (wal, replay) = open_log(&paths, settings, identity, files)?;
+    let (_, mut machine) = open_state(&paths, settings, &replay)?;
+    let last = last_position(&machine, &replay);
+    let voters = catch_up(&mut machine, &replay, drop_commands)?;
+    wal.close()?;
+    require_data(&machine, &settings.data_dir)?;
+    let members = machine.shared().members();
+    if members.iter().all(|member| member.id != identity.member) {
+        return Err(not_listed(identity.member));
     }
+    Ok(Membership { member_count: members.len(), voters, last })
+}
 
-    /// Works like [`Self::read`], but fails if the member has no data yet.
-    fn read_with_data(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<Self, StartError> {
-        Some(Self::read(settings, files)?).filter(|membership| membership.has_data).ok_or_else(|| no_data(&settings.data_dir))
-    }
+fn not_listed(member: u64) -> StartError {
+    StartError::Raft(format!("member {member:016x} is not in its own member list: it was removed, or never joined"))
 }
 
 fn drop_commands(entry: &mut LogEntry) {
@@ -283,7 +276,7 @@ pub fn recover(
     if stamp.recovered.contains(&asked.id) {
         return Ok((None, former));
     }
-    Membership::read_with_data(settings, files)?;
+    read_membership(settings, former, files)?;
     let identity = Identity { cluster: recovered_cluster(former.cluster, &asked.id), member: former.member };
     let (wal, replay) = open_log(&paths, settings, former, files)?;
     let (position, first) = reduce_to_member(settings, former, &replay, Some(asked))?;
@@ -304,7 +297,8 @@ pub fn recover(
 /// # Errors
 /// As [`recover`].
 pub fn stand_alone(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<AppliedPosition, StartError> {
-    let Membership { identity, last: (term, index), member_count, voters, .. } = Membership::read_with_data(settings, files)?;
+    let (identity, _) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
+    let Membership { last: (term, index), member_count, voters } = read_membership(settings, identity, files)?;
     // The flag often stays set for later starts, which need no rewrite.
     if member_count == 1 && voters == [[identity.member]] {
         return Ok(AppliedPosition { index, term, ..AppliedPosition::default() });
@@ -327,17 +321,21 @@ fn reduce_to_member(
     let (own, paths) = (former.member, Paths::of(settings, "member"));
     let (store, mut machine) = open_state(&paths, settings, replay)?;
     let (term, index) = last_position(&machine, replay);
-    if let Some(RecoveryOptions { id, .. }) = recovery {
+    let committed = if let Some(RecoveryOptions { id, .. }) = recovery {
         // This comes first: a database with uncommitted entries must never serve the former cluster.
         let cluster = recovered_cluster(former.cluster, id);
         machine.begin_recovery(Recovery { former: former.cluster, cluster, id: id.clone(), member: own, index, term });
+        machine.settle(true);
+        store.checkpoint(true)?;
+        index
     } else {
         refuse_half_recovered(&machine, former, settings)?;
-    }
-    apply_log(&mut machine, replay, replay.hard_state.commit)?;
+        replay.hard_state.commit
+    };
+    apply_log(&mut machine, replay, committed)?;
     let (name, peer_urls) = recovery.map_or((None, &[][..]), |asked| (asked.name.as_deref(), &asked.peer_urls));
     if !machine.stand_alone_as(own, name, peer_urls) {
-        return Err(StartError::Raft(format!("member {own:016x} is not in its own member list: it was removed, or never joined")));
+        return Err(not_listed(own));
     }
     // A standby must keep its source's revisions, and receives the lost writes again.
     let shared = machine.shared();
