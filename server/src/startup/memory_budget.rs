@@ -14,6 +14,8 @@ use crate::state::Shared;
 const MIB: usize = 1 << 20;
 /// The part of the limit that clients and leases never get.
 const RESERVED: usize = 32 * MIB;
+/// Leases cannot be evicted, so they also leave room for the smallest size of every other share.
+const RESERVED_FROM_LEASES: usize = 56 * MIB;
 /// What a member and a backup agent need with their smallest buffers.
 const MIN_PROCESS: usize = MIN_MEMORY_BYTES as usize;
 const MIN_AGENT: usize = 32 * MIB;
@@ -99,7 +101,7 @@ impl MemoryBudget {
     }
 
     fn lease_bytes(&self) -> usize {
-        2 * self.clients
+        (2 * self.clients).min(self.process - RESERVED_FROM_LEASES)
     }
 
     /// Returns the number of leases that fit.
@@ -175,8 +177,8 @@ mod tests {
 
     #[test]
     fn leases_and_clients_share_the_memory_limit() {
-        assert_eq!([64, 256, 2048].map(|mib| budget(mib, false).max_leases(false)), [149_130, 1_043_915, 9_395_240]);
-        assert_eq!([budget(96, true), budget(16, false)].map(|budget| budget.max_leases(false)), [149_130; 2]);
+        assert_eq!([64, 256, 2048].map(|mib| budget(mib, false).max_leases(false)), [55_924, 1_043_915, 9_395_240]);
+        assert_eq!([budget(96, true), budget(16, false)].map(|budget| budget.max_leases(false)), [55_924; 2]);
         assert_eq!(budget(256, false).max_leases(true), 626_349);
         assert_eq!([0, 149, 999].map(|mib| client_bytes(256 * MIB, mib * MIB) >> 20), [74, 25, 10]);
     }
