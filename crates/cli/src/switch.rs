@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// The page on which a Quorate member reports its [`Readiness`].
 pub const READINESS_PATH: &str = "/debug/switch";
+/// The same page, after the member has measured its store for etcd and repeated its other checks.
+pub const CHECK_PATH: &str = "/debug/switch/check";
 /// Precedes the [`Readiness`] in etcd's `argv[0]`, which etcd reports in `/debug/vars`.
 pub const ARGV_PREFIX: &str = "etcd quorate-switch=";
 /// The upper half of a fence's member ID, in ASCII: "SWCH" to Quorate, and "BACK" to etcd.
@@ -62,17 +64,25 @@ impl std::fmt::Display for Program {
     }
 }
 
-/// A completed conversion of etcd's data.
+/// A timed conversion of etcd's data, or a timed pass over Quorate's. `bytes` is the size of etcd's database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rehearsal {
     pub bytes: u64,
     pub millis: u64,
 }
 
+/// The files of the program that served before a switch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptDirectory {
+    pub path: String,
+    pub bytes: u64,
+}
+
 /// Whether a member can switch to the other program. Under etcd, it dates from etcd's start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Readiness {
+    /// 0 under etcd, which reports its ID on the same page.
+    pub member_id: u64,
     pub program: Program,
     /// The number of the last attempt whose outcome the member knows.
     pub ended: u32,
@@ -84,7 +94,10 @@ pub struct Readiness {
     pub warning: Option<String>,
     /// The member converts etcd's data even if it has v2 keys.
     pub discards_v2_keys: bool,
-    /// The size of the largest store that the free space can convert.
-    pub max_bytes: u64,
+    /// Why the member's etcd could not take over from Quorate.
+    pub no_way_back: Option<String>,
+    /// Under etcd, the size of the largest database that the free space can convert.
+    pub max_bytes: Option<u64>,
+    pub kept: Vec<KeptDirectory>,
     pub rehearsal: Option<Rehearsal>,
 }

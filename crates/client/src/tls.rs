@@ -8,14 +8,14 @@ use std::sync::Arc;
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
 use crate::config::{Pem, TlsConfig};
 use crate::error::{Error, Result, system_text};
 use crate::roots;
-use crate::trust::{TrustStore, with_remedy};
+use crate::trust::{Role, TrustStore, identity, with_remedy};
 
 /// Reads the PEM sources and makes the configuration. Errors name the source that could not be used.
 pub(crate) fn client_config(settings: &TlsConfig) -> Result<ClientConfig> {
@@ -34,15 +34,27 @@ pub(crate) fn client_config(settings: &TlsConfig) -> Result<ClientConfig> {
         builder.dangerous().with_custom_certificate_verifier(verifier)
     };
     let mut config = match &settings.identity {
-        Some((chain, key)) => builder
-            .with_client_auth_cert(certificates(chain)?, private_key(key)?)
-            .map_err(|error| Error::Config(format!("client certificate {chain:?} with key {key:?}: {}", with_remedy(&error))))?,
+        Some((chain, key)) => {
+            builder.with_client_cert_resolver(identity(certificates(chain)?, private_key(key)?).map_err(|error| {
+                Error::Config(format!("client certificate {chain:?} with key {key:?}: {}", with_remedy(&error)))
+            })?)
+        }
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     // In a resumed session the server's certificate is not looked at, not even its end.
     config.resumption = Resumption::disabled();
     Ok(config)
+}
+
+impl TlsConfig {
+    /// Returns why a Quorate member would reject the client's certificate, if `authorities` have issued it.
+    pub fn identity_problem(&self) -> Option<String> {
+        let (chain, trusted) = (certificates(&self.identity.as_ref()?.0).ok()?, authorities(self.authorities.as_ref()?).ok()?);
+        let error = trusted.verify(&chain[0], &chain[1..], Role::Client, UnixTime::now()).err()?;
+        // The members may trust other CAs for their clients, so only errors of a chain with valid signatures count.
+        matches!(error, rustls::Error::InvalidCertificate(CertificateError::Other(_))).then(|| with_remedy(&error))
+    }
 }
 
 fn authorities(pem: &Pem) -> Result<TrustStore> {

@@ -4,17 +4,22 @@
 //! of every issuer. This module checks the remaining constraints (RFC 5280, sections 4.2.1.3 and
 //! 4.2.1.9). A trusted certificate is also accepted as a leaf by exact match, whether or not it is a CA.
 
+mod adapted;
+
 use std::sync::{Arc, LazyLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, DigitallySignedStruct, ExtendedKeyPurpose, OtherError, RootCertStore, SignatureScheme};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter, VerifiedPath};
-use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
+use x509_parser::public_key::PublicKey;
 
+use self::adapted::{Adapted, OverOriginal};
 use crate::certificate_names::{matches_host, subject_names};
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(aws_lc_rs::default_provider()));
@@ -42,10 +47,7 @@ impl ExtendedKeyUsageValidator for Role {
 }
 
 /// The errors for certificates that Go accepts, each with its remedy.
-const REMEDIES: [(&str, &str); 7] = [
-    ("UnsupportedCertVersion", "reissue the certificate as X.509 version 3, with a subjectAltName"),
-    ("CaUsedAsEndEntity", "issue a certificate with CA:FALSE, or add this one to the trusted CA file"),
-    ("CriticalExtension", "reissue the certificate with certificatePolicies and other optional extensions not marked critical"),
+const REMEDIES: [(&str, &str); 4] = [
     ("NameConstraintViolation", "the names must satisfy the CA's constraints, and only DNS and IP constraints are supported"),
     ("MalformedDnsIdentifier", "below a CA with DNS constraints, a wildcard needs two further labels"),
     ("BadSignature", "if a key in the chain is RSA with fewer than 2048 bits, replace it"),
@@ -56,6 +58,18 @@ const REMEDIES: [(&str, &str); 7] = [
 pub fn with_remedy(error: &dyn std::fmt::Display) -> String {
     let text = error.to_string();
     REMEDIES.iter().find(|(name, _)| text.contains(name)).map(|(_, remedy)| format!("{text}; {remedy}")).unwrap_or(text)
+}
+
+/// Returns the form of `leaf` from which rustls can read the key and the names. Its signature is void.
+pub fn readable<'a>(leaf: &'a CertificateDer<'_>) -> CertificateDer<'a> {
+    Adapted::new(leaf, true).der
+}
+
+/// Returns the certificate that one side of a connection presents. Fails if `key` is unusable, or not the leaf's.
+pub fn identity(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<Arc<SingleCertAndKey>, rustls::Error> {
+    let leaf = chain.first().map(|leaf| readable(leaf).into_owned());
+    let key = CertifiedKey::from_der(leaf.into_iter().collect(), key, &PROVIDER)?.key;
+    Ok(Arc::new(CertifiedKey::new(chain, key).into()))
 }
 
 /// A set of trusted CAs and pinned leaf certificates.
@@ -100,25 +114,66 @@ impl TrustStore {
         // webpki tries the next path after a rejection, but cannot return the reason.
         let rejection = std::cell::Cell::new(None);
         let check_path = |path: &VerifiedPath<'_>| {
-            self.check_issuers(path, role, now).map_err(|error| {
+            self.check_issuers(leaf, path, role, now).map_err(|error| {
                 rejection.set(Some(error));
                 webpki::Error::UnknownIssuer
             })
         };
-        let algorithms = PROVIDER.signature_verification_algorithms.all;
-        let verified = EndEntityCert::try_from(leaf).and_then(|leaf| {
-            leaf.verify_for_usage(algorithms, &self.anchors.roots, intermediates, now, role, None, Some(&check_path)).map(drop)
+        let issuers = intermediates.iter().map(|issuer| Adapted::new(issuer, false));
+        let chain: Vec<_> = std::iter::once(Adapted::new(leaf, true)).chain(issuers).collect();
+        // webpki ignores policies, which Go enforces under such a constraint.
+        let constrains_policies = |certificate: &Adapted<'_>| {
+            parse(&certificate.der).is_ok_and(|certificate| !matches!(certificate.policy_constraints(), Ok(None)))
+        };
+        if chain.iter().any(Adapted::is_changed) && chain.iter().any(constrains_policies) {
+            return Err(other("policy constraints are not supported").into());
+        }
+        let intermediates: Vec<CertificateDer<'_>> = chain[1..].iter().map(|issuer| issuer.der.as_ref().into()).collect();
+        let algorithms = PROVIDER.signature_verification_algorithms.all.iter();
+        let algorithms: Vec<_> = algorithms.map(|&algorithm| OverOriginal { algorithm, chain: &chain }).collect();
+        let algorithms: Vec<_> = algorithms.iter().map(|algorithm| algorithm as &dyn SignatureVerificationAlgorithm).collect();
+        let verified = EndEntityCert::try_from(&chain[0].der).and_then(|leaf| {
+            leaf.verify_for_usage(&algorithms, &self.anchors.roots, &intermediates, now, role, None, Some(&check_path)).map(drop)
         });
-        verified.map_err(|error| rejection.take().unwrap_or_else(|| other(error)).into())
+        verified.map_err(|error| rejection.take().unwrap_or_else(|| with_alert(error)).into())
     }
 
-    fn check_issuers(&self, path: &VerifiedPath<'_>, role: Role, now: UnixTime) -> Result<(), CertificateError> {
+    /// Returns why a trusted CA may have issued certificates that Go accepts and [`Self::verify`] rejects.
+    /// With `true`, it rejects all that this CA has issued.
+    pub fn unsupported_issuers(&self) -> impl Iterator<Item = (String, bool)> {
+        self.certificates.iter().filter_map(|der| {
+            let issuer = parse(der).ok()?;
+            let describe = |what: &str, rejects_all| Some((format!("the CA {} has {what}", issuer.subject()), rejects_all));
+            if matches!(issuer.public_key().parsed(), Ok(PublicKey::RSA(key)) if key.key_size() < 2048) {
+                return describe("an RSA key below 2048 bits", true);
+            }
+            let constraints = issuer.name_constraints().ok()??.value;
+            let names = || constraints.permitted_subtrees.iter().chain(&constraints.excluded_subtrees).flatten();
+            if names().any(|name| matches!(name.base, GeneralName::DirectoryName(_))) {
+                return describe("a directory name constraint", true);
+            }
+            names().find(|name| matches!(name.base, GeneralName::URI(_) | GeneralName::RFC822Name(_)))?;
+            describe("a URI or email constraint", false)
+        })
+    }
+
+    fn check_issuers(
+        &self,
+        leaf: &CertificateDer<'_>,
+        path: &VerifiedPath<'_>,
+        role: Role,
+        now: UnixTime,
+    ) -> Result<(), CertificateError> {
+        let leaf = parse(leaf)?;
         // Compares addresses, because a renewed CA has an equal anchor but other constraints.
         let index = self.anchors.roots.iter().position(|anchor| std::ptr::eq(anchor, path.anchor()));
         let root = &self.certificates[index.ok_or(CertificateError::UnknownIssuer)?];
         let issuers = path.intermediate_certificates().map(|issuer| issuer.der()).chain([root.as_ref().into()]);
         for (issuer, intermediates_below) in issuers.zip(0..) {
             let issuer = parse(&issuer)?;
+            if is_same_subject(&leaf, &issuer) {
+                return Err(CertificateError::UnknownIssuer);
+            }
             check_can_issue(&issuer, intermediates_below)
                 .and_then(|()| check_use(&issuer, role, now))
                 .map_err(|reason| other(format!("the issuer {} cannot sign this certificate: {reason}", issuer.subject())))?;
@@ -139,6 +194,36 @@ fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Certifi
 
 fn other(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> CertificateError {
     CertificateError::Other(OtherError(error.into().into()))
+}
+
+/// Converts `error`, so that rustls sends the usual alert for it.
+fn with_alert(error: webpki::Error) -> CertificateError {
+    let purpose = |oid: Vec<usize>| match &oid[..] {
+        webpki::KeyUsage::CLIENT_AUTH_REPR => ExtendedKeyPurpose::ClientAuth,
+        webpki::KeyUsage::SERVER_AUTH_REPR => ExtendedKeyPurpose::ServerAuth,
+        _ => ExtendedKeyPurpose::Other(oid),
+    };
+    match error {
+        webpki::Error::BadDer | webpki::Error::BadDerTime | webpki::Error::TrailingData(_) => CertificateError::BadEncoding,
+        webpki::Error::CertNotValidYet { time, not_before } => CertificateError::NotValidYetContext { time, not_before },
+        webpki::Error::CertExpired { time, not_after } => CertificateError::ExpiredContext { time, not_after },
+        webpki::Error::InvalidCertValidity => CertificateError::Expired,
+        webpki::Error::UnknownIssuer => CertificateError::UnknownIssuer,
+        webpki::Error::InvalidSignatureForPublicKey => CertificateError::BadSignature,
+        webpki::Error::RequiredEkuNotFoundContext(usage) => CertificateError::InvalidPurposeContext {
+            required: purpose(usage.required.oid_values().collect()),
+            presented: usage.present.into_iter().map(purpose).collect(),
+        },
+        error => other(error),
+    }
+}
+
+/// Go takes two certificates with the same subject, key and alternative names for a loop in the chain.
+fn is_same_subject(one: &X509Certificate<'_>, other: &X509Certificate<'_>) -> bool {
+    one.subject().as_raw() == other.subject().as_raw()
+        && one.public_key().raw == other.public_key().raw
+        && one.subject_alternative_name().ok().flatten().map(|names| names.value)
+            == other.subject_alternative_name().ok().flatten().map(|names| names.value)
 }
 
 /// Checks the basic constraints and the key usage of `issuer`.
@@ -179,7 +264,7 @@ fn check_use(certificate: &X509Certificate<'_>, role: Role, now: UnixTime) -> Re
 #[derive(Debug)]
 struct ServerVerifier {
     trusted: TrustStore,
-    /// Checks handshake signatures, and supplies the usual error and alert for a rejected chain.
+    /// Checks handshake signatures.
     standard: Arc<WebPkiServerVerifier>,
 }
 
@@ -189,15 +274,13 @@ impl ServerCertVerifier for ServerVerifier {
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if let Err(error) = self.trusted.verify(leaf, intermediates, Role::Server, now) {
-            return self.standard.verify_server_cert(leaf, intermediates, name, ocsp, now).and(Err(error));
-        }
+        self.trusted.verify(leaf, intermediates, Role::Server, now)?;
         // webpki rejects a wildcard with only one further label, such as `*.etcd`.
         if !subject_names(leaf).is_ok_and(|(names, ips)| matches_host(&names, &ips, &name.to_str())) {
-            verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+            verify_server_name(&ParsedCertificate::try_from(&readable(leaf))?, name)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -208,7 +291,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.standard.verify_tls12_signature(message, certificate, signature)
+        self.standard.verify_tls12_signature(message, &readable(certificate), signature)
     }
 
     fn verify_tls13_signature(
@@ -217,7 +300,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.standard.verify_tls13_signature(message, certificate, signature)
+        self.standard.verify_tls13_signature(message, &readable(certificate), signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

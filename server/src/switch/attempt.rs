@@ -9,9 +9,9 @@ use quorate_cli::switch::{Fence, Program};
 use super::agreement::{self, Action, Report, Step};
 use super::gossip::Gossip;
 use super::record::{Ballot, Outcome, Plan, Record, Vote};
-use super::{POLL_INTERVAL, blocking, program_of, readiness};
+use super::{POLL_INTERVAL, blocking, kept, program_of, readiness};
 use crate::config::Config;
-use crate::data_dir::{StoppedMember, Switch};
+use crate::data_dir::{self, StoppedMember, Switch};
 use crate::env::failpoint::{self, Failpoint};
 use crate::peer::etcd::is_etcd;
 use crate::snapshot::{EtcdCluster, EtcdMember, RestoreOptions};
@@ -34,7 +34,7 @@ fn convert(
     member: &StoppedMember,
     attempt: u32,
     program: Program,
-    options: RestoreOptions,
+    (options, quota): (RestoreOptions, Option<u64>),
 ) -> Result<Plan, ExitError> {
     let refuse = |text: &str| Err(ExitError { text: text.into(), code: 4 });
     if member.alarms.iter().any(|id| Fence::of(*id).is_none()) {
@@ -47,7 +47,7 @@ fn convert(
     let (term, index) = (round_up(member.cluster.term, TERM_STEP), round_up(member.cluster.index, INDEX_STEP));
     // Raft takes equal positions for equal data, so two attempts never start at the same one.
     let index = index.saturating_add(attempt.into());
-    let origin = switch.stage_converted(member, EtcdCluster { term, index, ..member.cluster.clone() }, options)?;
+    let origin = switch.stage_converted(member, EtcdCluster { term, index, ..member.cluster.clone() }, options, quota)?;
     Ok(Plan { attempt, program, origin, term, index, members: member.cluster.members.clone() })
 }
 
@@ -57,7 +57,7 @@ fn first_vote(
     member: Result<&StoppedMember, String>,
     mut vote: Vote,
     to: Program,
-    options: RestoreOptions,
+    options: (RestoreOptions, Option<u64>),
 ) -> (Vote, Option<String>) {
     let converted = member.and_then(|member| {
         (vote.members, vote.log_end) = (member.cluster.members.clone(), Some(member.cluster.index));
@@ -84,7 +84,7 @@ pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Rec
     let prepare = async {
         let problem =
             if to == Program::Etcd && !has_voted { readiness::etcd_problem(etcd, config.file.as_deref()).await } else { None };
-        let options = conversion_options(config);
+        let options = (conversion_options(config), config.quota_bytes);
         blocking(move || {
             let switch = Switch::begin(&settings)?;
             let member = if may_convert {
@@ -120,8 +120,8 @@ pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Rec
     let peers = gossip.exchange(&own, &members);
     let finished = Report { record: record.clone(), ..own.clone() };
     let (data_dir, is_empty) = (dir.clone(), matches!(action, Action::InstallEmpty(_)));
-    // A holder passed the check for v2 keys when it voted, and must now follow its vote.
-    let options = RestoreOptions { discards_v2_keys: true, ..conversion_options(config) };
+    // A holder passed the checks of v2 keys and the quota when it voted, and must now follow its vote.
+    let options = (RestoreOptions { discards_v2_keys: true, ..conversion_options(config) }, None);
     let install = blocking(move || {
         match action {
             Action::Keep => return record.store(&data_dir).and_then(|()| Ok(switch.discard().map(|()| None)?)),
@@ -138,7 +138,11 @@ pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Rec
             }
         }
         record.store(&switch.staging())?;
-        Ok(Some(switch.install()?))
+        let former = switch.install()?;
+        if let Err(error) = remove_superseded(&data_dir, &record) {
+            tracing::warn!(error = error.text, "cannot remove the files of an earlier switch");
+        }
+        Ok(Some(former))
     });
     let kept = reporting(gossip, &own, &members, install).await?;
     let (program, seconds) = (program_of(dir), began.elapsed().as_secs_f32());
@@ -161,6 +165,14 @@ pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Rec
         let _ = reporting(gossip, &Report { program, ..finished }, &members, tokio::time::timeout(MAX_START_DELAY, wait)).await;
     }
     ports.close().await;
+    Ok(())
+}
+
+fn remove_superseded(data_dir: &Path, record: &Record) -> Result<(), ExitError> {
+    for path in kept::superseded(data_dir, record) {
+        data_dir::remove_kept(data_dir, &path)?;
+        tracing::info!(path = %path.display(), "removed the files of an earlier switch, which newer copies of both programs supersede");
+    }
     Ok(())
 }
 

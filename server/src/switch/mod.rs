@@ -6,6 +6,7 @@ mod agreement;
 mod attempt;
 mod etcd;
 mod gossip;
+mod kept;
 mod readiness;
 mod record;
 #[cfg(test)]
@@ -14,7 +15,7 @@ mod watch;
 
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_cli::switch::{ARGV_PREFIX, Program};
@@ -22,6 +23,7 @@ use rustix::process::Signal;
 
 use self::etcd::{Etcd, Signals};
 use self::gossip::Gossip;
+use self::readiness::Reporter;
 use self::record::{Record, Vote};
 use self::watch::Watcher;
 use crate::config::{Config, Url};
@@ -113,7 +115,7 @@ struct Supervisor<'a> {
 impl<'a> Supervisor<'a> {
     /// Runs etcd until it must stop for an attempt.
     async fn run_etcd(&mut self, mut record: Record) -> Result<Vote, ExitError> {
-        let (config, dir, settings) = (self.config, &self.config.data_dir, disk_settings(self.config));
+        let (config, dir) = (self.config, &self.config.data_dir);
         check_root_password(config)?;
         if !config.own_settings.is_empty() {
             // A refusal would also keep the member down after a switch back.
@@ -155,8 +157,7 @@ impl<'a> Supervisor<'a> {
             (problem, record) = until_signal(&mut self.signals, blocking(rehearse)).await;
             crate::env::memory::give_back();
         }
-        let readiness =
-            readiness::readiness(config, Program::Etcd, &record, problem.or_else(|| readiness::layout_problem(&settings)));
+        let readiness = until_signal(&mut self.signals, readiness::under_etcd(config, self.etcd, &record, problem)).await;
         readiness
             .problem
             .iter()
@@ -169,9 +170,15 @@ impl<'a> Supervisor<'a> {
     fn serve_quorate(self, record: Record) -> (Extensions, impl Future<Output = ExitError> + use<'a>) {
         let Self { config, etcd, gossip, mut signals, has_stopped } = self;
         let (on_node, node) = tokio::sync::oneshot::channel();
+        let reporter = Arc::new(Reporter {
+            config: config.clone(),
+            etcd: etcd.into(),
+            unchecked: readiness::unchecked(config, Program::Quorate, &record),
+            node: OnceLock::new(),
+        });
         let extensions = Extensions {
             peer_routes: gossip.routes(),
-            client_routes: readiness::routes(config.clone(), etcd.into(), record.clone()),
+            client_routes: reporter.clone().routes(),
             on_node: Some(on_node),
             // The members have just compared their data, and would wait for each other.
             skips_initial_check: has_stopped,
@@ -180,6 +187,7 @@ impl<'a> Supervisor<'a> {
         let last_upload = extensions.last_upload.clone();
         let watch = async move {
             let Ok(node) = node.await else { return std::future::pending().await };
+            reporter.node.get_or_init(|| node.clone());
             let watcher = Watcher::new(&gossip, &config.data_dir, Program::Quorate, record, readiness::restart_problem(config));
             // The server handles the other signals.
             let quit = async { while signals.next().await != Signal::QUIT {} };

@@ -3,23 +3,30 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use axum::Router;
+use axum::extract::State;
 use axum::routing::get;
-use futures::FutureExt;
-use quorate_cli::switch::{Program, READINESS_PATH, Readiness, Rehearsal};
+use axum::{Json, Router};
+use http::StatusCode;
+use quorate_cli::switch::{CHECK_PATH, Program, READINESS_PATH, Readiness, Rehearsal};
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde_yaml_ng::Mapping;
+use tokio::sync::{mpsc, oneshot};
 
-use super::etcd;
 use super::record::Record;
+use super::{blocking, etcd, kept};
 use crate::config::Config;
 use crate::data_dir::{self, DiskSettings, StoppedMember, Switch};
+use crate::net::tls::trust_store;
+use crate::node::NodeHandle;
+use crate::snapshot::EtcdCluster;
 use crate::startup::{self, ExitError};
 use crate::tools::conversion_options;
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
+const MAX_WAITING_CHECKS: usize = 4096;
 /// A TLS version that etcd rejects.
 const INVALID: &str = "only-checking-the-settings";
 
@@ -34,34 +41,109 @@ const PROBE_SETTINGS: [(&str, &str); 5] = [
     ("enable-log-rotation", "false"),
 ];
 
-/// Returns the readiness with the current free space.
-pub fn readiness(config: &Config, program: Program, record: &Record, problem: Option<String>) -> Readiness {
-    let lost =
-        || Some(config.own_settings.join(", ")).filter(|names| !names.is_empty()).map(|names| format!("etcd ignores {names}"));
+/// Returns the member's state, without the results of any check.
+pub fn unchecked(config: &Config, program: Program, record: &Record) -> Readiness {
     Readiness {
         program,
         ended: record.ended,
         failure: record.failure.clone(),
-        problem,
-        warning: lost().filter(|_| program == Program::Quorate),
         discards_v2_keys: config.discard_v2_keys,
-        max_bytes: data_dir::max_convertible_bytes(&config.data_dir).unwrap_or(0),
-        rehearsal: record.rehearsal.filter(|_| program == Program::Etcd),
+        kept: kept::list(&config.data_dir),
+        ..Readiness::default()
     }
 }
 
-/// Returns the page on which Quorate reports whether it can switch to `etcd`.
-pub fn routes(config: Config, etcd: PathBuf, record: Record) -> Router {
-    // Any client may ask for the page, so only the first request runs the checks.
-    let (checked, settings) = (config.clone(), startup::disk_settings(&config));
-    let problem = async move {
-        let layout = tokio::task::spawn_blocking(move || layout_problem(&settings)).await.ok().flatten();
-        restart_problem(&checked).or(layout).or(etcd_problem(&etcd, checked.file.as_deref()).await)
+/// Returns the readiness of a member whose `etcd` is about to start. `problem` is the result of the caller's checks.
+pub async fn under_etcd(config: &Config, etcd: &Path, record: &Record, problem: Option<String>) -> Readiness {
+    let issuers = unsupported_issuers(config);
+    let describe = |rejects_all: bool, effect: &str| {
+        let (text, _) = issuers.iter().find(|issuer| issuer.1 == rejects_all)?;
+        Some(format!("{text}, so Quorate {effect}"))
     };
-    // A task finishes the checks even if that client disconnects.
-    let problem = async { tokio::spawn(problem).await.unwrap_or_else(|error| Some(error.to_string())) }.boxed().shared();
-    let report = move || async move { serde_json::json!(readiness(&config, Program::Quorate, &record, problem.await)).to_string() };
-    Router::new().route(READINESS_PATH, get(report))
+    let rejected = || describe(true, "would reject its certificates; remove it from the trusted CA file");
+    Readiness {
+        problem: problem.or_else(|| layout_problem(&startup::disk_settings(config))).or_else(rejected),
+        warning: describe(false, "will reject its certificates that have such a name"),
+        no_way_back: etcd_problem(etcd, config.file.as_deref()).await,
+        max_bytes: Some(data_dir::max_convertible_bytes(&config.data_dir).unwrap_or(0)),
+        rehearsal: record.rehearsal,
+        ..unchecked(config, Program::Etcd, record)
+    }
+}
+
+fn unsupported_issuers(config: &Config) -> Vec<(String, bool)> {
+    let trusted = config.client_tls.trusted_ca.as_deref().and_then(|path| trust_store(Some(path)).ok());
+    trusted.map_or_else(Vec::new, |trusted| trusted.unsupported_issuers().collect())
+}
+
+/// What a Quorate member needs to report its readiness.
+pub struct Reporter {
+    pub config: Config,
+    pub etcd: PathBuf,
+    /// The member's state at its start.
+    pub unchecked: Readiness,
+    /// Is set once the node runs.
+    pub node: OnceLock<NodeHandle>,
+}
+
+impl Reporter {
+    /// Returns the pages on which Quorate reports whether it can switch to etcd.
+    pub fn routes(self: Arc<Self>) -> Router {
+        let (requests, waiting) = mpsc::channel(MAX_WAITING_CHECKS);
+        tokio::spawn(self.clone().serve_checks(waiting));
+        let check = move || async move {
+            let (reply, readiness) = oneshot::channel();
+            requests.send(reply).await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
+            readiness.await.map(Json).map_err(|_| StatusCode::SERVICE_UNAVAILABLE)
+        };
+        let state = async |State(reporter): State<Arc<Self>>| Json(reporter.state());
+        Router::new().route(READINESS_PATH, get(state)).route(CHECK_PATH, get(check)).with_state(self)
+    }
+
+    /// Any client may ask for a check, so waiting requests share one, and checks run at most half of the time.
+    async fn serve_checks(self: Arc<Self>, mut waiting: mpsc::Receiver<oneshot::Sender<Readiness>>) {
+        let mut replies = Vec::new();
+        while waiting.recv_many(&mut replies, MAX_WAITING_CHECKS).await > 0 {
+            let began = Instant::now();
+            let readiness = self.clone().check().await;
+            replies.drain(..).for_each(|reply| drop(reply.send(readiness.clone())));
+            tokio::time::sleep(began.elapsed()).await;
+        }
+    }
+
+    fn state(&self) -> Readiness {
+        let ignored = Some(self.config.own_settings.join(", ")).filter(|names| !names.is_empty());
+        Readiness {
+            member_id: self.node.get().map_or(0, |node| node.status().member_id),
+            warning: ignored.map(|names| format!("etcd ignores {names}")),
+            ..self.unchecked.clone()
+        }
+    }
+
+    async fn check(self: Arc<Self>) -> Readiness {
+        let no_way_back = etcd_problem(&self.etcd, self.config.file.as_deref()).await;
+        blocking(move || {
+            let settings = startup::disk_settings(&self.config);
+            let problem = restart_problem(&self.config).or_else(|| layout_problem(&settings)).or(no_way_back.clone());
+            let measured = problem.map_or_else(|| self.measure(), Err);
+            Readiness { rehearsal: measured.as_ref().ok().copied(), problem: measured.err(), no_way_back, ..self.state() }
+        })
+        .await
+    }
+
+    /// Checks the space and the quota as the conversion will, and times that pass over the store.
+    fn measure(&self) -> Result<Rehearsal, String> {
+        let (node, began) = (self.node.get().ok_or("it has not started")?, Instant::now());
+        if node.shared().is_importing() {
+            return Err("an import is in progress".into());
+        }
+        let (status, store) = (node.status(), node.store().view());
+        let members = node.shared().members().iter().cloned().map(Into::into).collect();
+        let cluster = EtcdCluster { cluster_id: status.cluster_id, member_id: status.member_id, term: 1, index: 1, members };
+        let files = data_dir::check_for_etcd(&self.config.data_dir, &store, &cluster, self.config.quota_bytes);
+        let bytes = files.map_err(|error| error.to_string())?.database_bytes();
+        Ok(Rehearsal { bytes, millis: began.elapsed().as_millis() as u64 })
+    }
 }
 
 /// Returns why no program may be started again with these settings.
@@ -76,7 +158,7 @@ pub async fn quorate_problem(config: &Config, peer_urls: Vec<String>) -> Option<
 }
 
 /// Returns why the data directory could not be exchanged.
-pub fn layout_problem(settings: &DiskSettings) -> Option<String> {
+fn layout_problem(settings: &DiskSettings) -> Option<String> {
     data_dir::check_switch(settings).err().map(|error| error.to_string())
 }
 
@@ -108,7 +190,7 @@ pub fn rehearse(config: &Config, record: &mut Record) -> Result<(), ExitError> {
 pub fn convert_and_discard(config: &Config) -> Result<StoppedMember, ExitError> {
     let switch = Switch::begin(&startup::disk_settings(config))?;
     let member = switch.inspect()?;
-    switch.stage_converted(&member, member.cluster.clone(), conversion_options(config))?;
+    switch.stage_converted(&member, member.cluster.clone(), conversion_options(config), None)?;
     Ok(switch.discard().map(|()| member)?)
 }
 

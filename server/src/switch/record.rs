@@ -108,8 +108,17 @@ impl Record {
 
     /// Reads the record. A member that has none has taken part in no attempt.
     pub fn load(data_dir: &Path) -> Result<Self, ExitError> {
+        Self::load_file(&path(data_dir))
+    }
+
+    /// Works like [`Self::load`] for a former `member` directory.
+    pub fn load_kept(member: &Path) -> Result<Self, ExitError> {
+        Self::load_file(&member.join(path(member).file_name().unwrap_or_default()))
+    }
+
+    fn load_file(path: &Path) -> Result<Self, ExitError> {
         let read = || -> Result<Self, Box<dyn std::error::Error>> {
-            let text = match fs::read(path(data_dir)) {
+            let text = match fs::read(path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
                 text => text?,
             };
@@ -118,7 +127,7 @@ impl Record {
                 _ => Err("a newer version of Quorate wrote it".into()),
             }
         };
-        read().map_err(|error| ExitError { text: format!("cannot read {}: {error}", path(data_dir).display()), code: 4 })
+        read().map_err(|error| ExitError { text: format!("cannot read {}: {error}", path.display()), code: 4 })
     }
 
     /// Replaces the record atomically. It is durable on return.

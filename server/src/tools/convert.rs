@@ -82,7 +82,13 @@ pub(super) fn to_etcd(parsed: &Parsed) -> Result<String, ExitError> {
     let (settings, is_json) = (recover::settings_of(&(dir.to_path_buf(), wal_dir))?, parsed.text("write-out") == "json");
     Ok(match data_dir::convert_to_etcd(&settings, |database, write| progress::writing(database, is_json, write))? {
         Some(Converted { revision, kept, .. }) => {
-            format!("converted {} for etcd at revision {revision}. Quorate's files are kept in {}", dir.display(), kept.display())
+            let quota = data_dir::min_etcd_quota(snapshot::etcd_database_bytes(dir).map_err(data_dir::StartError::from)?);
+            format!(
+                "converted {} for etcd at revision {revision}. etcd needs a --quota-backend-bytes of at least {quota}. Quorate's \
+                 files are kept in {}",
+                dir.display(),
+                kept.display()
+            )
         }
         None => format!("{} already holds etcd's data", dir.display()),
     })

@@ -88,7 +88,7 @@ row "a server certificate for another name" one works "issue a subjectAltName=DN
 row "a key of another user" one "Permission denied" "issue a $address; $nobody" "${https[@]}"
 row "a key of another certificate" one "do not match" "issue a $address; cp ca.key a.key" "${https[@]}"
 row "an RSA key of 1024 bits" one "use RSA with 2048" "openssl genrsa -out a.key 1024; issue a $address" "${https[@]}"
-row "critical policies" one "not marked critical" "issue a $address certificatePolicies=critical,1.2.3.4" "${https[@]}"
+row "critical policies" one works "issue a $address certificatePolicies=critical,1.2.3.4" "${https[@]}"
 row "backups with too little memory" one "at least 96 MiB" true --memory-limit 95MiB --backup-url /unused
 
 running() { serve 1 && prints "a running member" check_member 1 && ctl 1 put still serving; }
@@ -141,14 +141,14 @@ row "peers: another name" two "not valid for name" "issue a $address"
 row "peers: another CA" two UnknownIssuer "issue b $names; CA=other issue a $names"
 row "peers: expired" two xpired "DAYS=-1 issue a $names"
 row "peers: for servers only" two "client authentication" "issue a $names extendedKeyUsage=serverAuth"
-row "peers: a CA as the leaf" two CA:FALSE "issue a $names basicConstraints=CA:TRUE"
+row "peers: a CA as the leaf" two works "issue a $names basicConstraints=CA:TRUE"
 constrained_ca() { openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -subj /CN=ca -out ca.crt -addext "nameConstraints=critical,$1"; }
 row "peers: a CA with a DNS constraint" two works "constrained_ca 'permitted;DNS:etcd'; issue a $names"
 row "peers: a short wildcard below a DNS constraint" two MalformedDnsIdentifier \
   "constrained_ca 'permitted;DNS:etcd'; issue a 'subjectAltName=DNS:*.etcd'"
 row "peers: a CA with a URI constraint" two NameConstraintViolation "constrained_ca 'permitted;URI:etcd'; issue a $names,URI:spiffe://etcd/a"
 version_1() { issue a "$names" && openssl req -new -key a.key -subj /CN=a | openssl x509 -req -CA ca.crt -CAkey ca.key -out a.crt; }
-row "peers: X.509 version 1" two UnsupportedCertVersion version_1
+row "peers: X.509 version 1, which has no names" two "not valid for name" version_1
 row "peers: a name that is not allowed" two "is allowed" "issue a $names" --peer-cert-allowed-cn b
 row "peers: a client certificate for another address" two "not 127.0.0.1" "issue a $names; issue b subjectAltName=IP:192.0.2.1" \
   --peer-client-cert-file b.crt --peer-client-key-file b.key

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use quorate_cli::utl;
+use quorate_client::Client;
 use quorate_client::proto::etcdserverpb::DefragmentRequest;
 
 use super::{endpoint, offline};
@@ -23,7 +24,11 @@ pub async fn run(mut cx: Context) -> CommandResult {
     let mut failed = false;
     for endpoint in endpoint::endpoints(&cx, &config).await? {
         let start = Instant::now();
-        let answer = endpoint::ask(&config, &endpoint, async |client| client.defragment(DefragmentRequest {}).await).await?;
+        let defragment = async |client: Client| {
+            endpoint.identify(&client).await?;
+            client.defragment(DefragmentRequest {}).await
+        };
+        let (answer, endpoint) = (endpoint::ask(&config, &endpoint.url, defragment).await?, &endpoint.url);
         let took = go_format::duration(start.elapsed());
         match answer {
             Ok(_) => print::line(format!("Finished defragmenting etcd member[{endpoint}]. took {took}"))?,

@@ -63,8 +63,14 @@ pub async fn run(mut cx: Context) -> CommandResult {
     if !["simple", "json", "table"].contains(&printer.name()) {
         return printer.refuse();
     }
-    let endpoints = endpoint::endpoints(&cx, &config).await?;
-    let client = client(quorate_client::Config { endpoints, ..config }).await?;
+    let mut endpoints = endpoint::endpoints(&cx, &config).await?;
+    // A member with several URLs must count once.
+    endpoints.dedup_by(|one, other| one.member.is_some() && one.member == other.member);
+    let urls = endpoints.iter().map(|endpoint| endpoint.url.clone()).collect();
+    let client = client(quorate_client::Config { endpoints: urls, ..config }).await?;
+    for (endpoint, url) in endpoints.iter().zip(client.endpoints()) {
+        endpoint.identify(&client.only(url).unwrap_or_else(|| client.clone())).await?;
+    }
     let request = pb::ActivityRequest { grouping: Some(asked), interval_ms, limit };
     let patience = cx.flags.duration("command-timeout");
     let opened = timeout(patience, open(&client, &request, &grouping)).await;

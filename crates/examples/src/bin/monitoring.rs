@@ -15,6 +15,7 @@ async fn state(member: &Member) -> String {
     let Ok(client) = Client::new(Config::new(member.client_urls.clone())) else { return "has not started yet".into() };
     let client = client.timeout(Some(Duration::from_secs(2)));
     match client.status(StatusRequest {}).await {
+        Ok(status) if status.header.is_none_or(|header| header.member_id != member.id) => "has another member at its URL".into(),
         Ok(status) if status.leader == 0 => "knows no leader".into(),
         Ok(status) if status.leader == member.id => "leads".into(),
         Ok(status) if status.is_learner => "learns".into(),

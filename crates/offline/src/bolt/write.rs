@@ -6,8 +6,9 @@ use std::io::{self, Write};
 
 /// Bytes of a page.
 const SIZE: usize = 4096;
-/// Bytes that a leaf takes at most, unless a row alone is longer. In long leaves little space is lost; bbolt cuts up those it changes.
-const LEAF_SIZE: usize = 16 * SIZE;
+/// As in bbolt, a leaf or branch exceeds one page only to hold this many rows. bbolt would split a
+/// longer one into half-empty pages at its first change.
+const MIN_ROWS: usize = 2;
 
 /// Where the parts of a file lie.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -103,11 +104,20 @@ impl<W: Write> Writer<W> {
         if level == self.levels.len() {
             self.levels.push(Level::default());
         }
-        let (most, position) = shape(level);
-        let open = &self.levels[level];
+        let position = position_field(level);
+        let open = &mut self.levels[level];
         let size = HEAD + (open.elements.len() + 1) * ELEMENT + open.bytes.len() + key.len() + value.len();
-        if !open.elements.is_empty() && size > most {
+        // bbolt panics on a branch with one child, so a full branch passes its last one on to the next.
+        let passed = usize::from(level > 0);
+        if open.elements.len() >= MIN_ROWS + passed && size > SIZE {
+            let mut next = Level::default();
+            if let Some(mut last) = open.elements.pop_if(|_| passed > 0) {
+                next.bytes = open.bytes.split_off(std::mem::take(&mut last[position]) as usize);
+                next.elements.push(last);
+            }
             self.close(level)?;
+            self.levels[level].elements.append(&mut next.elements);
+            self.levels[level].bytes.append(&mut next.bytes);
         }
         let open = &mut self.levels[level];
         element[position] = open.bytes.len() as u32;
@@ -120,14 +130,14 @@ impl<W: Write> Writer<W> {
     /// Writes the page of a level out and puts it into the level above.
     fn close(&mut self, level: usize) -> io::Result<()> {
         let open = &self.levels[level];
-        let first = open.bytes[..open.elements[0][shape(level).1 + 1] as usize].to_vec();
+        let first = open.bytes[..open.elements[0][position_field(level) + 1] as usize].to_vec();
         let page = self.write(level)?;
         self.add(level + 1, [0, first.len() as u32, page as u32, (page >> 32) as u32], &first, &[])
     }
 
     /// Writes the page of a level out: its number.
     fn write(&mut self, level: usize) -> io::Result<u64> {
-        let (id, (_, position)) = (self.pages, shape(level));
+        let (id, position) = (self.pages, position_field(level));
         let Level { elements, bytes } = &mut self.levels[level];
         let size = HEAD + elements.len() * ELEMENT + bytes.len();
         let overflow = size.div_ceil(SIZE) as u32 - 1;
@@ -168,9 +178,9 @@ fn write_page(out: &mut impl Write, head: &[u8], body: &[u8]) -> io::Result<u64>
     Ok(bytes.div_ceil(SIZE) as u64)
 }
 
-/// Bytes that a page of a level takes at most, and which number of its elements is a position; the length of the key follows it.
-fn shape(level: usize) -> (usize, usize) {
-    if level == 0 { (LEAF_SIZE, 1) } else { (SIZE, 0) }
+/// Returns which number in an element of `level` is its position. The length of the key follows it.
+fn position_field(level: usize) -> usize {
+    usize::from(level == 0)
 }
 
 #[cfg(test)]
@@ -197,6 +207,19 @@ mod tests {
 
     fn opened(file: &File) -> Result<Bolt, BoltError> {
         Bolt::open(file.try_clone().unwrap(), file.metadata().unwrap().len())
+    }
+
+    #[test]
+    fn every_branch_has_two_children() {
+        for leaves in [2, 3, 120, 121, 122, 123, 124, 125, 126, 245, 246, 247, 248] {
+            let rows: Vec<_> = (0..2 * leaves).map(|number| (format!("{number:017}").into_bytes(), vec![0; 1900])).collect();
+            let file = file_of(&rows);
+            for page in 2..file.metadata().unwrap().len() / SIZE as u64 {
+                let mut head = [0; HEAD];
+                file.read_exact_at(&mut head, page * SIZE as u64).unwrap();
+                assert!(head[8..10] != BRANCH.to_le_bytes() || head[10..12] != [1, 0], "{leaves} leaves");
+            }
+        }
     }
 
     /// Rows come back in order from trees of one page and of several levels, with values longer than a page; one whole meta is enough,

@@ -5,13 +5,13 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use super::bootstrap::BootstrapPlan;
-use super::exchange::{Exchange, TO_ETCD, TO_QUORATE, check_exchange, check_space};
+use super::exchange::{Exchange, TO_ETCD, TO_QUORATE, check_exchange};
 use super::identity::holds_etcd_data;
 use super::recover::{OfflineMember, open_still};
 use super::restore::restore;
 use super::settings::DiskSettings;
 use super::start_error::StartError;
-use super::{layout, take_up};
+use super::{layout, space, take_up};
 use crate::env::files::RealFiles;
 use crate::snapshot::{self, EtcdCluster, ReplayResult, RestoreOptions};
 
@@ -89,8 +89,8 @@ fn inspect(settings: &DiskSettings) -> Result<(EtcdCluster, u64), StartError> {
         );
         return Err(refused(dir, &why, 4));
     }
-    let bytes = database(dir).metadata().map_or(0, |file| file.len());
-    check_space(dir, bytes)?;
+    let bytes = snapshot::etcd_database_bytes(dir)?;
+    space::check_for_quorate(dir, bytes)?;
     Ok((cluster, bytes))
 }
 
@@ -172,10 +172,10 @@ pub fn convert_to_etcd(
         let why = "its cluster does not consist of this member alone. Use `quorate snapshot export` and `etcdutl snapshot restore`";
         return Err(refused(dir, why, 4));
     }
-    check_space(dir, store.quota_usage())?;
     opened.complete_raise()?;
+    let converted = space::check_for_etcd(dir, store, &cluster, None)?;
     let (revision, kept) = exchange.replace(TO_ETCD, |staging| {
-        let write = || Ok(snapshot::write_etcd_member(&staging.join("member"), store, &cluster)?);
+        let write = || Ok(converted.write(&staging.join("member"))?);
         watch(&database(staging), &write).map_err(fail)
     })?;
     Ok(Some(Converted { revision, has_nospace_alarm: false, kept }))

@@ -15,9 +15,7 @@ use rustix::fs::{Access, AtFlags, CWD, RenameFlags, accessat, renameat_with};
 use super::start_error::StartError;
 use crate::env::failpoint::{self, Failpoint};
 
-/// Space for the write-ahead log and for the first writes.
-const SPARE_BYTES: u64 = 128 << 20;
-/// The prefix of the staging directory of a check, which never holds an original.
+/// The prefix of the staging directory of a check, and of an original that is being removed.
 const REHEARSAL: &str = ".checking";
 
 /// The program that the data is converted for.
@@ -129,10 +127,14 @@ impl Exchange {
 
     /// Works like [`Self::replace`], but discards the converted member.
     pub fn rehearse(&self, build: impl FnOnce(&Path) -> Result<(), StartError>) -> Result<(), StartError> {
-        // The files of another user's check may remain.
-        let staging = self.dir.join(format!("{REHEARSAL}-{}", rustix::process::geteuid().as_raw()));
+        let staging = self.scratch();
         private::create_dir(&staging).map_err(|e| disk_error(&staging, &e))?;
         build(&staging).and(fs::remove_dir_all(&staging).map_err(|e| disk_error(&staging, &e)))
+    }
+
+    /// Returns the directory that the next [`Self::begin`] removes. That of another user may remain.
+    fn scratch(&self) -> PathBuf {
+        self.dir.join(format!("{REHEARSAL}-{}", rustix::process::geteuid().as_raw()))
     }
 
     /// Removes the staging directory. If it holds the original, moves that out first and returns its path.
@@ -150,9 +152,7 @@ impl Exchange {
             exists => exists?,
         };
         if member.is_symlink() || has_mark {
-            // Originals of earlier conversions stay.
-            let names = std::iter::once(direction.kept.to_owned()).chain((2..).map(|n| format!("{}.{n}", direction.kept)));
-            let path = names.map(|name| self.dir.join(name)).find(|path| path.symlink_metadata().is_err()).unwrap_or_default();
+            let path = self.next_kept(direction);
             fs::rename(member, &path)?;
             self.sync(&staging)?;
             kept = Some(path);
@@ -160,38 +160,20 @@ impl Exchange {
         fs::remove_dir_all(staging).map(|()| kept)
     }
 
+    /// Returns the path for the next original. The newest one always has the highest number.
+    fn next_kept(&self, direction: Direction) -> PathBuf {
+        let number = |path: &PathBuf| match path.file_name()?.to_str()?.strip_prefix(direction.kept)? {
+            "" => Some(1),
+            suffix => suffix.strip_prefix('.')?.parse::<u16>().ok(),
+        };
+        let highest = kept_originals(&self.dir).iter().filter_map(number).max();
+        self.dir.join(highest.map_or(direction.kept.into(), |highest| format!("{}.{}", direction.kept, u32::from(highest) + 1)))
+    }
+
     fn sync(&self, staging: &Path) -> io::Result<()> {
         File::open(staging)?.sync_all()?;
         self.lock.sync_all()
     }
-}
-
-/// Returns the size of the largest store that the free space of `dir` can convert.
-///
-/// # Errors
-/// Fails if `dir` does not exist.
-pub fn max_convertible_bytes(dir: &Path) -> Result<u64, StartError> {
-    Ok(free_bytes(dir)?.saturating_sub(SPARE_BYTES) / 3 * 2)
-}
-
-fn free_bytes(dir: &Path) -> Result<u64, StartError> {
-    let stats = rustix::fs::statvfs(dir).map_err(|e| disk_error(dir, &e.into()))?;
-    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
-}
-
-/// Fails unless the file system of `dir` has room for a converted store of `bytes`.
-pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), StartError> {
-    let (free, needed) = (free_bytes(dir)?, bytes + bytes / 2 + SPARE_BYTES);
-    if free >= needed {
-        return Ok(());
-    }
-    let text = format!(
-        "{} has {} MiB free, and the conversion needs {} MiB; nothing was changed",
-        dir.display(),
-        free >> 20,
-        needed.div_ceil(1 << 20)
-    );
-    Err(StartError::Conversion { text, code: 5 })
 }
 
 /// Fails if the file system cannot exchange two directories.
@@ -216,7 +198,7 @@ fn set_owner(path: &Path, uid: u32, gid: u32) -> io::Result<()> {
 }
 
 /// Returns the originals that conversions have kept in `dir`, the last one written first.
-pub(super) fn kept_originals(dir: &Path) -> Vec<PathBuf> {
+pub fn kept_originals(dir: &Path) -> Vec<PathBuf> {
     let is_kept = |name: &str| [TO_QUORATE, TO_ETCD].iter().any(|direction| name.starts_with(direction.kept));
     let entries = dir.read_dir().into_iter().flatten().flatten();
     let mut paths: Vec<_> =
@@ -226,6 +208,16 @@ pub(super) fn kept_originals(dir: &Path) -> Vec<PathBuf> {
     };
     paths.sort_by_cached_key(|path| (std::cmp::Reverse(written(path)), path.clone()));
     paths
+}
+
+/// Removes `path`, one of the [`kept_originals`] of `dir`. A crash leaves no part of it under its name.
+///
+/// # Errors
+/// Fails if a conversion is running, or the disk fails.
+pub fn remove_kept(dir: &Path, path: &Path) -> Result<(), StartError> {
+    let exchange = Exchange::begin(dir)?;
+    let moved = fs::rename(path, exchange.scratch()).and_then(|()| exchange.lock.sync_all());
+    moved.and_then(|()| fs::remove_dir_all(exchange.scratch())).map_err(|e| disk_error(path, &e))
 }
 
 fn rehearsals(dir: &Path) -> impl Iterator<Item = PathBuf> {
@@ -242,19 +234,13 @@ fn cleanup_error(staging: &Path, error: &io::Error) -> StartError {
     }
 }
 
-fn disk_error(dir: &Path, error: &io::Error) -> StartError {
+pub(super) fn disk_error(dir: &Path, error: &io::Error) -> StartError {
     StartError::Conversion { text: format!("cannot convert {}: {error}", dir.display()), code: 5 }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn store_larger_than_the_free_space_is_rejected() {
-        let dir = tempfile::tempdir().unwrap();
-        assert!(check_space(dir.path(), 1 << 60).unwrap_err().to_string().contains("nothing was changed"));
-    }
 
     #[test]
     fn failed_build_leaves_only_the_original() {

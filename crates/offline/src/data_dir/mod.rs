@@ -16,12 +16,13 @@ mod raise;
 mod recover;
 mod restore;
 mod salvage;
+mod space;
 mod switch;
 mod take_up;
 
 pub use conversion::{Converted, check_etcd_data, convert_from_etcd, convert_to_etcd};
 pub use defragment::{Defragmented, defragment};
-pub use exchange::max_convertible_bytes;
+pub use exchange::{kept_originals, remove_kept};
 pub use has_data::{no_data, require_etcd_data};
 pub use layout::SWITCH_RECORD;
 pub use member_rows::is_member;
@@ -35,5 +36,6 @@ pub use restore::{
     RESTORED_ALONE, RestoreSource, check_v2_keys, load_snapshot, open_damaged_snapshot, open_snapshot, restore, verify_snapshot,
 };
 pub use salvage::{SalvagedMember, salvage_member};
+pub use space::{check_for_etcd, max_convertible_bytes, min_etcd_quota};
 pub use switch::{StoppedMember, Switch, check_switch};
 pub use take_up::take_up;

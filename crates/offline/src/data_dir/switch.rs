@@ -11,17 +11,18 @@ use quorate_proto::entry::AlarmKind;
 
 use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, found};
 use super::conversion::{check_layout, cluster_of, database, lock_database, plan_of, refused, write_etcd_guard};
-use super::exchange::{Direction, Exchange, TO_ETCD, TO_QUORATE, check_exchange, check_space};
+use super::exchange::{Direction, Exchange, TO_ETCD, TO_QUORATE, check_exchange};
 use super::identity::holds_etcd_data;
 use super::origin::hash_content;
 use super::recover::{OfflineMember, open_even_if_empty, open_still};
 use super::restore::restore;
 use super::settings::DiskSettings;
+use super::space;
 use super::start_error::{StartError, io};
 use crate::engine::MemEngine;
 use crate::env::files::RealFiles;
 use crate::mvcc::Store;
-use crate::snapshot::{self, EtcdAlarms, EtcdCluster, RestoreOptions};
+use crate::snapshot::{self, EtcdAlarms, EtcdCluster, EtcdMemberFiles, RestoreOptions};
 
 /// Fails if the layout or the file system of the data directory rules out a switch.
 ///
@@ -75,7 +76,8 @@ impl Switch {
             .and_then(|mut files| files.try_for_each(|file| File::open(file?.path())?.sync_all()))
             .map_err(io(&wal))?;
         if let Some(file) = &self.etcd_lock {
-            let bytes = file.sync_all().and_then(|()| file.metadata()).map_err(io(&database(dir)))?.len();
+            file.sync_all().map_err(io(&database(dir)))?;
+            let bytes = snapshot::etcd_database_bytes(dir)?;
             let (cluster, alarms) = (snapshot::read_etcd_cluster(dir)?, EtcdAlarms::open(dir)?.at_end());
             return Ok(StoppedMember { cluster, alarms, bytes, quorate: None });
         }
@@ -89,24 +91,28 @@ impl Switch {
     }
 
     /// Stages the data of `member` in the other program's format, without CORRUPT alarms. The new log
-    /// starts after the term and index of `cluster`. `options` say how to read etcd's data.
-    /// Returns the hash of the content.
+    /// starts after the term and index of `cluster`. `options` say how to read etcd's data, and
+    /// `quota` is etcd's. Returns the hash of the content.
     ///
     /// # Errors
-    /// Fails if the disk is too small, or the data cannot be converted. Nothing is staged then.
+    /// Fails if the disk or the quota is too small, or the data cannot be converted. Nothing is staged then.
     pub fn stage_converted(
         &self,
         member: &StoppedMember,
         cluster: EtcdCluster,
         options: RestoreOptions,
+        quota: Option<u64>,
     ) -> Result<u64, StartError> {
         let (dir, files) = (&self.settings.data_dir, RealFiles::shared());
-        check_space(dir, member.bytes)?;
+        if let Some(OfflineMember { store, machine, .. }) = &member.quorate {
+            let converted = space::check_for_etcd(dir, store, &cluster, quota)?;
+            return self.exchange.stage(self.direction, |staging| {
+                converted.write(&staging.join("member"))?;
+                hash_content(machine, cluster.cluster_id)
+            });
+        }
+        space::check_for_quorate(dir, member.bytes)?;
         self.exchange.stage(self.direction, |staging| {
-            if let Some(OfflineMember { store, machine, .. }) = &member.quorate {
-                snapshot::write_etcd_member(&staging.join("member"), store, &cluster)?;
-                return hash_content(machine, cluster.cluster_id);
-            }
             let staged = self.settings.in_dir(staging);
             let options = RestoreOptions { skip_hash: true, ..options };
             restore(dir, &staged, &plan_of(cluster), &options, &files)?;
@@ -124,7 +130,7 @@ impl Switch {
             if is_for_etcd {
                 let store = Store::open(Arc::<MemEngine>::default(), self.settings.delta)?;
                 let cluster = EtcdCluster { term: 1, index: cluster.members.len() as u64, ..cluster };
-                snapshot::write_etcd_member(&staging.join("member"), &store, &cluster)?;
+                EtcdMemberFiles::measure(&store, &cluster)?.write(&staging.join("member"))?;
                 return Ok(());
             }
             let plan = BootstrapPlan { joins: true, ..plan_of(cluster) };

@@ -11,7 +11,9 @@ pub mod replay;
 pub mod restore;
 mod salvage;
 
-pub use etcd::{EtcdAlarms, EtcdCluster, EtcdMember, etcd_proposal, etcd_v2_keys, read_etcd_cluster, write_etcd_member};
+pub use etcd::{
+    EtcdAlarms, EtcdCluster, EtcdMember, EtcdMemberFiles, etcd_database_bytes, etcd_proposal, etcd_v2_keys, read_etcd_cluster,
+};
 pub use etcd::{Founding, etcd_auth_rows, export_for_etcd, export_without_checkpoint, founding, save as save_for_etcd};
 pub use export::{Export, export, export_with};
 pub use file::is_pipe;

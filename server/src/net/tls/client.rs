@@ -11,6 +11,7 @@ use std::time::Duration;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use quorate_client::proxy::{self, Route};
+use quorate_client::trust::identity;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls_pki_types::ServerName;
@@ -76,7 +77,7 @@ fn build(settings: &TlsSettings) -> Result<ClientConfig, TlsError> {
         builder.with_no_client_auth()
     } else {
         let (chain, der) = (material::certificates(cert)?, material::key(key)?);
-        builder.with_client_auth_cert(chain, der).map_err(|e| TlsError::of_pair(cert, key, e))?
+        builder.with_client_cert_resolver(identity(chain, der).map_err(|e| TlsError::of_pair(cert, key, e))?)
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     // In a resumed session the server's certificate is not looked at.

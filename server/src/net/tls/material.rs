@@ -118,7 +118,7 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 }
 
 /// The authorities of a bundle, or the system's when there is none.
-pub(super) fn roots(bundle: Option<&Path>) -> Result<TrustStore, TlsError> {
+pub fn roots(bundle: Option<&Path>) -> Result<TrustStore, TlsError> {
     let (path, strict) = match bundle {
         Some(path) => (path.to_owned(), true),
         None => {

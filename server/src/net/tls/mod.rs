@@ -18,7 +18,7 @@ mod verify;
 pub use client::{ClientTls, TlsConnection, TlsDialer};
 #[cfg(test)]
 pub(in crate::net) use lookup::Lookup;
-pub use material::TlsVersion;
+pub use material::{TlsVersion, roots as trust_store};
 pub(in crate::net) use quorate_client::certificate_names::common_name;
 pub use self_signed::{SelfSigned, self_signed};
 pub use server::ServerTls;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_client::trust::identity;
 use rustls::ServerConfig;
 use rustls::crypto::CryptoProvider;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -75,7 +76,8 @@ fn build(settings: &TlsSettings) -> Result<Loaded, TlsError> {
     };
     let (chain, key) = (material::certificates(&settings.cert)?, material::key(&settings.key)?);
     let validity = Validity::of(&chain);
-    let mut config = builder.with_single_cert(chain, key).map_err(|e| TlsError::of_pair(&settings.cert, &settings.key, e))?;
+    let identity = identity(chain, key).map_err(|e| TlsError::of_pair(&settings.cert, &settings.key, e))?;
+    let mut config = builder.with_cert_resolver(identity);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     if asks {
         // A resumed session takes over the certificate of its first connection, and no rule is asked again, not even its end.

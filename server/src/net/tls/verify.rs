@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::reloader::CertificateReloader;
 use quorate_client::certificate_names::{common_name, matches_host, subject_names};
-use quorate_client::trust::{Role, TrustStore};
+use quorate_client::trust::{Role, TrustStore, readable};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -31,7 +31,7 @@ fn refused(why: String) -> Error {
 #[derive(Debug)]
 pub(super) struct ClientRules {
     pub(super) trusted: TrustStore,
-    /// Checks handshake signatures, and supplies the usual error and alert for a rejected chain.
+    /// Checks handshake signatures.
     pub(super) inner: Arc<dyn ClientCertVerifier>,
     pub(super) revoked: CertificateReloader<HashSet<Vec<u8>>>,
     pub(super) names: AllowedNames,
@@ -86,9 +86,7 @@ impl ClientCertVerifier for ClientRules {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if let Err(error) = self.trusted.verify(leaf, chain, Role::Client, now) {
-            return self.inner.verify_client_cert(leaf, chain, now).and(Err(error));
-        }
+        self.trusted.verify(leaf, chain, Role::Client, now)?;
         // As in etcd, a CRL that cannot be read rejects every certificate.
         let revoked = self.revoked.valid().map_err(refused)?;
         if !revoked.is_empty() {
@@ -114,7 +112,7 @@ impl ClientCertVerifier for ClientRules {
         c: &CertificateDer<'_>,
         d: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.inner.verify_tls12_signature(m, c, d)
+        self.inner.verify_tls12_signature(m, &readable(c), d)
     }
 
     fn verify_tls13_signature(
@@ -123,7 +121,7 @@ impl ClientCertVerifier for ClientRules {
         c: &CertificateDer<'_>,
         d: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.inner.verify_tls13_signature(m, c, d)
+        self.inner.verify_tls13_signature(m, &readable(c), d)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -8,6 +8,8 @@
 //! ```
 //! Proves: each server gives each caller the same answers, whatever the member was told about certificates. `--nocapture` shows them.
 
+mod forms;
+
 use harness::{Authority, Member};
 use quorate_client::{Client, Config, Credentials, Pem, Result, TlsConfig};
 use quorate_proto::authpb::{Permission, permission::Type};

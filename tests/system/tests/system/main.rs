@@ -55,6 +55,7 @@ mod new_cluster_permit;
 mod root_password;
 mod switch {
     mod check;
+    mod etcd_files;
     mod full_disk;
     mod membership;
     mod obstacles;

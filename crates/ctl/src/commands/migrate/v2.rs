@@ -27,39 +27,42 @@ pub async fn check(source: &Cluster) -> CommandResult<String> {
     }
     let members = cluster::answered(async || source.client.member_list(MemberListRequest::default()).await).await?.members;
     // Each member has its own --enable-v2.
+    let mut unasked: BTreeSet<_> = members.iter().map(|member| member.id).collect();
     let advertised = members.into_iter().flat_map(|member| member.client_urls);
     let endpoints: BTreeSet<_> = source.config.endpoints.iter().cloned().chain(advertised).collect();
     let cluster_id = status.header.map_or(0, |header| header.cluster_id);
     let mut reads: JoinSet<_> = endpoints.into_iter().map(|endpoint| read(source.config.clone(), endpoint, cluster_id)).collect();
     let mut problem = Some("no member of the source responds, so its v2 store may have keys".to_owned());
     while let Some(response) = reads.join_next().await {
-        let Some(page) = response.map_err(failure::error)? else { continue };
+        let Some((member_id, page)) = response.map_err(failure::error)? else { continue };
+        unasked.remove(&member_id);
         problem = describe_keys(page);
         if problem.is_some() {
             break;
         }
     }
     let Some(problem) = problem else {
-        return Ok("no member of the source serves the v2 API; keys from an earlier --enable-v2 would stay behind".into());
+        let unknown = unasked.iter().map(|id| format!("; the member {id:x} was not identified at any URL")).collect::<String>();
+        return Ok(format!(
+            "no member of the source was found to serve the v2 API{unknown}; keys from an earlier --enable-v2 would stay behind"
+        ));
     };
     Err(failure::error(format!(
         "{problem}, which a migration does not copy: save them, and give --{DISCARD} (importFrom.discardV2Keys)"
     )))
 }
 
-/// Lists the v2 store at `endpoint`. Returns `None` if no member of the cluster responds there.
-async fn read(config: Config, endpoint: String, cluster_id: u64) -> Option<Result<String, String>> {
+/// Lists the v2 store at `endpoint`. Returns `None` if no member of the cluster responds there, and
+/// otherwise also the member's ID, or 0 if it tells that only to a user.
+async fn read(config: Config, endpoint: String, cluster_id: u64) -> Option<(u64, Result<String, String>)> {
     // The user has not vouched for an advertised URL, which may also lack TLS.
     let config = Config { endpoints: vec![endpoint.clone()], credentials: None, ..config };
     let member = Client::new(config.clone()).ok()?;
-    let is_member = match timeout(cluster::STATUS_TIMEOUT, member.status(StatusRequest {})).await.ok()? {
-        Ok(status) => status.header?.cluster_id == cluster_id,
-        Err(error) => source::is_rejection(&error),
+    let member_id = match timeout(cluster::STATUS_TIMEOUT, member.status(StatusRequest {})).await.ok()? {
+        Ok(status) => status.header.filter(|header| header.cluster_id == cluster_id)?.member_id,
+        Err(error) => source::is_rejection(&error).then_some(0)?,
     };
-    if !is_member {
-        return None;
-    }
-    Some(quorate_client::page(&config, &endpoint, "/v2/keys/?quorum=true").await.map_err(|error| error.to_string()))
+    Some((member_id, quorate_client::page(&config, &endpoint, "/v2/keys/?quorum=true").await.map_err(|error| error.to_string())))
 }
 
 /// Returns what a member's listing reveals about v2 keys, or `None` if the member does not serve the API.

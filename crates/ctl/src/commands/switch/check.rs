@@ -1,33 +1,70 @@
 //! Decides whether a cluster can switch, and estimates the pause. This module performs no I/O.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_cli::switch::{Program, Readiness};
+use quorate_client::proto::etcdserverpb::Member;
+
+use super::observe::Answer;
 
 /// The time to notice the fence, agree, start the other program and elect a leader.
 const BASE_PAUSE: Duration = Duration::from_secs(4);
 /// The assumed conversion rate for data that no rehearsal has covered.
 const BYTES_PER_SECOND: f64 = (60 << 20) as f64;
+/// The way back reads the store to measure, write and hash it. One more pass allows for the WAL and for etcd's start.
+const WAY_BACK_PASSES: u32 = 4;
 
 pub enum State {
     /// The member does not respond, for this reason.
     Down(String),
+    /// Another member responds at this member's URL, so its own state is unknown.
+    Unreached(String),
     /// The member has published no client URL. It may hold data from before a restore.
     NeverStarted,
     /// The member runs, but reports no readiness.
     Unsupervised,
-    Supervised(Readiness),
+    Supervised(Box<Readiness>),
 }
 
 pub struct MemberView {
+    pub id: u64,
     pub name: String,
+    /// The URL at which the member has responded, or else those that it advertises.
+    pub urls: Vec<String>,
     pub is_learner: bool,
     pub state: State,
     /// The size of the store.
     pub bytes: u64,
 }
 
+pub fn other_member(url: &str, id: u64) -> String {
+    if id == 0 { format!("the server at {url} reports no member ID") } else { format!("{url} leads to the member {id:x}") }
+}
+
 impl MemberView {
+    /// Finds `member`, one of `members`, among the `answers` of some URLs.
+    pub fn new(member: &Member, members: &[Member], answers: &BTreeMap<String, Answer>) -> Self {
+        let advertised = || member.client_urls.iter().filter_map(|url| answers.get_key_value(url));
+        // A URL that other members advertise too may be a load balancer's.
+        let is_shared = |url: &String| members.iter().any(|other| other.id != member.id && other.client_urls.contains(url));
+        let own = advertised().chain(answers).filter_map(|(url, answer)| Some((url, answer.as_ref().ok()?)));
+        let own = own.filter(|(_, (id, _))| *id == member.id).min_by_key(|(url, _)| is_shared(url));
+        let other = advertised().find_map(|(url, answer)| Some(other_member(url, answer.as_ref().ok()?.0)));
+        let (urls, state) = match own {
+            Some((url, (_, readiness))) => {
+                (vec![url.clone()], readiness.clone().map_or(State::Unsupervised, |readiness| State::Supervised(readiness.into())))
+            }
+            None if member.client_urls.is_empty() => (Vec::new(), State::NeverStarted),
+            None => {
+                let error = || State::Down(advertised().find_map(|(_, answer)| answer.clone().err()).unwrap_or_default());
+                (member.client_urls.clone(), other.map_or_else(error, State::Unreached))
+            }
+        };
+        let name = if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() };
+        Self { id: member.id, name, urls, is_learner: member.is_learner, state, bytes: 0 }
+    }
+
     pub fn readiness(&self) -> Option<&Readiness> {
         if let State::Supervised(readiness) = &self.state { Some(readiness) } else { None }
     }
@@ -42,10 +79,13 @@ impl MemberView {
         let readiness = match &self.state {
             _ if self.is_learner => return Some("it is a learner; promote or remove it".into()),
             State::Down(_) => return None,
+            State::Unreached(reason) => return Some(format!("{reason}. Add this member's own address to --endpoints")),
             State::NeverStarted => return Some("it has never served in this cluster; start it, or remove it".into()),
             State::Unsupervised => {
                 return Some(
-                    "it must run under Quorate with QUORATE_ETCD_PROGRAM set, and without --listen-client-http-urls".into(),
+                    "it must run under this release of Quorate with QUORATE_ETCD_PROGRAM set, and without --listen-client-http-urls. \
+                     If that variable names a script, the script must pass argv[0] on to etcd"
+                        .into(),
                 );
             }
             State::Supervised(readiness) => readiness,
@@ -56,37 +96,11 @@ impl MemberView {
                 readiness.program
             ));
         }
-        let lacks_space = (self.bytes > readiness.max_bytes).then(|| {
-            format!(
-                "its free disk space suffices for a store of {} MiB, not {} MiB",
-                readiness.max_bytes >> 20,
-                self.bytes.div_ceil(1 << 20)
-            )
+        let lacks_space = readiness.max_bytes.filter(|max_bytes| self.bytes > *max_bytes).map(|max_bytes| {
+            format!("its free disk space suffices for a store of {} MiB, not {} MiB", max_bytes >> 20, self.bytes.div_ceil(1 << 20))
         });
-        readiness
-            .problem
-            .clone()
-            .or(lacks_space)
-            .map(|problem| problem + ". Correct this, and restart the member to repeat the check")
-    }
-
-    /// Returns the member's line of the check.
-    pub fn describe(&self) -> String {
-        let Self { name, bytes, .. } = self;
-        let Readiness { program, max_bytes, rehearsal, warning, .. } = match &self.state {
-            State::Down(reason) => return format!("{name}: does not respond ({reason})"),
-            State::NeverStarted | State::Unsupervised => return format!("{name}: not prepared for a switch"),
-            State::Supervised(readiness) => readiness,
-        };
-        let space = format!("{name}: {program}, {} MiB, free space for {} MiB", bytes.div_ceil(1 << 20), max_bytes >> 20);
-        let rehearsal = match rehearsal {
-            _ if *program == Program::Quorate => String::new(),
-            Some(done) => {
-                format!(" at its start, rehearsed {} MiB in {:.1} s", done.bytes.div_ceil(1 << 20), done.millis as f64 / 1e3)
-            }
-            None => " at its start, no rehearsal (a restart runs one)".into(),
-        };
-        space + &rehearsal + &warning.as_ref().map_or(String::new(), |warning| format!("\n{name}: warning: {warning}"))
+        let advice = if program == Program::Etcd { ". Correct this, and restart the member to repeat the check" } else { "" };
+        readiness.problem.clone().or(lacks_space).map(|problem| problem + advice)
     }
 }
 
@@ -111,9 +125,14 @@ pub fn first_v2_key(node: &serde_json::Value) -> Option<&str> {
 /// Estimates the pause from the slowest member.
 pub fn estimate(members: &[MemberView]) -> Duration {
     let conversion = |member: &MemberView| {
-        let rehearsal = member.readiness()?.rehearsal.unwrap_or_default();
-        let growth = member.bytes.saturating_sub(rehearsal.bytes) as f64;
-        Some(Duration::from_millis(rehearsal.millis) + Duration::from_secs_f64(growth / BYTES_PER_SECOND))
+        let readiness = member.readiness()?;
+        let rehearsal = readiness.rehearsal.unwrap_or_default();
+        let (passes, unrehearsed) = match readiness.program {
+            Program::Etcd => (1, member.bytes.saturating_sub(rehearsal.bytes)),
+            // The member's pass has written nothing.
+            Program::Quorate => (WAY_BACK_PASSES, rehearsal.bytes),
+        };
+        Some(passes * Duration::from_millis(rehearsal.millis) + Duration::from_secs_f64(unrehearsed as f64 / BYTES_PER_SECOND))
     };
     BASE_PAUSE + members.iter().filter_map(conversion).max().unwrap_or_default()
 }
@@ -124,13 +143,13 @@ mod tests {
     use quorate_cli::switch::Rehearsal;
 
     fn member(state: State) -> MemberView {
-        MemberView { name: "m".into(), is_learner: false, state, bytes: 160 << 20 }
+        MemberView { id: 1, name: "m".into(), urls: Vec::new(), is_learner: false, state, bytes: 160 << 20 }
     }
 
     fn ready(change: impl FnOnce(&mut Readiness)) -> MemberView {
-        let mut readiness = Readiness { max_bytes: 1 << 30, ..Readiness::default() };
+        let mut readiness = Readiness { max_bytes: Some(1 << 30), ..Readiness::default() };
         change(&mut readiness);
-        member(State::Supervised(readiness))
+        member(State::Supervised(readiness.into()))
     }
 
     #[test]
@@ -143,13 +162,26 @@ mod tests {
             (vec![up(), up(), member(State::NeverStarted)], "never served"),
             (vec![member(State::Unsupervised)], "QUORATE_ETCD_PROGRAM"),
             (vec![MemberView { is_learner: true, ..up() }], "learner"),
-            (vec![ready(|readiness| readiness.max_bytes = 100 << 20)], "100 MiB, not 160 MiB"),
+            (vec![ready(|readiness| readiness.max_bytes = Some(100 << 20))], "100 MiB, not 160 MiB"),
             (vec![ready(|readiness| readiness.problem = Some("damaged".into()))], "damaged. Correct"),
             (vec![ready(|readiness| readiness.program = Program::Quorate)], "runs Quorate, unlike"),
         ] {
             let found = problems(&members, Program::Etcd);
             assert!(found.len() == 1 && found[0].contains(problem), "{found:?}");
         }
+    }
+
+    #[test]
+    fn answer_counts_only_for_the_member_that_gave_it() {
+        let members = [1, 2, 3].map(|id| Member { id, client_urls: vec!["shared".into()], ..Member::default() });
+        let answer = |url: &str, id| (url.to_owned(), Ok((id, Some(Readiness::default()))));
+        let answers = [answer("shared", 1), answer("own", 3)].into();
+        let views = members.each_ref().map(|member| MemberView::new(member, &members, &answers));
+        let balanced = [answer("shared", 1), answer("with-id-1", 1)].into();
+        assert_eq!(MemberView::new(&members[0], &members, &balanced).urls, ["with-id-1"]);
+        assert_eq!(views[2].urls, ["own"]);
+        let found = problems(&views, Program::Etcd);
+        assert!(found.len() == 1 && found[0].starts_with("2: shared leads to the member 1"), "{found:?}");
     }
 
     #[test]

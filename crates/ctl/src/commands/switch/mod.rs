@@ -3,15 +3,19 @@
 //! The members convert their data and agree without this command. `server/src/switch/DESIGN.md` has the protocol.
 
 mod check;
+mod clients;
+mod observe;
+mod report;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use quorate_cli::switch::{ARGV_PREFIX, Fence, Program, READINESS_PATH, next_attempt};
+use quorate_cli::switch::{Fence, Program, next_attempt};
 use quorate_client::proto::etcdserverpb::alarm_request::AlarmAction;
-use quorate_client::proto::etcdserverpb::{AlarmRequest, AlarmType, Member, MemberListRequest, MemberListResponse, StatusRequest};
-use quorate_client::{Client, Code, Config, page};
+use quorate_client::proto::etcdserverpb::{AlarmRequest, AlarmType, Member, MemberListRequest, MemberListResponse};
+use quorate_client::{Client, Code, Config, TlsConfig};
 
-use self::check::{MemberView, State};
+use self::check::MemberView;
 use crate::context::{Context, client};
 use crate::failure::{self, CommandResult};
 use crate::flags::{Flag, Kind, flag};
@@ -39,29 +43,23 @@ pub async fn run(mut cx: Context) -> CommandResult {
     let (is_check, (config, _)) = (cx.flags.bool("check"), cx.open()?);
     let MemberListResponse { header, members } =
         client(config.clone()).await?.member_list(MemberListRequest { linearizable: true }).await?;
-    let endpoints = config.endpoints.iter().chain(members.iter().flat_map(|member| &member.client_urls)).cloned().collect();
+    let header = header.unwrap_or_default();
+    let mut views = observe::survey(&config, header.cluster_id, &members).await?;
+    // Only the URLs at which members have identified themselves get the fence.
+    let responding = views.iter().filter(|view| view.readiness().is_some()).flat_map(|view| &view.urls);
+    let endpoints = responding.chain(&config.endpoints).cloned().collect();
     let cluster = client(Config { endpoints, ..config.clone() }).await?;
-    let mut views = observe(&config, &members).await;
-    for (view, member) in views.iter_mut().zip(&members) {
-        let status = async {
-            let own = client(Config { endpoints: member.client_urls.clone(), ..config.clone() }).await?;
-            CommandResult::Ok(own.status(StatusRequest {}).await?)
-        };
-        match view.state {
-            State::Supervised(_) => view.bytes = status.await?.db_size.unsigned_abs(),
-            // A member that serves only gRPC at its URLs must not pass as the one that may be down.
-            State::Down(_) if matches!(tokio::time::timeout(POLL_TIMEOUT, status).await, Ok(Ok(_))) => {
-                view.state = State::Unsupervised
-            }
-            _ => {}
-        }
-    }
-    views.iter().for_each(|view| println!("{}", view.describe()));
     let program = check::majority_program(&views, 0).unwrap_or(target.other());
+    if program != target && target == Program::Etcd {
+        observe::check_way_back(&config, &mut views).await?;
+    }
+    views.iter().for_each(|view| println!("{}", report::member(view)));
     let ended = views.iter().filter_map(MemberView::readiness).map(|readiness| readiness.ended).max().unwrap_or(0);
     let mut problems = if program == target { Vec::new() } else { check::problems(&views, program) };
     if program != target && problems.is_empty() {
-        problems.extend(v2_problem(&config, &members, &views).await);
+        problems.extend(clients::v2_problem(&config, &views).await);
+        let certificate = config.tls.as_ref().and_then(TlsConfig::identity_problem).filter(|_| target == Program::Quorate);
+        problems.extend(certificate.map(|error| format!("Quorate would reject this command's certificate: {error}")));
     }
     for alarm in cluster.alarm(AlarmRequest::default()).await?.alarms {
         match Fence::of(alarm.member_id) {
@@ -85,13 +83,19 @@ pub async fn run(mut cx: Context) -> CommandResult {
     }
     let estimate = check::estimate(&views);
     println!("estimated pause: {:.0} s", estimate.as_secs_f64().ceil());
+    report::short_leases(&clients::short_leases(&cluster, estimate).await?).inspect(|warning| println!("{warning}"));
+    let way_back = (target == Program::Quorate).then(|| report::way_back(&views));
+    way_back.iter().for_each(|line| println!("{line}"));
     if is_check {
         return Ok(());
     }
     let config = Config { timeout: Some(POLL_TIMEOUT), ..config };
     let running = views.iter().filter(|view| view.readiness().is_some()).count();
-    let fence = Fence { attempt: next_attempt(ended, header.map_or(0, |header| header.raft_term)), target };
-    Attempt { config, cluster, members, fence }.run(running, MIN_WAIT.max(10 * estimate)).await
+    let fence = Fence { attempt: next_attempt(ended, header.raft_term), target };
+    let urls = views.into_iter().flat_map(|view| view.urls).collect();
+    Attempt { config, cluster, members, urls, fence }.run(running, MIN_WAIT.max(10 * estimate)).await?;
+    way_back.iter().for_each(|line| println!("{line}"));
+    Ok(())
 }
 
 fn request(action: AlarmAction, fence: Fence) -> AlarmRequest {
@@ -102,6 +106,7 @@ struct Attempt {
     config: Config,
     cluster: Client,
     members: Vec<Member>,
+    urls: BTreeSet<String>,
     fence: Fence,
 }
 
@@ -117,7 +122,7 @@ impl Attempt {
             Ok(_) => println!("raised the fence; the members now switch even if this command is interrupted"),
         }
         let (mut views, program) = loop {
-            let views = observe(&self.config, &self.members).await;
+            let views = observe::poll(&self.config, &self.members, &self.urls).await;
             // Another command may have switched the cluster under another number.
             let switched = check::majority_program(&views, 0).filter(|program| *program == target);
             let program = switched.or(check::majority_program(&views, attempt));
@@ -130,7 +135,7 @@ impl Attempt {
                 break (views, program);
             }
             if began.elapsed() > limit {
-                views.iter().for_each(|view| println!("{}", view.describe()));
+                views.iter().for_each(|view| println!("{}", report::member(view)));
                 let advice = format!("Start all members; their logs say what they wait for. {IF_IGNORED}");
                 return Err(failure::error(format!("the outcome is unknown after {} s. {advice}", limit.as_secs())));
             }
@@ -140,13 +145,16 @@ impl Attempt {
         let has_followed = |view: &MemberView| view.runs(program, if program == target { 0 } else { attempt });
         while views.iter().filter(|view| has_followed(view)).count() < running && began.elapsed() < pause + STRAGGLER_WAIT {
             tokio::time::sleep(POLL_INTERVAL).await;
-            views = observe(&self.config, &self.members).await;
-        }
-        for view in views.iter().filter(|view| !has_followed(view)) {
-            println!("{}: does not serve yet. It follows when it runs and reaches the others", view.name);
+            views = observe::poll(&self.config, &self.members, &self.urls).await;
         }
         if program == target {
             println!("switched to {target} after a pause of {:.1} s", pause.as_secs_f64());
+            views.iter().flat_map(report::kept).for_each(|line| println!("{line}"));
+        }
+        for view in views.iter().filter(|view| !has_followed(view)) {
+            println!("{}: does not serve yet, and may lack the data. It follows when it runs and reaches the others", view.name);
+        }
+        if program == target {
             return Ok(());
         }
         let failure = |view: &MemberView| Some(format!("{}: {}", view.name, view.readiness()?.failure.as_ref()?));
@@ -156,54 +164,4 @@ impl Attempt {
         }
         Err(failure::error(format!("the members cancelled the switch, and {program} serves again:\n  {}", reasons.join("\n  "))))
     }
-}
-
-/// Asks all members for their readiness at the same time.
-async fn observe(config: &Config, members: &[Member]) -> Vec<MemberView> {
-    let ask = |member: &Member| tokio::spawn(state(config.clone(), member.client_urls.clone()));
-    let mut views = Vec::new();
-    for (state, member) in members.iter().map(ask).collect::<Vec<_>>().into_iter().zip(members) {
-        let name = if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() };
-        let state = state.await.unwrap_or_else(|error| State::Down(error.to_string()));
-        views.push(MemberView { name, is_learner: member.is_learner, state, bytes: 0 });
-    }
-    views
-}
-
-async fn state(config: Config, urls: Vec<String>) -> State {
-    let mut state = State::NeverStarted;
-    for url in urls {
-        let variables = match page(&config, &url, "/debug/vars").await {
-            Ok(text) => serde_json::from_str::<serde_json::Value>(&text).unwrap_or_default(),
-            Err(error) => {
-                state = State::Down(error.to_string());
-                continue;
-            }
-        };
-        let readiness = match variables["cmdline"][0].as_str().and_then(|name| name.strip_prefix(ARGV_PREFIX)) {
-            Some(readiness) => readiness.to_owned(),
-            None => page(&config, &url, READINESS_PATH).await.unwrap_or_default(),
-        };
-        return serde_json::from_str(&readiness).map_or(State::Unsupervised, State::Supervised);
-    }
-    state
-}
-
-/// Returns a problem if etcd lists v2 keys that a member may not discard. The members' own checks date
-/// from etcd's start, and their conversions also find the keys that etcd does not list.
-async fn v2_problem(config: &Config, members: &[Member], views: &[MemberView]) -> Option<String> {
-    let keeps_keys = |view: &MemberView| {
-        view.readiness().is_some_and(|readiness| readiness.program == Program::Etcd && !readiness.discards_v2_keys)
-    };
-    for url in members.iter().zip(views).filter(|(_, view)| keeps_keys(view)).filter_map(|(member, _)| member.client_urls.first()) {
-        let Ok(listing) = page(config, url, "/v2/keys/?recursive=true").await else { continue };
-        let listing = serde_json::from_str::<serde_json::Value>(&listing).unwrap_or_default();
-        return check::first_v2_key(&listing["node"]).map(|key| {
-            format!(
-                "etcd's v2 store has keys, such as {key:?}, which would be lost. Save them through etcd's v2 API, and restart each \
-                 member with QUORATE_DISCARD_V2_KEYS=true, the variable of --discard-v2-keys"
-            )
-        });
-    }
-    None
 }

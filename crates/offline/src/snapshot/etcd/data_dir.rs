@@ -10,6 +10,7 @@ use super::cluster::{EtcdCluster, EtcdMember};
 use super::log::{self, MemberChange, Metadata};
 use super::membership::{ADD_NODE, Membership};
 use super::{SnapshotError, Source, raft_snapshot, save, schema};
+use crate::bolt::Layout;
 use crate::mvcc::Store;
 
 /// Reads the cluster from the Raft snapshot, the WAL and the database in `data_dir`.
@@ -52,26 +53,55 @@ impl EtcdCluster {
     }
 }
 
-/// Writes `store` as the directory `member` of an etcd, whose log continues after the term and index
-/// of `cluster`. All members are voters, and the index is at least their number. Returns the revision
-/// once the files are durable.
+/// Returns the size that etcd reports for its database in `data_dir`. The file can be longer.
 ///
 /// # Errors
-/// Fails if the files exist or cannot be written.
-pub fn write_etcd_member(dir: &Path, store: &Store, cluster: &EtcdCluster) -> Result<i64, SnapshotError> {
-    let fail = |error| SnapshotError::Io { path: dir.to_path_buf(), error };
-    let (snap, wal) = (dir.join("snap"), dir.join("wal"));
-    [&snap, &wal].into_iter().try_for_each(|dir| private::create_dir(dir)).map_err(fail)?;
-    let revision = save::save_database(store, &snap.join("db"), cluster)?;
-    let add = |member: &EtcdMember| MemberChange { kind: ADD_NODE, node: member.id, context: member.to_json().into() };
-    let changes: Vec<_> = cluster.members.iter().map(add).collect();
-    let ids = Metadata { node: cluster.member_id, cluster: cluster.cluster_id };
-    let log = log::first_file(ids, cluster.term, cluster.index, &changes, raft_snapshot::wal_record(cluster));
-    let (snapshot_name, snapshot) = raft_snapshot::file(cluster);
-    for (path, content) in [(snap.join(snapshot_name), snapshot), (wal.join(log::FIRST_FILE), log)] {
-        let mut file = private::create_file(&path).map_err(fail)?;
-        file.write_all(&content).and_then(|()| file.sync_all()).map_err(fail)?;
+/// Fails if etcd is running, or its database is missing or damaged.
+pub fn etcd_database_bytes(data_dir: &Path) -> Result<u64, SnapshotError> {
+    Ok(Source::open(data_dir, true)?.bolt.size())
+}
+
+/// A store that is to become the directory `member` of an etcd. Nobody may change it meanwhile.
+pub struct EtcdMemberFiles<'a> {
+    store: &'a Store,
+    cluster: &'a EtcdCluster,
+    layout: Layout,
+}
+
+impl<'a> EtcdMemberFiles<'a> {
+    /// Reads all of `store`. The new log continues after the term and index of `cluster`. All members
+    /// are voters, and the index is at least their number.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub fn measure(store: &'a Store, cluster: &'a EtcdCluster) -> Result<Self, SnapshotError> {
+        Ok(Self { store, cluster, layout: save::measure(store, &save::offline_options(Some(cluster)))? })
     }
-    [&*snap, &wal, dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all()).map_err(fail)?;
-    Ok(revision)
+
+    pub fn database_bytes(&self) -> u64 {
+        self.layout.size()
+    }
+
+    /// Creates the files in `dir`. Returns the revision once they are durable.
+    ///
+    /// # Errors
+    /// Fails if the files exist or cannot be written.
+    pub fn write(&self, dir: &Path) -> Result<i64, SnapshotError> {
+        let Self { store, cluster, layout } = *self;
+        let fail = |error| SnapshotError::Io { path: dir.to_path_buf(), error };
+        let (snap, wal) = (dir.join("snap"), dir.join("wal"));
+        [&snap, &wal].into_iter().try_for_each(|dir| private::create_dir(dir)).map_err(fail)?;
+        let revision = save::save_file(store, &snap.join("db"), &save::offline_options(Some(cluster)), layout)?;
+        let add = |member: &EtcdMember| MemberChange { kind: ADD_NODE, node: member.id, context: member.to_json().into() };
+        let changes: Vec<_> = cluster.members.iter().map(add).collect();
+        let ids = Metadata { node: cluster.member_id, cluster: cluster.cluster_id };
+        let log = log::first_file(ids, cluster.term, cluster.index, &changes, raft_snapshot::wal_record(cluster));
+        let (snapshot_name, snapshot) = raft_snapshot::file(cluster);
+        for (path, content) in [(snap.join(snapshot_name), snapshot), (wal.join(log::FIRST_FILE), log)] {
+            let mut file = private::create_file(&path).map_err(fail)?;
+            file.write_all(&content).and_then(|()| file.sync_all()).map_err(fail)?;
+        }
+        [&*snap, &wal, dir].into_iter().try_for_each(|dir| File::open(dir)?.sync_all()).map_err(fail)?;
+        Ok(revision)
+    }
 }

@@ -63,7 +63,7 @@ pub async fn export_without_checkpoint(store: Arc<Store>, storage_version: Strin
         scheduling::run_as_batch();
         let view = store.view();
         drop(store);
-        run(view.base().as_ref(), StillStore::new(&view), &options, measured, &blobs, &runtime);
+        run(view.base().as_ref(), Ok(StillStore(&view)), &options, measured, &blobs, &runtime);
     };
     std::thread::Builder::new().name("snapshot-view".into()).spawn(body).map_err(|e| EngineError::Io(e.to_string()))?;
     let layout = layout.await.map_err(|_| SnapshotError::Refused("the view's thread ended".into()))??;

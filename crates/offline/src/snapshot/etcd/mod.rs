@@ -26,7 +26,7 @@ mod v2_keys;
 
 pub use alarms::EtcdAlarms;
 pub use cluster::{EtcdCluster, EtcdMember};
-pub use data_dir::{read_etcd_cluster, write_etcd_member};
+pub use data_dir::{EtcdMemberFiles, etcd_database_bytes, read_etcd_cluster};
 pub use export::{export_for_etcd, export_without_checkpoint};
 pub use founding::{Founding, founding};
 pub(super) use import::load;

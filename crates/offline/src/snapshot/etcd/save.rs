@@ -53,22 +53,27 @@ pub struct SaveOptions {
 /// # Errors
 /// When the file is there already or cannot be written, or the store cannot be read. With `without_auth` users and roles are left behind.
 pub fn save(store: &Store, path: &Path, without_auth: bool) -> Result<i64, SnapshotError> {
-    save_file(store, path, SaveOptions { without_auth, ..SaveOptions::default() })
+    let options = SaveOptions { without_auth, ..offline_options(None) };
+    save_file(store, path, &options, measure(store, &options)?)
 }
 
-/// Works like [`save`], but writes `member/snap/db` of a member of `cluster`.
-pub(super) fn save_database(store: &Store, path: &Path, cluster: &EtcdCluster) -> Result<i64, SnapshotError> {
-    save_file(store, path, SaveOptions { cluster: Some(cluster.clone()), ..SaveOptions::default() })
+pub(super) fn offline_options(cluster: Option<&EtcdCluster>) -> SaveOptions {
+    SaveOptions { storage_version: OFFLINE_VERSION.into(), cluster: cluster.cloned(), ..SaveOptions::default() }
 }
 
-fn save_file(store: &Store, path: &Path, options: SaveOptions) -> Result<i64, SnapshotError> {
+/// Reads all of `store`, to find the layout of its file.
+pub(super) fn measure(store: &Store, options: &SaveOptions) -> Result<Layout, SnapshotError> {
+    let fail = |error: io::Error| EngineError::Io(error.to_string()).into();
+    Ok(write(&StillStore(store), options, io::sink(), Layout::default(), &fail)?.1)
+}
+
+/// Writes the file whose `layout` [`measure`] has returned.
+pub(super) fn save_file(store: &Store, path: &Path, options: &SaveOptions, layout: Layout) -> Result<i64, SnapshotError> {
     let fail = |error| SnapshotError::Io { path: path.to_path_buf(), error };
-    let state = StillStore::new(store)?;
-    let options = SaveOptions { storage_version: OFFLINE_VERSION.into(), ..options };
-    let layout = write(&state, &options, io::sink(), Layout::default(), &fail)?.1;
+    let state = StillStore(store);
     let file = quorate_cli::private::create_file(path).map_err(fail)?;
     let out = Hashing { out: BufWriter::with_capacity(1 << 20, file), hash: Context::new(&SHA256) };
-    let Hashing { mut out, hash } = write(&state, &options, out, layout, &fail)?.0;
+    let Hashing { mut out, hash } = write(&state, options, out, layout, &fail)?.0;
     if options.cluster.is_none() {
         out.write_all(hash.finish().as_ref()).map_err(fail)?;
     }
@@ -108,6 +113,9 @@ pub(super) fn write<W: Write>(
     }
     out.bucket(schema::META).map_err(fail)?;
     for name in schema::OF_CLUSTER {
+        if let (schema::CLUSTER, Some(version)) = (name, cluster_version(options)) {
+            out.row(schema::CLUSTER_VERSION.as_bytes(), version.as_bytes()).map_err(fail)?;
+        }
         if let (schema::MEMBERS, Some(cluster)) = (name, &options.cluster) {
             let rows: BTreeMap<_, _> =
                 cluster.members.iter().map(|member| (format!("{:x}", member.id), member.to_json())).collect();
@@ -146,6 +154,17 @@ fn history<W: Write>(
     Ok(())
 }
 
+/// Returns the version of the oldest etcd that may open the file. etcd raises it once all members have
+/// responded. Without one, it would report 3.0.0 until then.
+fn cluster_version(options: &SaveOptions) -> Option<&'static str> {
+    match &options.cluster {
+        None => Some("3.5.0"),
+        // A single member waits for nobody, and may run etcd 3.4.
+        Some(cluster) if cluster.is_single_member() => None,
+        Some(_) => Some(OFFLINE_VERSION),
+    }
+}
+
 fn start(revision: i64) -> Bytes {
     log::key(Revision::new(revision, 0), false)
 }
@@ -168,29 +187,20 @@ fn meta(compacted: i64, options: &SaveOptions) -> BTreeMap<&'static str, Vec<u8>
 }
 
 /// A store that nobody changes.
-pub(super) struct StillStore<'a> {
-    store: &'a Store,
-    side: BTreeMap<Bytes, Bytes>,
-}
-
-impl<'a> StillStore<'a> {
-    pub(super) fn new(store: &'a Store) -> Result<Self, SnapshotError> {
-        Ok(Self { store, side: store.side_rows().map_err(unread)? })
-    }
-}
+pub(super) struct StillStore<'a>(pub &'a Store);
 
 impl SavedState for StillStore<'_> {
     fn revision(&self) -> i64 {
-        self.store.revision()
+        self.0.revision()
     }
 
     fn compacted(&self) -> i64 {
-        self.store.compact_revision()
+        self.0.compact_revision()
     }
 
     fn history(&self, visit: &mut Visitor) -> Result<(), SnapshotError> {
         let mut stopped = None;
-        let walked = self.store.each_kept(|at, tombstone, kv| {
+        let walked = self.0.each_kept(|at, tombstone, kv| {
             visit(&log::key(at, tombstone), kv).map_err(|e| {
                 let text = e.to_string();
                 stopped = Some(e);
@@ -201,7 +211,7 @@ impl SavedState for StillStore<'_> {
     }
 
     fn side(&self, tag: u8, visit: &mut Visitor) -> Result<(), SnapshotError> {
-        self.side.iter().filter(|(key, _)| key.first() == Some(&tag)).try_for_each(|(key, row)| visit(key, row))
+        self.0.for_each_sys(sys::tag_range(tag), |key, row| visit(&key, &row))
     }
 }
 

@@ -41,11 +41,16 @@ fn three_members_with_mutual_tls_switch_and_return() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn one_member_switches_repeatedly_and_keeps_its_former_files() {
+fn one_member_switches_repeatedly_and_keeps_the_newest_files_of_each_program() {
     let cluster = switch_with_open_streams(Cluster::new(1), &[QUORATE, ETCD, QUORATE]);
-    for name in ["member.etcd", "member.quorate", "member.etcd.2"] {
-        assert!(cluster.members[0].dir.join(name).is_dir(), "{name}");
-    }
+    let dir = &cluster.members[0].dir;
+    // No switch has recorded this directory, so none removes it.
+    std::fs::create_dir(dir.join("member.quorate.mine")).unwrap();
+    let output = cluster.quoratectl(&["switch", "--to", ETCD]).unwrap();
+    let mut names: Vec<_> = dir.read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    names.sort();
+    assert_eq!(names, ["member", "member.etcd.2", "member.quorate.2", "member.quorate.mine"]);
+    assert!(names[1..].iter().all(|name| output.contains(&format!("m0: keeps {} (", dir.join(name).display()))), "{output}");
 }
 
 #[test]
