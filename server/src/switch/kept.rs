@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use quorate_cli::switch::KeptDirectory;
 
 use super::record::Record;
-use crate::data_dir::kept_originals;
+use crate::data_dir::{check_v2_keys, kept_originals};
 use crate::engine::{RocksEngine, RocksOptions};
 use crate::snapshot::data_dirs;
 
@@ -31,7 +31,7 @@ pub fn superseded(data_dir: &Path, record: &Record) -> Vec<PathBuf> {
     let found = ancestors(record, directories.filter_map(|path| Some((Record::load_kept(&path).ok()?, path))).collect());
     match &found[..] {
         [newest, second, older @ ..] if !older.is_empty() && has_data(newest) && has_data(second) => {
-            older.iter().rev().cloned().collect()
+            older.iter().rev().filter(|path| lacks_v2_keys(data_dir, path)).cloned().collect()
         }
         _ => Vec::new(),
     }
@@ -42,10 +42,21 @@ fn has_own_name(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let is_own = match name.split('.').collect::<Vec<_>>()[..] {
         [_, "etcd" | "quorate"] => true,
-        [_, "etcd" | "quorate", number] => number.parse::<u16>().is_ok(),
+        [_, "etcd" | "quorate", number] => !number.starts_with('0') && number.parse::<u8>().is_ok_and(|number| number > 1),
         _ => false,
     };
     is_own && !path.is_symlink()
+}
+
+/// No switch copies v2 keys, so `member` may hold their last copy.
+fn lacks_v2_keys(data_dir: &Path, member: &Path) -> bool {
+    let check = || {
+        // The reader takes a data directory.
+        let view = tempfile::tempdir_in(data_dir)?;
+        std::os::unix::fs::symlink(std::path::absolute(member)?, view.path().join("member"))?;
+        std::io::Result::Ok(check_v2_keys(view.path()).is_ok())
+    };
+    check().unwrap_or(false)
 }
 
 /// Returns false if an administrator has removed files of `member` to free space.

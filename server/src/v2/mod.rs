@@ -13,6 +13,7 @@ mod store;
 mod watch;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -34,6 +35,7 @@ use crate::gateway::{form_fields, unescape};
 use crate::net::{BodyReader, ConnInfo, Origin};
 
 const KEYS: &str = "/v2/keys";
+const FLUSH_DELAY: Duration = Duration::from_millis(100);
 
 /// Where this member stands, for the headers of answers.
 #[derive(Clone, Copy, Debug, Default)]
@@ -130,6 +132,13 @@ impl KeysApi {
             Err(error) => vec![Ok(error.body()), Err(std::io::Error::other(error.cause))],
         };
         let lines = ReceiverStream::new(wait.events).flat_map(move |event| tokio_stream::iter(parts(event)));
+        // hyper discards what it has not flushed when a body fails.
+        let lines = lines.then(async |line| {
+            if line.is_err() {
+                tokio::time::sleep(FLUSH_DELAY).await;
+            }
+            line
+        });
         self.framed(StatusCode::OK, wait.index, Body::from_stream(lines))
     }
 

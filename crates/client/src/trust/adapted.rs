@@ -25,7 +25,8 @@ pub(super) struct Adapted<'a> {
 impl<'a> Adapted<'a> {
     /// Leaves a certificate as it is if it needs no change or is malformed.
     pub fn new(original: &'a [u8], is_leaf: bool) -> Self {
-        let Some([signed, algorithm, signature]) = elements(SEQUENCE, original).and_then(|parts| <[_; 3]>::try_from(parts).ok()) else {
+        let Some([signed, algorithm, signature]) = elements(SEQUENCE, original).and_then(|parts| <[_; 3]>::try_from(parts).ok())
+        else {
             return Self { der: original.into(), signed: None };
         };
         let parsed = X509Certificate::from_der(original).ok();

@@ -31,14 +31,18 @@ impl ApplyHost for Checkpointing {
 /// Applies the WAL's entries after the applied index. Checkpoints bound the memory of those up to index `committed`.
 /// Later entries, and the last index, become durable only with the caller's changes.
 pub fn apply_log(machine: &mut StateMachine, replay: &Replay, committed: u64) -> Result<(), StartError> {
+    // Raft's stored configuration lacks the changes applied here, so the applied index must stay before them.
+    let mut has_changed_members = false;
     for entry in replay.entries_after(machine.position().index) {
         let entry = entry?;
         // The stored commit index lags. Rows of a later revision show that the member had reached this entry.
         let host = Checkpointing { is_committed: entry.index <= committed || machine.has_rows_ahead()? };
-        if host.is_committed && machine.settle(false) {
+        if has_changed_members && machine.store().wants_freeze() {
+            host.make_room(machine.store())?;
+        } else if host.is_committed && !has_changed_members && machine.settle(false) {
             machine.store().checkpoint(true)?;
         }
-        apply_with(machine, entry, &host)?;
+        has_changed_members |= !apply_with(machine, entry, &host)?.is_empty();
     }
     Ok(check_consistent(machine)?)
 }
