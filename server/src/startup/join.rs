@@ -5,7 +5,8 @@ use super::connection_limits::ConnectionLimits;
 use super::{ExitError, announce};
 use crate::config::{self, Config, Discovery};
 use crate::data_dir::{
-    BootstrapPlan, DiskSettings, RecoveryOptions, VolumeOwner, read_recoveries, read_stamped, recover, refuse_foreign,
+    BootstrapPlan, DiskSettings, RecoveryOptions, VolumeOwner, read_identity, read_recoveries, read_stamped, recover,
+    refuse_foreign,
 };
 use crate::discovery;
 use crate::env::files::RealFiles;
@@ -14,7 +15,6 @@ use crate::membership::bootstrap::{self, BootstrapMembers};
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::net::{Listener, ListenerConfig, ListenerSet, NetThreads, ServerTls};
 use crate::peer::{Dial, vacant};
-use crate::wal::Identity;
 use axum::http::StatusCode;
 use axum::routing::{any_service, get};
 use axum::{Json, Router};
@@ -70,13 +70,13 @@ pub(super) async fn founding(
     peers: (&[Listener], Option<Arc<ServerTls>>),
     clients: &ClientListeners<'_>,
 ) -> Result<Option<JoinResult>, ExitError> {
-    if let Some((identity, stamp)) = read_stamped(&config.data_dir)? {
+    if let Some((_, stamp)) = read_stamped(&config.data_dir)? {
         if config.discovery.is_some() {
             tracing::info!("skipping discovery: this member has its data and knows the other members");
         }
         check_stamp(config, &stamp)?;
         super::restored_alone::admit(config)?;
-        take_recovery(config, settings, identity, &stamp)?;
+        take_recovery(config, settings, &stamp)?;
         return Ok(None);
     }
     if config.force_new_cluster {
@@ -276,7 +276,7 @@ pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), Ex
 
 /// What the ticket says of a recovery, for a member with data: the one it names goes on alone, once; another one with data from before
 /// is left behind.
-fn take_recovery(config: &Config, settings: &DiskSettings, identity: Identity, stamp: &VolumeOwner) -> Result<(), ExitError> {
+fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner) -> Result<(), ExitError> {
     let ticket = config.bootstrap_config.as_deref().and_then(|path| BootstrapConfig::read(path).ok());
     let Some(asked) = ticket.and_then(|t| t.recover) else { return Ok(()) };
     if stamp.recovered.contains(&asked.id) {
@@ -285,6 +285,7 @@ fn take_recovery(config: &Config, settings: &DiskSettings, identity: Identity, s
     let files = RealFiles::shared();
     // Who joined the recovered cluster without hearing of the recovery knows it from the cluster's own rows; so does a member of it
     // that is named now, whose cluster must not be taken apart a second time.
+    let Some(identity) = read_identity(&config.data_dir)? else { return Ok(()) };
     let (cluster, recoveries) = (identity.cluster, read_recoveries(settings, identity, &files)?);
     if recoveries.iter().any(|recovery| recovery.id == asked.id && recovery.cluster == cluster) {
         return Ok(());

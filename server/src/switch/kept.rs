@@ -5,9 +5,7 @@ use std::path::{Path, PathBuf};
 use quorate_cli::switch::KeptDirectory;
 
 use super::record::Record;
-use crate::data_dir::{check_v2_keys, kept_originals};
-use crate::engine::{RocksEngine, RocksOptions};
-use crate::snapshot::data_dirs;
+use crate::data_dir::{check_v2_keys, is_whole_copy, kept_originals};
 
 /// Returns the kept directories in `data_dir`, the newest first.
 pub fn list(data_dir: &Path) -> Vec<KeptDirectory> {
@@ -30,7 +28,7 @@ pub fn superseded(data_dir: &Path, record: &Record) -> Vec<PathBuf> {
     let directories = kept_originals(data_dir).into_iter().filter(|path| has_own_name(path));
     let found = ancestors(record, directories.filter_map(|path| Some((Record::load_kept(&path).ok()?, path))).collect());
     match &found[..] {
-        [newest, second, older @ ..] if !older.is_empty() && has_data(newest) && has_data(second) => {
+        [newest, second, older @ ..] if !older.is_empty() && is_whole_copy(newest) && is_whole_copy(second) => {
             older.iter().rev().filter(|path| lacks_v2_keys(data_dir, path)).cloned().collect()
         }
         _ => Vec::new(),
@@ -57,14 +55,6 @@ fn lacks_v2_keys(data_dir: &Path, member: &Path) -> bool {
         std::io::Result::Ok(check_v2_keys(view.path()).is_ok())
     };
     check().unwrap_or(false)
-}
-
-/// Returns false if an administrator has removed files of `member` to free space.
-fn has_data(member: &Path) -> bool {
-    // RocksDB checks that each of its files exists.
-    let opens = |database: PathBuf| RocksEngine::open_read_only(&database, RocksOptions::default()).is_ok();
-    let has_wal = member.join("wal").read_dir().is_ok_and(|mut files| files.next().is_some());
-    has_wal && (member.join("snap/db").is_file() || data_dirs::current(member).is_ok_and(opens))
 }
 
 /// Returns the directory that the member with `record` was converted from, then that directory's source, and so on.

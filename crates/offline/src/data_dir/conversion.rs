@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::bootstrap::BootstrapPlan;
 use super::exchange::{Exchange, TO_ETCD, TO_QUORATE, check_exchange};
 use super::identity::holds_etcd_data;
+use super::layout::database;
 use super::recover::{OfflineMember, open_still};
 use super::restore::restore;
 use super::settings::DiskSettings;
@@ -29,10 +30,6 @@ pub struct Converted {
 
 pub(super) fn refused(dir: &Path, why: &str, code: i32) -> StartError {
     StartError::Conversion { text: format!("cannot convert {}: {why}; nothing was changed", dir.display()), code }
-}
-
-pub(super) fn database(dir: &Path) -> PathBuf {
-    dir.join("member/snap/db")
 }
 
 /// etcd locks its database exclusively, so it cannot start while the returned file is open.

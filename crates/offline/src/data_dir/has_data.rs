@@ -9,7 +9,8 @@ use super::bootstrap::EMPTY_INDEX;
 use super::exchange::kept_originals;
 use super::identity::holds_etcd_data;
 use super::start_error::StartError;
-use crate::snapshot::{self, kept_databases};
+use crate::engine::{RocksEngine, RocksOptions};
+use crate::snapshot::{self, data_dirs, kept_databases};
 use crate::state::StateMachine;
 
 /// Returns true if the member holds data. `machine` must have applied its log.
@@ -38,6 +39,14 @@ pub fn require_etcd_data(data_dir: &Path) -> Result<(), StartError> {
     let is_empty = || snapshot::status(&data_dir.join("member/snap/db")).is_ok_and(|status| status.revision <= 1);
     let is_moved = !data_dir.join("member").exists() && !kept_originals(data_dir).is_empty();
     if is_moved || (holds_etcd_data(data_dir) && is_at_start() && is_empty()) { Err(no_data(data_dir)) } else { Ok(()) }
+}
+
+/// Returns false if files of `member`, a directory that a conversion has kept, were removed.
+pub fn is_whole_copy(member: &Path) -> bool {
+    // RocksDB checks that each of its files exists.
+    let opens = |database: PathBuf| RocksEngine::open_read_only(&database, RocksOptions::default()).is_ok();
+    let has_wal = member.join("wal").read_dir().is_ok_and(|mut files| files.next().is_some());
+    has_wal && (member.join("snap/db").is_file() || data_dirs::current(member).is_ok_and(opens))
 }
 
 /// Returns the error for a member without data, which names the earlier data in `data_dir`.

@@ -3,7 +3,7 @@
 //! A conversion builds the new member beside `member` and renames both. Data on another disk would
 //! move off it, and a mount would later hide the new files.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
@@ -11,6 +11,11 @@ use super::start_error::StartError;
 
 /// The file in a data directory with a member's state of the switches that it took part in.
 pub const SWITCH_RECORD: &str = "member/switch.json";
+
+/// Returns the path of etcd's database in `dir`.
+pub(super) fn database(dir: &Path) -> PathBuf {
+    dir.join("member/snap/db")
+}
 
 /// Fails if `member` is on another mount than `dir`, or if it contains a mount or a symbolic link.
 pub(super) fn check(dir: &Path) -> Result<(), StartError> {

@@ -23,7 +23,7 @@ mod take_up;
 pub use conversion::{Converted, check_etcd_data, convert_from_etcd, convert_to_etcd};
 pub use defragment::{Defragmented, defragment};
 pub use exchange::{kept_originals, remove_kept};
-pub use has_data::{no_data, require_etcd_data};
+pub use has_data::{is_whole_copy, no_data, require_etcd_data};
 pub use layout::SWITCH_RECORD;
 pub use member_rows::is_member;
 pub use quorate_core::data_dir::*;

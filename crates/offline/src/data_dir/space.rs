@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::conversion::database;
 use super::exchange::disk_error;
+use super::layout::database;
 use super::start_error::StartError;
 use crate::mvcc::Store;
 use crate::snapshot::{EtcdCluster, EtcdMemberFiles};

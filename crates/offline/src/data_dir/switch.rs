@@ -10,9 +10,10 @@ use std::sync::Arc;
 use quorate_proto::entry::AlarmKind;
 
 use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, found};
-use super::conversion::{check_layout, cluster_of, database, lock_database, plan_of, refused, write_etcd_guard};
+use super::conversion::{check_layout, cluster_of, lock_database, plan_of, refused, write_etcd_guard};
 use super::exchange::{Direction, Exchange, TO_ETCD, TO_QUORATE, check_exchange};
 use super::identity::holds_etcd_data;
+use super::layout::database;
 use super::origin::hash_content;
 use super::recover::{OfflineMember, open_even_if_empty, open_still};
 use super::restore::restore;

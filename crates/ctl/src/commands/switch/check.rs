@@ -6,14 +6,15 @@ use std::time::Duration;
 use quorate_cli::switch::{Program, Readiness};
 use quorate_client::proto::etcdserverpb::Member;
 
-use super::observe::Answer;
-
 /// The time to notice the fence, agree, start the other program and elect a leader.
 const BASE_PAUSE: Duration = Duration::from_secs(4);
 /// The assumed conversion rate for data that no rehearsal has covered.
 const BYTES_PER_SECOND: f64 = (60 << 20) as f64;
 /// The way back reads the store to measure, write and hash it. One more pass allows for the WAL and for etcd's start.
 const WAY_BACK_PASSES: u32 = 4;
+
+/// The ID of the member at a URL, with its readiness if it is supervised; or why the URL does not respond.
+pub type UrlState = Result<(u64, Option<Readiness>), String>;
 
 pub enum State {
     /// The member does not respond, for this reason.
@@ -44,7 +45,7 @@ pub fn other_member(url: &str, id: u64) -> String {
 
 impl MemberView {
     /// Finds `member`, one of `members`, among the `answers` of some URLs.
-    pub fn new(member: &Member, members: &[Member], answers: &BTreeMap<String, Answer>) -> Self {
+    pub fn new(member: &Member, members: &[Member], answers: &BTreeMap<String, UrlState>) -> Self {
         let advertised = || member.client_urls.iter().filter_map(|url| answers.get_key_value(url));
         // A URL that other members advertise too may be a load balancer's.
         let is_shared = |url: &String| members.iter().any(|other| other.id != member.id && other.client_urls.contains(url));

@@ -10,15 +10,12 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 
 use super::POLL_TIMEOUT;
-use super::check::{self, MemberView, State};
+use super::check::{self, MemberView, State, UrlState};
 use crate::commands::endpoint::{self, Endpoint};
 use crate::failure::{self, CommandResult};
 
 /// A Quorate member reads its whole store for the check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(900);
-
-/// The ID of the member at a URL, with its readiness if it is supervised; or why the URL does not respond.
-pub type Answer = Result<(u64, Option<Readiness>), String>;
 
 /// Returns the members' states, without the results of checks that take time.
 pub async fn poll(config: &Config, members: &[Member], urls: &BTreeSet<String>) -> Vec<MemberView> {
@@ -73,7 +70,7 @@ pub async fn check_way_back(config: &Config, views: &mut [MemberView]) -> Comman
     Ok(())
 }
 
-async fn ask(config: &Config, url: &str) -> Answer {
+async fn ask(config: &Config, url: &str) -> UrlState {
     let variables = page(config, url, "/debug/vars").await.map_err(|error| error.to_string())?;
     let variables: Value = serde_json::from_str(&variables).unwrap_or_default();
     let id = variables["raft.status"]["id"].as_str().and_then(|id| u64::from_str_radix(id, 16).ok()).unwrap_or(0);
