@@ -451,7 +451,7 @@ fn metrics(s: &Settings, warnings: &mut Vec<Warning>) -> bool {
 }
 
 /// Checks the value of `--memory-limit`. Returns `None` for 0, which leaves the limit to the kernel.
-pub(crate) fn memory_limit(bytes: u64) -> Result<Option<u64>, String> {
+fn memory_limit(bytes: u64) -> Result<Option<u64>, String> {
     match bytes {
         0 => Ok(None),
         ..MIN_MEMORY_BYTES => Err(format!("{bytes} bytes is below the minimum of {}MiB", MIN_MEMORY_BYTES / MIB)),

@@ -47,7 +47,7 @@ use std::path::Path;
 
 pub use crate::auth::JwtMethod;
 pub use backup::BackupSettings;
-pub(crate) use check::{MIN_MEMORY_BYTES, memory_limit};
+pub(crate) use check::MIN_MEMORY_BYTES;
 pub use cluster::{Bootstrap, BootstrapMember, BootstrapSource, InitialCluster, form};
 pub use discovery::{Discovery, DiscoveryService, DiscoveryTls, Secret};
 pub use error::{ConfigError, Level, Origin, Warning};

@@ -112,9 +112,11 @@ impl Options {
 
 fn memory_limit(flags: &Parsed) -> Result<Option<u64>, String> {
     let text = flags.text("memory-limit");
-    let bytes =
-        quorate_cli::scalar::parse_bytes(text).map_err(|why| format!("invalid argument {text:?} for --memory-limit: {why}"))?;
-    crate::config::memory_limit(bytes).map_err(|why| format!("--memory-limit: {why}"))
+    match quorate_cli::scalar::parse_bytes(text).map_err(|why| format!("invalid argument {text:?} for --memory-limit: {why}"))? {
+        0 => Ok(None),
+        bytes if bytes < 64 << 20 => Err(format!("--memory-limit: {bytes} bytes is below the minimum of 64MiB")),
+        bytes => Ok(Some(bytes)),
+    }
 }
 
 fn advertised(flags: &Parsed) -> Result<Advertised, String> {
