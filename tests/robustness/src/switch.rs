@@ -168,7 +168,10 @@ impl Cluster {
             Ok(status) => !status.errors.is_empty(),
             Err(error) => !matches!(error, Error::Timeout) || self.program(at) == to,
         };
-        if !poll(TIMEOUT, is_fenced).await || command.kill().signal().is_none() {
+        // A status call that is retried can outlast a short pause.
+        let has_reported = async || command.log().contains("raised the fence");
+        let is_raised = tokio::select! { seen = poll(TIMEOUT, is_fenced) => seen, seen = poll(TIMEOUT, has_reported) => seen };
+        if !is_raised || command.kill().signal().is_none() {
             return Err(format!("the command raised no fence, or exited before it was killed: {}", command.log()));
         }
         Ok(())
