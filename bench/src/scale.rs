@@ -1,7 +1,8 @@
 //! Measures the same work on stores of several sizes, with values that do not compress.
 //!
 //! Only a small store fits the page cache, so each read is measured in a defined state of that
-//! cache. Gets run once with the store evicted, and again with the same keys. A snapshot, a
+//! cache. Gets run with the store evicted, and again from the page cache. Earlier gets have
+//! filled the member's own cache, as in a member that has served for a while. A snapshot, a
 //! restore and a catch-up each start with their input evicted.
 
 use std::fs::{self, File};
@@ -32,7 +33,7 @@ pub struct Options {
     #[arg(long, value_delimiter = ',', default_value = "2048,20480", value_parser = clap::value_parser!(u64).range(64..=1 << 24))]
     sizes: Vec<u64>,
     /// The member's --memory-limit in MiB, for all sizes
-    #[arg(long, default_value_t = 2048)]
+    #[arg(long, default_value_t = 8192)]
     memory_limit: u64,
     /// Skip the snapshot, the restore and the catch-up, which need space for a second copy
     #[arg(long)]
@@ -58,6 +59,8 @@ const CYCLE_UPDATES: u64 = 3000;
 const CYCLES: u64 = 40;
 /// The compactions during the measured updates of random keys.
 const UPDATE_ROUNDS: u64 = 10;
+/// The store is evicted this often during the gets from the disk. A small one would otherwise return to the page cache.
+const DISK_ROUNDS: usize = 10;
 /// After reading from the disk, a member passes its reads to other threads for up to this long.
 const SLOW_READS_DRAIN: Duration = Duration::from_secs(3);
 const RESTARTS: usize = 5;
@@ -143,12 +146,16 @@ impl Bench {
         self.measure_writes("Create", ("put", requests), 1, |bench| bench.put((bench.keys..bench.keys + requests).collect(), 1))?;
         self.keys += requests;
 
-        let numbers = self.choose(requests, self.keys);
-        self.evict()?;
-        let from_disk = self.cpu_us(|bench| bench.get(&numbers))?;
+        let warm_up = self.choose(2 * requests, self.keys);
+        self.get(&warm_up)?;
+        let (numbers, mut from_disk) = (self.choose(requests, self.keys), 0.0);
+        for round in numbers.chunks(numbers.len().div_ceil(DISK_ROUNDS)) {
+            self.evict()?;
+            from_disk += self.cpu_us(|bench| bench.get(round))?;
+        }
         self.record("Get of any key from the disk, µs of CPU", from_disk / requests as f64);
-        // The member's own cache answered some of those reads, so a second pass still reads from the disk.
-        self.get(&numbers)?;
+        // The member's own cache answers some reads of the first pass, so the second still reads from the disk.
+        (0..2).try_for_each(|_| self.get(&numbers))?;
         std::thread::sleep(SLOW_READS_DRAIN);
         let cached = self.cpu_us(|bench| (0..2).try_for_each(|_| bench.get(&numbers)))?;
         self.record("Get of any key from the page cache, µs of CPU", cached / (2 * requests) as f64);

@@ -5,8 +5,7 @@ use super::connection_limits::ConnectionLimits;
 use super::{ExitError, announce};
 use crate::config::{self, Config, Discovery};
 use crate::data_dir::{
-    BootstrapPlan, DiskSettings, RecoveryOptions, VolumeOwner, read_identity, read_recoveries, read_stamped, recover,
-    refuse_foreign,
+    BootstrapPlan, DiskSettings, Membership, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign,
 };
 use crate::discovery;
 use crate::env::files::RealFiles;
@@ -285,8 +284,8 @@ fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner) 
     let files = RealFiles::shared();
     // Who joined the recovered cluster without hearing of the recovery knows it from the cluster's own rows; so does a member of it
     // that is named now, whose cluster must not be taken apart a second time.
-    let Some(identity) = read_identity(&config.data_dir)? else { return Ok(()) };
-    let (cluster, recoveries) = (identity.cluster, read_recoveries(settings, identity, &files)?);
+    let Membership { identity, recoveries, .. } = Membership::read(settings, &files)?;
+    let cluster = identity.cluster;
     if recoveries.iter().any(|recovery| recovery.id == asked.id && recovery.cluster == cluster) {
         return Ok(());
     }

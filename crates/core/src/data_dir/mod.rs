@@ -19,7 +19,6 @@ pub use bootstrap::BootstrapPlan;
 pub(crate) use bootstrap::{EMPTY_INDEX, found_in_place};
 pub use identity::{VolumeOwner, holds_etcd_data, read_identity, read_stamped};
 pub use neighbours::refuse_foreign;
-pub use open::read_recoveries;
 pub use open_member::{OpenMember, open_member};
 pub use origin::ancestry_of;
 pub use settings::DiskSettings;

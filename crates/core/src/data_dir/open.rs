@@ -2,15 +2,12 @@
 
 use super::settings::{DiskSettings, Paths};
 use super::start_error::{StartError, io, no_log};
-use crate::engine::schema::sys;
-use crate::engine::{ColumnFamilyId, Engine, EngineError, RocksEngine};
+use crate::engine::{Engine, EngineError, RocksEngine};
 use crate::env::files::Files;
 use crate::mvcc::{Store, read_applied};
 use crate::snapshot::{SnapshotError, data_dirs};
 use crate::state::StateMachine;
 use crate::wal::{self, Identity, Replay, VerifiedLog, Wal, replace};
-use prost::Message;
-use quorate_proto::state::Recovery;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -65,17 +62,10 @@ pub fn find_rows(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Res
     Ok((rows, StateMachine::open(Arc::new(Store::open(Arc::new(base), settings.delta)?))?))
 }
 
-/// Returns the recoveries behind a stopped member's data, without changing a file. No entry of the WAL adds one.
-pub fn read_recoveries(settings: &DiskSettings, identity: Identity, files: &Arc<dyn Files>) -> Result<Vec<Recovery>, StartError> {
-    let paths = Paths::of(settings, "member");
-    let (replay, _lock) = replace::inspect(&paths.wal, identity, files).map_err(|error| no_log(error, &paths.wal))?;
-    let (base, (lower, upper)) = (find_database(&paths, settings, &replay)?.1, sys::tag_range(sys::RECOVERY));
-    let (mut rows, mut recoveries) = (base.cursor(ColumnFamilyId::Sys, &lower, Some(&upper))?, Vec::new());
-    while let Some((_, row)) = rows.row() {
-        recoveries.push(Recovery::decode(row).map_err(|e| EngineError::Corrupt(format!("a stored recovery is damaged: {e}")))?);
-        rows.advance()?;
-    }
-    Ok(recoveries)
+/// Works like [`open_read_only`] in bounded memory. The result must apply only membership changes.
+pub fn open_for_membership(paths: &Paths, settings: &DiskSettings, replay: &Replay) -> Result<StateMachine, StartError> {
+    let base = Arc::new(find_database(paths, settings, replay)?.1);
+    Ok(StateMachine::open_without_leases(Arc::new(Store::open_without_attachments(base, settings.delta)?))?)
 }
 
 /// Opens the database that belongs to the WAL, read-only. It opens no store, which may need memory for a repair.

@@ -35,9 +35,12 @@ pub(super) fn mark(base: &dyn Engine, batch: &mut Batch, is_ahead: bool) -> Resu
 }
 
 impl StoreVersion {
-    /// Attaches each key that changed after the applied revision to the lease that it had at that revision.
+    /// If detachments are ahead, attaches each key that changed after the applied revision to the lease that it had then.
     /// A read-only database gets the rows in the memtable.
     pub(super) fn restore_attachments(&self) -> Result<(), EngineError> {
+        if read_applied(self.base.as_ref())?.is_none_or(|applied| applied.format & DETACHED_FORMAT == 0) {
+            return Ok(());
+        }
         paths::hit(Path::AttachmentsRestored);
         let (base, revision, mut batch) = (self.base.as_ref(), self.revision(), Batch::default());
         let mut cursor = base.passing_cursor(ColumnFamilyId::Log, &log::lower(revision + 1), None)?;

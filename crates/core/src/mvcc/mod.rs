@@ -299,7 +299,7 @@ impl StoreVersion {
             None => IntervalCounts::of_rows(base.cursor(ColumnFamilyId::Latest, &[], None)?.row().is_none(), revision),
         };
         base.fit_cache(usage.unsigned_abs());
-        let store = Self {
+        Ok(Self {
             layers: RwLock::new(Memtables::new(counts)),
             read_holds: ReadHolds::new(compacted, thresholds.holds),
             published: AtomicI64::new(revision),
@@ -312,11 +312,7 @@ impl StoreVersion {
             base_usage: AtomicI64::new(usage),
             base_live: AtomicI64::new(live),
             ..Self::empty(base, policy, thresholds, stats, selections)
-        };
-        if applied.is_some_and(|applied| applied.format & DETACHED_FORMAT != 0) {
-            store.restore_attachments()?;
-        }
-        Ok(store)
+        })
     }
 
     /// Returns the state of a fresh store, without reading `base`.

@@ -50,7 +50,14 @@ impl Store {
 
     /// Opens the store like [`Store::open`], with other thresholds than the defaults.
     pub fn open_with(base: Arc<dyn Engine>, policy: FlushPolicy, thresholds: Thresholds) -> Result<Self, EngineError> {
-        Ok(Self::over(StoreVersion::open(base, policy, thresholds, Arc::default(), Arc::default())?))
+        let rows = StoreVersion::open(base, policy, thresholds, Arc::default(), Arc::default())?;
+        rows.restore_attachments()?;
+        Ok(Self::over(rows))
+    }
+
+    /// Works like [`Store::open`], but leases may lack keys. Restoring those of a read-only database takes memory for each.
+    pub(crate) fn open_without_attachments(base: Arc<dyn Engine>, policy: FlushPolicy) -> Result<Self, EngineError> {
+        Ok(Self::over(StoreVersion::open(base, policy, Thresholds::DEFAULT, Arc::default(), Arc::default())?))
     }
 
     fn over(rows: StoreVersion) -> Self {
@@ -88,6 +95,7 @@ impl Store {
     pub fn replace(&self, base: Arc<dyn Engine>) -> Result<(), EngineError> {
         let selections = self.rows.load().selections.clone();
         let mut new = StoreVersion::open(base, self.policy, self.thresholds, self.stats.clone(), selections)?;
+        new.restore_attachments()?;
         new.inherit_readers(&self.rows.load());
         new.read_holds.inherit_backups(&self.rows.load().read_holds);
         self.rows.swap(Arc::new(new)).retire();

@@ -137,7 +137,7 @@ impl StateMachine {
         Ok(machine)
     }
 
-    /// Works like [`Self::open`], but leaves the lease table empty. The result must not apply entries.
+    /// Works like [`Self::open`], but leaves the lease table empty. The result must not apply commands.
     pub fn open_without_leases(store: Arc<Store>) -> Result<Self, EngineError> {
         let shared = Arc::new(Shared::default());
         let mut machine = Self {

@@ -11,7 +11,7 @@ use super::identity::holds_etcd_data;
 use super::start_error::StartError;
 use crate::engine::{RocksEngine, RocksOptions};
 use crate::snapshot::{self, data_dirs, kept_databases};
-use crate::state::StateMachine;
+use crate::state::{FEATURE_LEVEL, StateMachine};
 
 /// Returns true if the member holds data. `machine` must have applied its log.
 pub(super) fn has_data(machine: &StateMachine) -> bool {
@@ -41,12 +41,13 @@ pub fn require_etcd_data(data_dir: &Path) -> Result<(), StartError> {
     if is_moved || (holds_etcd_data(data_dir) && is_at_start() && is_empty()) { Err(no_data(data_dir)) } else { Ok(()) }
 }
 
-/// Returns false if files of `member`, a directory that a conversion has kept, were removed.
+/// Returns false if files of `member`, a directory that a conversion has kept, were removed or truncated.
 pub fn is_whole_copy(member: &Path) -> bool {
     // RocksDB checks that each of its files exists.
     let opens = |database: PathBuf| RocksEngine::open_read_only(&database, RocksOptions::default()).is_ok();
     let has_wal = member.join("wal").read_dir().is_ok_and(|mut files| files.next().is_some());
-    has_wal && (member.join("snap/db").is_file() || data_dirs::current(member).is_ok_and(opens))
+    has_wal
+        && (snapshot::verify(&member.join("snap/db"), true, FEATURE_LEVEL).is_ok() || data_dirs::current(member).is_ok_and(opens))
 }
 
 /// Returns the error for a member without data, which names the earlier data in `data_dir`.

@@ -29,8 +29,7 @@ pub use member_rows::is_member;
 pub use quorate_core::data_dir::*;
 pub use raise::raise_revision;
 pub use recover::{
-    MemberDiskState, OfflineMember, RecoveryOptions, open_still, recover, recovered_cluster, stand_alone, survey,
-    survey_for_recovery,
+    MemberDiskState, Membership, OfflineMember, RecoveryOptions, open_still, recover, recovered_cluster, stand_alone, survey,
 };
 pub use restore::{
     RESTORED_ALONE, RestoreSource, check_v2_keys, load_snapshot, open_damaged_snapshot, open_snapshot, restore, verify_snapshot,

@@ -11,7 +11,7 @@
 use super::apply_log::{apply, apply_log};
 use super::has_data::{has_data, no_data, require_data};
 use super::identity::{VolumeOwner, read_stamped, write_identity};
-use super::open::{check_consistent, open_log, open_read_only, open_state, refuse_half_recovered, settle};
+use super::open::{check_consistent, open_for_membership, open_log, open_read_only, open_state, refuse_half_recovered, settle};
 use super::raft_types::{conf_state, configuration};
 use super::raise::raise_revision;
 use super::settings::{DiskSettings, Paths};
@@ -78,14 +78,6 @@ pub fn survey(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<MemberD
     let (replay, lock) = replace::inspect(&paths.wal, identity, files).map_err(|error| no_log(error, &paths.wal))?;
     let machine = open_read_only(&paths, settings, &replay)?;
     finish_survey((identity, stamp), replay, machine, lock)
-}
-
-/// Works like [`survey`], for the member that a cluster is to continue from.
-///
-/// # Errors
-/// As [`survey`], and if the member has no data yet.
-pub fn survey_for_recovery(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<MemberDiskState, StartError> {
-    Some(survey(settings, files)?).filter(|member| member.has_data).ok_or_else(|| no_data(&settings.data_dir))
 }
 
 /// The store of a member that does not run, to be read. Nothing in its folder is changed.
@@ -166,28 +158,41 @@ fn catch_up(machine: &mut StateMachine, replay: &Replay, edit: impl Fn(&mut LogE
     Ok(sets)
 }
 
-/// The membership at the end of a member's WAL.
-struct Membership {
-    member_count: usize,
+/// The membership at the end of a stopped member's WAL.
+pub struct Membership {
+    pub identity: Identity,
+    pub recoveries: Vec<Recovery>,
+    members: Vec<Member>,
     voters: Vec<Vec<u64>>,
+    has_data: bool,
     last: (u64, u64),
 }
 
-/// Reads the membership within the member's memory limit: unlike [`survey`], it opens the files for
-/// writing, and applies no write to keys. Fails unless a cluster can continue from this member.
-fn read_membership(settings: &DiskSettings, identity: Identity, files: &Arc<dyn Files>) -> Result<Membership, StartError> {
-    let paths = Paths::of(settings, "member");
-    let (wal, replay) = open_log(&paths, settings, identity, files)?;
-    let (_, mut machine) = open_state(&paths, settings, &replay)?;
-    let last = last_position(&machine, &replay);
-    let voters = catch_up(&mut machine, &replay, drop_commands)?;
-    wal.close()?;
-    require_data(&machine, &settings.data_dir)?;
-    let members = machine.shared().members();
-    if members.iter().all(|member| member.id != identity.member) {
-        return Err(not_listed(identity.member));
+impl Membership {
+    /// Works like [`survey`], but stays within the member's memory limit, because it applies no command.
+    ///
+    /// # Errors
+    /// As [`survey`].
+    pub fn read(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<Self, StartError> {
+        let (identity, _) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
+        let paths = Paths::of(settings, "member");
+        let (replay, _lock) = replace::inspect(&paths.wal, identity, files).map_err(|error| no_log(error, &paths.wal))?;
+        let mut machine = open_for_membership(&paths, settings, &replay)?;
+        let last = last_position(&machine, &replay);
+        let voters = catch_up(&mut machine, &replay, drop_commands)?;
+        let (recoveries, members) = (machine.shared().recoveries().to_vec(), machine.shared().members().to_vec());
+        Ok(Self { identity, recoveries, members, voters, has_data: has_data(&machine), last })
     }
-    Ok(Membership { member_count: members.len(), voters, last })
+
+    /// Works like [`Self::read`], and fails unless a cluster can continue from this member.
+    ///
+    /// # Errors
+    /// As [`survey`], and if the member has no data yet, or was removed.
+    pub fn of_survivor(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<Self, StartError> {
+        let found = Some(Self::read(settings, files)?).filter(|found| found.has_data).ok_or_else(|| no_data(&settings.data_dir))?;
+        let own = found.identity.member;
+        if found.members.iter().any(|member| member.id == own) { Ok(found) } else { Err(not_listed(own)) }
+    }
 }
 
 fn not_listed(member: u64) -> StartError {
@@ -276,7 +281,7 @@ pub fn recover(
     if stamp.recovered.contains(&asked.id) {
         return Ok((None, former));
     }
-    read_membership(settings, former, files)?;
+    Membership::of_survivor(settings, files)?;
     let identity = Identity { cluster: recovered_cluster(former.cluster, &asked.id), member: former.member };
     let (wal, replay) = open_log(&paths, settings, former, files)?;
     let (position, first) = reduce_to_member(settings, former, &replay, Some(asked))?;
@@ -297,10 +302,9 @@ pub fn recover(
 /// # Errors
 /// As [`recover`].
 pub fn stand_alone(settings: &DiskSettings, files: &Arc<dyn Files>) -> Result<AppliedPosition, StartError> {
-    let (identity, _) = read_stamped(&settings.data_dir)?.ok_or_else(no_member)?;
-    let Membership { last: (term, index), member_count, voters } = read_membership(settings, identity, files)?;
+    let Membership { identity, last: (term, index), members, voters, .. } = Membership::of_survivor(settings, files)?;
     // The flag often stays set for later starts, which need no rewrite.
-    if member_count == 1 && voters == [[identity.member]] {
+    if members.len() == 1 && voters == [[identity.member]] {
         return Ok(AppliedPosition { index, term, ..AppliedPosition::default() });
     }
     let (mut wal, replay) = open_log(&Paths::of(settings, "member"), settings, identity, files)?;
@@ -365,6 +369,43 @@ mod tests {
     use crate::data_dir::open_member;
     use crate::env::files::RealFiles;
     use quorate_proto::state::Member;
+
+    /// Returns the applied index that a crash leaves, after `apply_log` has applied the entries 2 to 21.
+    /// Each fills half a memtable, except the one at `change`, which adds a learner.
+    fn index_after_a_crash(committed: u64, change: Option<u64>) -> u64 {
+        use quorate_proto::entry::{Batch, Command, Proposal, Put, command::Op};
+        use raft::eraftpb::{ConfChangeSingle, ConfChangeV2};
+
+        let (dir, files, identity) = (tempfile::tempdir().unwrap(), RealFiles::shared(), Identity { cluster: 1, member: 7 });
+        let members = [7, 8].map(|id| Member { id, ..Default::default() }).into();
+        let (settings, founding) =
+            (DiskSettings::small(dir.path()), BootstrapPlan { cluster_id: 1, member_id: 7, members, ..Default::default() });
+        drop(open_member(&settings, Some(&founding), &files).unwrap());
+        let entry = |index: u64| {
+            let put = Put { key: index.to_string().into(), value: vec![0; 512 << 10].into(), ..Default::default() };
+            let proposals = vec![Proposal { command: Some(Command { op: Some(Op::Put(put)) }), ..Default::default() }];
+            let changes = vec![ConfChangeSingle { change_type: ConfChangeType::AddLearnerNode.into(), node_id: 9 }];
+            let (kind, data) = match change == Some(index) {
+                true => (EntryType::EntryConfChangeV2, ConfChangeV2 { changes, ..Default::default() }.encode_to_vec()),
+                false => (EntryType::EntryNormal, Batch { version: 1, time_ms: 0, proposals }.encode_to_vec()),
+            };
+            LogEntry { index, term: 1, kind: kind as u8, context: Default::default(), data: data.into() }
+        };
+        let paths = Paths::of(&settings, "member");
+        let mut wal = open_log(&paths, &settings, identity, &files).unwrap().0;
+        wal.append(&[Group { entries: (2..22).map(entry).collect(), must_sync: true, ..Default::default() }]).unwrap();
+        wal.close().unwrap();
+        let (_wal, replay) = open_log(&paths, &settings, identity, &files).unwrap();
+        apply_log(&mut open_state(&paths, &settings, &replay).unwrap().1, &replay, committed).unwrap();
+        open_state(&paths, &settings, &replay).unwrap().1.position().index
+    }
+
+    #[test]
+    fn crash_leaves_no_uncommitted_entry_and_no_membership_change_applied() {
+        assert!(index_after_a_crash(21, None) > 15);
+        assert!((2..=10).contains(&index_after_a_crash(10, None)));
+        assert!((2..10).contains(&index_after_a_crash(21, Some(10))));
+    }
 
     /// A list of files that is damaged where it was relied on is refused and stays as it is: somebody may still mend it.
     #[test]

@@ -104,7 +104,7 @@ fn check_member(config: &Config, own_urls: &mut Vec<Url>, warn: Warn<'_>) -> Res
         Ok(stored) => {
             let stored = stored.ok_or_else(removed)?;
             if config.force_new_cluster {
-                data_dir::survey_for_recovery(&settings, &files)?;
+                data_dir::Membership::of_survivor(&settings, &files)?;
             }
             root_password::check_stored(config, &stored)?;
             for contradiction in contradictions::find(config, &stored) {
