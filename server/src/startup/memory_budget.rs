@@ -14,8 +14,10 @@ use crate::state::Shared;
 const MIB: usize = 1 << 20;
 /// The part of the limit that clients and leases never get.
 const RESERVED: usize = 32 * MIB;
+/// What a member needs besides the caches of blocks and of open files.
+const FIXED: usize = 48 * MIB;
 /// Leases cannot be evicted, so they also leave room for the smallest size of every other share.
-const RESERVED_FROM_LEASES: usize = 56 * MIB;
+const RESERVED_FROM_LEASES: usize = 60 * MIB;
 /// What a member and a backup agent need with their smallest buffers.
 const MIN_PROCESS: usize = MIN_MEMORY_BYTES as usize;
 const MIN_AGENT: usize = 32 * MIB;
@@ -86,8 +88,8 @@ impl MemoryBudget {
             // Smaller ones mean more checkpoints, so only limits below 128 MiB get less than 4 MiB.
             memtable: share(64, 2, 32).max(share(32, 2, 4)),
             write_buffer: share(32, 2, 64),
-            block_cache: (process.saturating_sub(48 * MIB) / 8).max(4 * MIB),
-            open_files: process / 10,
+            block_cache: ((process - FIXED) / 8).max(4 * MIB),
+            open_files: (process - FIXED) / 10,
             watch_queue: share(64, 1, 32),
             downloads,
             download_window: share(32 * downloads, 1, 64),
@@ -177,8 +179,8 @@ mod tests {
 
     #[test]
     fn leases_and_clients_share_the_memory_limit() {
-        assert_eq!([64, 256, 2048].map(|mib| budget(mib, false).max_leases(false)), [55_924, 1_043_915, 9_395_240]);
-        assert_eq!([budget(96, true), budget(16, false)].map(|budget| budget.max_leases(false)), [55_924; 2]);
+        assert_eq!([64, 256, 2048].map(|mib| budget(mib, false).max_leases(false)), [27_962, 1_043_915, 9_395_240]);
+        assert_eq!([budget(96, true), budget(16, false)].map(|budget| budget.max_leases(false)), [27_962; 2]);
         assert_eq!(budget(256, false).max_leases(true), 626_349);
         assert_eq!([0, 149, 999].map(|mib| client_bytes(256 * MIB, mib * MIB) >> 20), [74, 25, 10]);
     }
