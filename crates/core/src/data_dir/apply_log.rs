@@ -37,7 +37,7 @@ pub fn apply_log(machine: &mut StateMachine, replay: &Replay, committed: u64) ->
         let entry = entry?;
         // The stored commit index lags. Rows of a later revision show that the member had reached this entry.
         let host = Checkpointing { is_committed: entry.index <= committed || machine.has_rows_ahead()? };
-        if has_changed_members && machine.store().wants_freeze() {
+        if has_changed_members && machine.store().has_rows_to_freeze() {
             host.make_room(machine.store())?;
         } else if host.is_committed && !has_changed_members && machine.settle(false) {
             machine.store().checkpoint(true)?;
