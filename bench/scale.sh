@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # scale.sh [OPTIONS]   measures one Quorate member with 2 GiB and with 20 GiB of values that do not compress.
 #
-# DATA needs 48 GiB on a block device that nothing else writes to.
+# DATA needs 60 GiB on a block device that nothing else writes to.
 # OPTIONS, such as --sizes, go to `quorate-bench scale`. lib.sh has the variables.
 set -euo pipefail
 cd "$(dirname "$0")/.."
