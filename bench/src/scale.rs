@@ -4,6 +4,8 @@
 //! cache. Gets run with the store evicted, and again from the page cache. Earlier gets have
 //! filled the member's own cache, as in a member that has served for a while. A snapshot, a
 //! restore and a catch-up each start with their input evicted.
+//!
+//! The speed of a shared machine drifts within minutes, so the stores take turns in short rounds of requests.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -21,7 +23,7 @@ use crate::Failure;
 use crate::keys::{self, Random, scatter};
 use crate::member::{Cluster, Program};
 use crate::objects::{Figures, name_of, print_medians, wait_until_idle};
-use crate::process::{device_writes, evict};
+use crate::process::{Usage, device_writes, evict};
 use crate::sampler::MemorySampler;
 use crate::summary::median;
 
@@ -38,9 +40,6 @@ pub struct Options {
     /// Skip the snapshot, the restore and the catch-up, which need space for a second copy
     #[arg(long)]
     no_copies: bool,
-    /// Keep the stores, and reuse those of an earlier run
-    #[arg(long, requires = "no_copies")]
-    keep: bool,
     /// A directory on a block device that nothing else writes to
     #[arg(long)]
     data: PathBuf,
@@ -57,12 +56,14 @@ const HOT_KEYS: u64 = 1000;
 const CYCLE_UPDATES: u64 = 3000;
 /// These cycles write several times the largest file, which is the unit in which space is reclaimed.
 const CYCLES: u64 = 40;
-/// The compactions during the measured updates of random keys.
-const UPDATE_ROUNDS: u64 = 10;
-/// The store is evicted this often during the gets from the disk. A small one would otherwise return to the page cache.
-const DISK_ROUNDS: usize = 10;
+/// The turns of each store in one measurement. A round of updates has a compaction, and a round of gets from the disk an eviction.
+const ROUNDS: u64 = 10;
+/// Each store has two members with two ports each.
+const PORTS_PER_STORE: u16 = 4;
 /// After reading from the disk, a member passes its reads to other threads for up to this long.
 const SLOW_READS_DRAIN: Duration = Duration::from_secs(3);
+/// A member postpones reclaiming for up to this long.
+const POSTPONED_RECLAIM: Duration = Duration::from_secs(2);
 const RESTARTS: usize = 5;
 const MAX_IN_FLIGHT: usize = 64;
 /// Writes that are not measured go in transactions of this size, which is faster.
@@ -71,32 +72,121 @@ const PUTS_PER_TXN: usize = 16;
 pub fn run(options: &Options) -> Result<(), Failure> {
     let keys_of = |mib: &u64| mib * KEYS_PER_GIB / 1024;
     // Every store gets the same number of measured requests.
-    let requests = options.sizes.iter().map(keys_of).min().unwrap_or(0) / 4;
+    let round = options.sizes.iter().map(keys_of).min().unwrap_or(0) / 4 / ROUNDS;
+    let mut benches = Vec::new();
+    // Filling a large store would evict a small one from the page cache.
+    for (mib, number) in options.sizes.iter().rev().zip(0..) {
+        let mut bench = Bench::start(options, number)?;
+        bench.prepare(keys_of(mib) - round * ROUNDS)?;
+        benches.insert(0, bench);
+    }
+    measure_requests(&mut benches, round)?;
     let (mut columns, mut runs) = (Vec::new(), Vec::new());
-    for mib in &options.sizes {
-        let extra = vec![format!("--quota-backend-bytes={}", 1_u64 << 45), format!("--memory-limit={}MiB", options.memory_limit)];
-        let program = Program { name: name_of(&options.server), path: options.server.clone(), extra };
-        let directory = std::path::absolute(&options.data)?.join(format!("scale-{mib}"));
-        if !options.keep {
-            let _ = fs::remove_dir_all(&directory);
-        }
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let cluster = Cluster::start(&program, &directory, 1, options.port, None)?;
-        let kv = KvClient::new(runtime.block_on(cluster.link().connect(0))?);
-        let mut bench = Bench { cluster, directory, runtime, kv, keys: 0, random: Random::new(1), figures: Figures::new() };
-        bench.prepare(keys_of(mib) - requests)?;
-        bench.measure_requests(requests)?;
+    for (mut bench, mib) in benches.into_iter().zip(&options.sizes) {
         bench.measure_restart()?;
         if !options.no_copies {
             bench.measure_copies(&options.server)?;
         }
-        let Bench { mut cluster, runtime, figures, .. } = bench;
+        let Bench { cluster, runtime, figures, .. } = bench;
         drop(runtime);
-        if options.keep { cluster.stop() } else { cluster.remove() }?;
+        cluster.remove()?;
         columns.push(PathBuf::from(if mib % 1024 == 0 { format!("{} GiB", mib / 1024) } else { format!("{mib} MiB") }));
         runs.push(vec![figures]);
     }
     print_medians(&columns, &runs);
+    Ok(())
+}
+
+/// Runs [`ROUNDS`] rounds of `work` on each store in turn. Returns each member's usage, and the bytes written in its turns.
+fn take_turns(benches: &mut [Bench], work: impl Fn(&mut Bench) -> Result<(), Failure>) -> Result<Vec<(Usage, u64)>, Failure> {
+    // Background work that a member postpones until after its turn still counts for it.
+    let settled = |benches: &[Bench]| {
+        std::thread::sleep(POSTPONED_RECLAIM);
+        benches
+            .iter()
+            .map(|bench| wait_until_idle(&bench.cluster).and_then(|_| bench.cluster.usage()))
+            .collect::<Result<Vec<_>, _>>()
+    };
+    let (before, mut written) = (settled(benches)?, vec![0; benches.len()]);
+    for _ in 0..ROUNDS {
+        for (bench, written) in benches.iter_mut().zip(&mut written) {
+            let before = device_writes(&bench.directory)?;
+            work(bench)?;
+            wait_until_idle(&bench.cluster)?;
+            *written += device_writes(&bench.directory)? - before;
+        }
+    }
+    Ok(settled(benches)?.into_iter().zip(before).map(|(after, before)| after - before).zip(written).collect())
+}
+
+/// Records the cost of `work`, which does `count` items of `puts_per_item` puts in each round.
+fn measure_writes(
+    benches: &mut [Bench],
+    (name, item): (&str, &str),
+    (count, puts_per_item): (u64, u64),
+    work: impl Fn(&mut Bench) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let (costs, items) = (take_turns(benches, work)?, ROUNDS * count);
+    for (bench, (usage, written)) in benches.iter_mut().zip(costs) {
+        let bytes = (items * puts_per_item * VALUE_BYTES) as f64;
+        bench.record(&format!("{name}, µs of CPU per {item}"), usage.cpu_us / items as f64);
+        bench.record(&format!("{name}, bytes written per byte put"), written as f64 / bytes);
+        eprintln!("{} keys: {name}, bytes read from the disk per byte put: {:.2}", bench.keys, usage.read_bytes as f64 / bytes);
+    }
+    Ok(())
+}
+
+/// Records the cost of `work`, which does `count` gets in each round.
+fn measure_gets(
+    benches: &mut [Bench],
+    source: &str,
+    count: u64,
+    work: impl Fn(&mut Bench) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let costs = take_turns(benches, work)?;
+    for (bench, (usage, _)) in benches.iter_mut().zip(costs) {
+        bench.record(&format!("Get of any key from {source}, µs of CPU"), usage.cpu_us / (ROUNDS * count) as f64);
+    }
+    Ok(())
+}
+
+/// Measures each kind of request, with `round` requests in a round.
+fn measure_requests(benches: &mut [Bench], round: u64) -> Result<(), Failure> {
+    let update = |bench: &mut Bench| bench.cycle(round, bench.keys, 1);
+    // A cycle compacts the updates of the one before, and those of the ageing grow with the store.
+    benches.iter_mut().try_for_each(update)?;
+    benches.iter().try_for_each(|bench| wait_until_idle(&bench.cluster).map(drop))?;
+    let samplers: Vec<_> = benches.iter().map(|bench| MemorySampler::start(bench.cluster.pids())).collect();
+    measure_writes(benches, ("Update of any key, with compactions", "put"), (round, 1), update)?;
+
+    let cycles = |bench: &mut Bench, count| (0..count).try_for_each(|_| bench.cycle(CYCLE_UPDATES, HOT_KEYS, 1));
+    // The first cycles still reclaim old files, to make room for their own garbage.
+    benches.iter_mut().try_for_each(|bench| cycles(bench, CYCLES))?;
+    measure_writes(benches, ("Compaction cycle", "cycle"), (CYCLES / ROUNDS, CYCLE_UPDATES), |bench| {
+        cycles(bench, CYCLES / ROUNDS)
+    })?;
+    measure_writes(benches, ("Create", "put"), (round, 1), |bench| {
+        bench.keys += round;
+        bench.put((bench.keys - round..bench.keys).collect(), 1)
+    })?;
+
+    let get_any = |bench: &mut Bench, count| {
+        let numbers = bench.choose(count, bench.keys);
+        bench.get(&numbers)
+    };
+    benches.iter_mut().try_for_each(|bench| get_any(bench, 2 * ROUNDS * round))?;
+    measure_gets(benches, "the disk", round, |bench| bench.evict().and_then(|()| get_any(bench, round)))?;
+    let get_same = |bench: &mut Bench| {
+        let mut random = Random::new(2);
+        bench.get(&(0..ROUNDS * round).map(|_| random.below(bench.keys)).collect::<Vec<_>>())
+    };
+    // The member's own cache answers some reads of the first pass, so the second still reads from the disk.
+    (0..2).try_for_each(|_| benches.iter_mut().try_for_each(get_same))?;
+    std::thread::sleep(SLOW_READS_DRAIN);
+    measure_gets(benches, "the page cache", ROUNDS * round, get_same)?;
+    for (bench, sampler) in benches.iter_mut().zip(samplers) {
+        bench.record("Peak anonymous memory, MiB", sampler.finish()? as f64 / 1024.0);
+    }
     Ok(())
 }
 
@@ -112,71 +202,28 @@ struct Bench {
 }
 
 impl Bench {
-    /// Fills the store to `keys` keys and ages it, unless an earlier run has done that.
+    /// Starts the empty member of the store `number`.
+    fn start(options: &Options, number: u16) -> Result<Self, Failure> {
+        let extra = vec![format!("--quota-backend-bytes={}", 1_u64 << 45), format!("--memory-limit={}MiB", options.memory_limit)];
+        let program = Program { name: name_of(&options.server), path: options.server.clone(), extra };
+        let directory = std::path::absolute(&options.data)?.join(format!("scale-{number}"));
+        let _ = fs::remove_dir_all(&directory);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let cluster = Cluster::start(&program, &directory, 1, options.port + PORTS_PER_STORE * number, None)?;
+        let kv = KvClient::new(runtime.block_on(cluster.link().connect(0))?);
+        Ok(Self { cluster, directory, runtime, kv, keys: 0, random: Random::new(1), figures: Figures::new() })
+    }
+
+    /// Fills the store with `keys` keys, and ages it.
     fn prepare(&mut self, keys: u64) -> Result<(), Failure> {
-        self.keys = self.count()?;
-        if self.keys >= keys {
-            return Ok(());
-        }
         let began = Instant::now();
-        self.put((self.keys..keys).collect(), PUTS_PER_TXN)?;
+        self.put((0..keys).collect(), PUTS_PER_TXN)?;
         eprintln!("{keys} keys: filled after {:.0?}", began.elapsed());
         self.keys = keys;
         for _ in 0..AGEING_PERCENT {
             self.cycle(keys / 100, keys, PUTS_PER_TXN)?;
         }
         eprintln!("{keys} keys: aged after {:.0?}", began.elapsed());
-        Ok(())
-    }
-
-    fn measure_requests(&mut self, requests: u64) -> Result<(), Failure> {
-        // A cycle compacts the updates of the one before, and those of the ageing grow with the store.
-        let round = requests / UPDATE_ROUNDS;
-        self.cycle(round, self.keys, 1)?;
-        wait_until_idle(&self.cluster)?;
-        let sampler = MemorySampler::start(self.cluster.pids());
-        self.measure_writes("Update of any key, with compactions", ("put", round * UPDATE_ROUNDS), 1, |bench| {
-            (0..UPDATE_ROUNDS).try_for_each(|_| bench.cycle(round, bench.keys, 1))
-        })?;
-        // The first cycles still reclaim old files, to make room for their own garbage.
-        (0..CYCLES).try_for_each(|_| self.cycle(CYCLE_UPDATES, HOT_KEYS, 1))?;
-        self.measure_writes("Compaction cycle", ("cycle", CYCLES), CYCLE_UPDATES, |bench| {
-            (0..CYCLES).try_for_each(|_| bench.cycle(CYCLE_UPDATES, HOT_KEYS, 1))
-        })?;
-        self.measure_writes("Create", ("put", requests), 1, |bench| bench.put((bench.keys..bench.keys + requests).collect(), 1))?;
-        self.keys += requests;
-
-        let warm_up = self.choose(2 * requests, self.keys);
-        self.get(&warm_up)?;
-        let (numbers, mut from_disk) = (self.choose(requests, self.keys), 0.0);
-        for round in numbers.chunks(numbers.len().div_ceil(DISK_ROUNDS)) {
-            self.evict()?;
-            from_disk += self.cpu_us(|bench| bench.get(round))?;
-        }
-        self.record("Get of any key from the disk, µs of CPU", from_disk / requests as f64);
-        // The member's own cache answers some reads of the first pass, so the second still reads from the disk.
-        (0..2).try_for_each(|_| self.get(&numbers))?;
-        std::thread::sleep(SLOW_READS_DRAIN);
-        let cached = self.cpu_us(|bench| (0..2).try_for_each(|_| bench.get(&numbers)))?;
-        self.record("Get of any key from the page cache, µs of CPU", cached / (2 * requests) as f64);
-        self.record("Peak anonymous memory, MiB", sampler.finish()? as f64 / 1024.0);
-        Ok(())
-    }
-
-    /// Records the cost of `work`, which does `count` items of `puts_per_item` puts.
-    fn measure_writes(
-        &mut self,
-        name: &str,
-        (item, count): (&str, u64),
-        puts_per_item: u64,
-        work: impl FnOnce(&mut Self) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        wait_until_idle(&self.cluster)?;
-        let before = device_writes(&self.directory)?;
-        let cpu = self.cpu_us(work)?;
-        let written = device_writes(&self.directory)? - before;
-        self.record(&format!("{name}, µs of CPU per {item}"), cpu / count as f64);
-        self.record(&format!("{name}, bytes written per byte put"), written as f64 / (count * puts_per_item * VALUE_BYTES) as f64);
         Ok(())
     }
 
@@ -223,13 +270,6 @@ impl Bench {
         self.record(&format!("{name}, s per GiB"), seconds / bytes * f64::from(1 << 30));
         self.record(&format!("{name}, GiB written per GiB"), (device_writes(&self.directory)? - before) as f64 / bytes);
         Ok(())
-    }
-
-    /// Returns the member's CPU time for `work` and for the background work that it causes.
-    fn cpu_us(&mut self, work: impl FnOnce(&mut Self) -> Result<(), Failure>) -> Result<f64, Failure> {
-        let before = wait_until_idle(&self.cluster)?;
-        work(self)?;
-        Ok(wait_until_idle(&self.cluster)? - before)
     }
 
     fn record(&mut self, label: &str, value: f64) {
