@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# switch.sh [MIB...]   measures the write pause of `quoratectl switch` in both directions (default: 200 and 2048 MiB).
+# switch.sh [KEYS:BYTES...]   measures the write pause of `quoratectl switch` in both directions, for KEYS values of BYTES.
 #
-# Three members with mutual TLS and kubeadm's flags hold random 8 kB values. They start as plain etcd and move to the
+# Three members with mutual TLS and kubeadm's flags hold random values. They start as plain etcd and move to the
 # supervisor one at a time. The members share one disk, which needs about 12 times the size. lib.sh has the variables.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -11,7 +11,7 @@ work=$data/switch pids=()
 endpoints=https://127.0.0.1:23851,https://127.0.0.1:23852,https://127.0.0.1:23853
 cluster=m1=https://127.0.0.1:23861,m2=https://127.0.0.1:23862,m3=https://127.0.0.1:23863
 link=(--endpoints "$endpoints" --cacert "$work/ca.crt" --cert "$work/member.crt" --key "$work/member.key")
-(($#)) || set -- 200 2048
+(($#)) || set -- 25600:8000 262144:8000 1000000:200
 
 # stop SIGNAL N...
 stop() {
@@ -45,12 +45,12 @@ wait_healthy() {
 }
 load() { "$bin/quorate-bench" load "$@" "${link[@]}" --seconds 3600 >&2; }
 
-# measure MIB: prints a row for each direction.
+# measure KEYS BYTES: prints a row for each direction.
 measure() {
-  local n target pause estimate keys=$(($1 * 128))
+  local n target pause estimate keys=$1
   for n in 1 2 3; do start $n "$etcd/etcd"; done
   wait_healthy
-  load fill --key-space $keys --value-size 8000 --random --clients 3
+  load fill --key-space "$keys" --value-size "$2" --random --clients 3
   # etcd takes a Raft snapshot every 10,000 entries. Without these puts, its WAL would hold the whole fill.
   load put --prefix /small/ --key-space 100 --value-size 16 --ops 25000
   for n in 1 2 3; do
@@ -65,9 +65,9 @@ measure() {
     cat "$work/output" >&2
     estimate=$(sed -n 's/^estimated pause: //p' "$work/output")
     wait_healthy
-    [ "$("$etcd/etcdctl" "${link[@]}" --command-timeout 60s get --prefix /registry/bench/ --limit 1 -w json | jq .count)" = $keys ] ||
+    [ "$("$etcd/etcdctl" "${link[@]}" --command-timeout 60s get --prefix /registry/bench/ --limit 1 -w json | jq .count)" = "$keys" ] ||
       { echo "keys are missing after the switch to $target" >&2; return 1; }
-    echo "| $1 MiB | $target | $estimate | $pause s |"
+    echo "| $1 | $2 B | $target | $estimate | $pause s |"
     rm -rf "$work"/m?/member.*
   done
   clean
@@ -81,8 +81,8 @@ openssl req -newkey rsa:2048 -nodes -subj /CN=member -keyout "$work/member.key" 
     -extfile <(printf '%s\n' subjectAltName=IP:127.0.0.1 extendedKeyUsage=serverAuth,clientAuth)
 # A pipe to tee would run `measure` in a subshell, whose members the trap could not stop.
 {
-  printf '| Store | Switch to | Estimate | Pause |\n|---|---|---|---|\n'
-  for size in "$@"; do measure "$size"; done
+  printf '| Keys | Value | Switch to | Estimate | Pause |\n|---|---|---|---|---|\n'
+  for size in "$@"; do measure "${size%:*}" "${size#*:}"; done
 } >"$data/switch.md"
 cat "$data/switch.md"
 publish switch

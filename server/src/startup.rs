@@ -132,6 +132,8 @@ pub struct Extensions {
     /// Is set once the member takes part in the backups.
     pub last_upload: Arc<OnceLock<LastUpload>>,
     pub skips_initial_check: bool,
+    /// This process has just converted the data.
+    pub has_fresh_database: bool,
 }
 
 /// Starts everything; returns when clients are served.
@@ -162,7 +164,8 @@ pub async fn start(config: &Config, extensions: Extensions) -> Result<Server, Ex
         metrics: &sockets.metrics,
         places: limits.clone(),
     };
-    let (opened, joined) = member::open(config, &metrics, &sockets, &clients, extensions.skips_initial_check).await?;
+    let (opened, joined) =
+        member::open(config, &metrics, &sockets, &clients, extensions.skips_initial_check, extensions.has_fresh_database).await?;
     let member = member::run(config, opened, &sockets.dial, &net)?;
     let _ = extensions.on_node.map(|sender| sender.send(member.node.handle().clone()));
     let (tracer, traces) = traces::start(config, &metrics)?.unzip();

@@ -2,8 +2,9 @@
 # kubeadm-migrate.sh     the scenario `migrate` of kubeadm.sh, which sources this file.
 #
 # Three control planes switch from etcd to Quorate, back and again, while a client creates objects through each API server.
-# They then drop etcd from the image, and finally return to etcd's own image. Pauses and leader elections are only printed.
-: "${here:?}" "${pki:?}" "${repository:?}" "${tag:?}" "${carrying_tag:?}" "${etcd_version:?}" "${etcd_image:?}" "${failed:?}"
+# They then drop etcd from the image, and finally return to etcd's own image.
+# The store has STORE_MIB (default 1024) of other keys. The controllers must keep their elections in a switch to Quorate.
+: "${bin:?}" "${here:?}" "${pki:?}" "${repository:?}" "${tag:?}" "${carrying_tag:?}" "${etcd_version:?}" "${etcd_image:?}" "${failed:?}"
 hosts=(10.90.0.1{1,2,3})
 forward='Switch to Quorate'
 
@@ -91,6 +92,7 @@ observe_switch() {
     else
       echo "$component changed: ${before[$component]} -> $after"
     fi
+    [ "$1" = etcd ] || check "$component kept its election" test "$after" = "${before[$component]}"
   done
   check "no etcd container restarted" is "$containers" etcd_containers
   check "the cluster and member IDs are unchanged" has_ids "$cluster"
@@ -108,6 +110,11 @@ upgrade_to_carrying_image() {
   tag=$carrying_tag typed 1 "$forward" 1 || return 1
   for i in 1 2 3; do typed "$i" "$forward" 2 && within 120 runs "$i" "$repository/etcd:$carrying_tag" || return 1; done
 }
+fill_store() {
+  "$bin/quorate-bench" load fill --prefix /filler/ --key-space $((${STORE_MIB:-1024} * 128)) --value-size 8000 --random --clients 1 \
+    --seconds 3600 --endpoints "https://${hosts[0]}:2379" \
+    --cacert "$pki/etcd/ca.crt" --cert "$pki/etcd/healthcheck-client.crt" --key "$pki/etcd/healthcheck-client.key"
+}
 switch_under_load() {
   local writer cluster
   cluster=$(ids)
@@ -118,6 +125,7 @@ switch_under_load() {
   check "rolling upgrade to the image that carries etcd" upgrade_to_carrying_image
   check "all members still run etcd" all_serve etcd
   check "the cluster and member IDs are unchanged" has_ids "$cluster"
+  check "the store is filled" fill_store
   check "a backup and switch --check" logged typed 1 "$forward" 3
   sed 's/^/       /' log/last-step.log
   check "the check switched no member" all_serve etcd

@@ -1,4 +1,4 @@
-//! What `quoratectl switch` and the members exchange: the fence, and each member's readiness.
+//! What `quoratectl switch` and the members exchange: the preparation, the fence, and each member's readiness.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,70 @@ impl Fence {
     /// Returns true if the fence starts nothing in a cluster that runs `program` and has ended the attempt `ended`.
     pub fn is_stale(self, program: Program, ended: u32) -> bool {
         self.target == program || self.attempt <= ended
+    }
+}
+
+/// Asks the members to copy the data of their running etcd, and to keep the copy current.
+///
+/// It is sent as a request to clear an alarm that does not exist, which the members find in etcd's WAL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PreparationRequest(u8);
+
+impl PreparationRequest {
+    const NUMBERS: u8 = 8;
+    /// The upper half of the alarm's member ID: "PREP" in ASCII.
+    const MARK: u64 = 0x5052_4550;
+
+    /// Returns a request that no member already seems to have answered.
+    pub fn unanswered(answers: &[PreparationAnswer]) -> Self {
+        // The usual descriptor limits look like answers to the first and the last number.
+        let unused = (1..Self::NUMBERS).map(Self).find(|request| answers.iter().all(|answer| answer.request != *request));
+        unused.unwrap_or(Self(0))
+    }
+
+    /// Returns the request that `member_id` stands for, if any.
+    pub fn of(member_id: u64) -> Option<Self> {
+        (member_id >> 32 == Self::MARK).then_some(Self(member_id as u8 % Self::NUMBERS))
+    }
+
+    pub fn member_id(self) -> u64 {
+        Self::MARK << 32 | u64::from(self.0)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PreparationState {
+    Current,
+    LacksSpace,
+    Failed,
+    /// Go sets the soft limit to the hard limit minus 1, which usually reads as this harmless state.
+    Copying,
+}
+
+/// A member's answer to a [`PreparationRequest`].
+///
+/// It is the lowest five bits of etcd's soft limit of open files. That is the one value in etcd's
+/// `/debug/vars` that a supervisor can change while etcd runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PreparationAnswer {
+    pub request: PreparationRequest,
+    pub state: PreparationState,
+}
+
+impl PreparationAnswer {
+    const STATES: [PreparationState; 4] =
+        [PreparationState::Current, PreparationState::LacksSpace, PreparationState::Failed, PreparationState::Copying];
+    const CODES: u64 = PreparationRequest::NUMBERS as u64 * Self::STATES.len() as u64;
+
+    pub fn of(soft_limit: u64) -> Self {
+        let code = (soft_limit % Self::CODES) as usize;
+        Self { request: PreparationRequest((code / Self::STATES.len()) as u8), state: Self::STATES[code % Self::STATES.len()] }
+    }
+
+    /// Returns the highest soft limit up to `hard_limit` that gives this answer.
+    pub fn soft_limit(self, hard_limit: u64) -> u64 {
+        let code = u64::from(self.request.0) * Self::STATES.len() as u64 + self.state as u64;
+        hard_limit - hard_limit.saturating_sub(code) % Self::CODES
     }
 }
 
@@ -96,8 +160,27 @@ pub struct Readiness {
     pub discards_v2_keys: bool,
     /// Why the member's etcd could not take over from Quorate.
     pub no_way_back: Option<String>,
-    /// Under etcd, the size of the largest database that the free space can convert.
-    pub max_bytes: Option<u64>,
     pub kept: Vec<KeptDirectory>,
     pub rehearsal: Option<Rehearsal>,
+    /// Under etcd, the answer that the command found beside this readiness.
+    #[serde(skip)]
+    pub preparation: Option<PreparationAnswer>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_answer_survives_its_encoding_and_no_request_is_a_fence() {
+        for request in (0..PreparationRequest::NUMBERS).map(PreparationRequest) {
+            assert_eq!((PreparationRequest::of(request.member_id()), Fence::of(request.member_id())), (Some(request), None));
+            for (state, hard_limit) in PreparationAnswer::STATES.into_iter().zip([1000, 1024, 65_535, 1_073_741_816]) {
+                let answer = PreparationAnswer { request, state };
+                assert!((hard_limit - 31..=hard_limit).contains(&answer.soft_limit(hard_limit)));
+                assert_eq!(PreparationAnswer::of(answer.soft_limit(hard_limit)), answer);
+                assert_ne!(PreparationRequest::unanswered(&[answer]), request);
+            }
+        }
+    }
 }

@@ -158,6 +158,7 @@ impl World {
                 wal_dir: None,
                 rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1, max_open_files: 512 },
                 delta: FlushPolicy { freeze_bytes: 1 << 20, has_keeper: true },
+                is_fresh: false,
             },
             heartbeat: Duration::from_millis(10),
             election: Duration::from_millis(100),

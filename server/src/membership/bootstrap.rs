@@ -109,8 +109,7 @@ pub fn decide(plan: &BootstrapMembers, heard: &[PeerProbe]) -> BootstrapDecision
                 members: members.clone(),
                 joins: true,
                 stamp: plan.stamp.clone(),
-                term: 0,
-                index: 0,
+                ..Default::default()
             }),
         };
     }
@@ -167,8 +166,7 @@ fn founding(bootstrap: Bootstrap, stamp: &VolumeOwner) -> BootstrapPlan {
         members,
         joins: false,
         stamp: stamp.clone(),
-        term: 0,
-        index: 0,
+        ..Default::default()
     }
 }
 

@@ -36,8 +36,10 @@ pub(super) async fn open(
     sockets: &Sockets,
     clients: &ClientListeners<'_>,
     skips_initial_check: bool,
+    has_fresh_database: bool,
 ) -> Result<(NodeBuilder, Option<JoinResult>), ExitError> {
-    let settings = node_settings(config, metrics);
+    let mut settings = node_settings(config, metrics);
+    settings.disk.is_fresh = has_fresh_database;
     let peers = (sockets.peer.as_slice(), sockets.peer_tls.clone());
     let joined = join::founding(config, &settings.disk, sockets.dial.clone(), peers, clients).await?;
     if config.force_new_cluster && joined.is_none() {

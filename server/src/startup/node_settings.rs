@@ -50,5 +50,6 @@ pub(crate) fn disk_settings(config: &Config) -> DiskSettings {
             ..RocksOptions::default()
         },
         delta: FlushPolicy { freeze_bytes: memtable, has_keeper: true },
+        is_fresh: false,
     }
 }

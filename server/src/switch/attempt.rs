@@ -8,6 +8,7 @@ use quorate_cli::switch::{Fence, Program};
 
 use super::agreement::{self, Action, Report, Step};
 use super::gossip::Gossip;
+use super::preparer::Preparer;
 use super::record::{Ballot, Outcome, Plan, Record, Vote};
 use super::{POLL_INTERVAL, blocking, kept, program_of, readiness};
 use crate::config::Config;
@@ -30,7 +31,7 @@ const MAX_START_DELAY: Duration = Duration::from_secs(5);
 
 /// Converts `member` into the staging directory.
 fn convert(
-    switch: &Switch,
+    switch: &mut Switch,
     member: &StoppedMember,
     attempt: u32,
     program: Program,
@@ -53,7 +54,7 @@ fn convert(
 
 /// Returns the first ballot's vote, and the reason if the conversion failed.
 fn first_vote(
-    switch: &Switch,
+    switch: &mut Switch,
     member: Result<&StoppedMember, String>,
     mut vote: Vote,
     to: Program,
@@ -72,7 +73,15 @@ fn first_vote(
 }
 
 /// Takes part in the attempt of `vote` until it has ended. The directory then holds the data to serve.
-pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Record, vote: Vote) -> Result<(), ExitError> {
+/// Returns true if that data is new.
+pub async fn run(
+    config: &Config,
+    etcd: &Path,
+    gossip: &Arc<Gossip>,
+    record: Record,
+    vote: Vote,
+    preparer: Option<Preparer>,
+) -> Result<bool, ExitError> {
     let (dir, settings, began) = (&config.data_dir, disk_settings(config), Instant::now());
     let Vote { attempt, cluster_id, member_id, .. } = vote;
     let may_convert = record.stops <= MAX_CONVERSIONS;
@@ -86,19 +95,19 @@ pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Rec
             if to == Program::Etcd && !has_voted { readiness::etcd_problem(etcd, config.file.as_deref()).await } else { None };
         let options = (conversion_options(config), config.quota_bytes);
         blocking(move || {
-            let switch = Switch::begin(&settings)?;
+            let mut switch = Switch::begin(&settings, preparer.and_then(Preparer::finish))?;
             let member = if may_convert {
                 switch.inspect().map_err(|error| error.to_string())
             } else {
                 Err(format!("the process ended during {MAX_CONVERSIONS} conversions; check its memory limit"))
             };
             let usable = problem.map_or(member.as_ref().map_err(Clone::clone), Err);
-            let first = (!has_voted).then(|| first_vote(&switch, usable, vote, to, options));
+            let first = (!has_voted).then(|| first_vote(&mut switch, usable, vote, to, options));
             Ok::<_, ExitError>((switch, member, first))
         })
         .await
     };
-    let (switch, member, first) = reporting(gossip, &own, &members, prepare).await?;
+    let (mut switch, member, first) = reporting(gossip, &own, &members, prepare).await?;
     if let Some((vote, failure)) = first {
         if may_convert {
             failpoint::visit(Failpoint::SwitchConverted);
@@ -129,7 +138,7 @@ pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Rec
             // The restart removed the staged member. This one may be the last copy, so it never starts empty.
             Action::InstallConverted(plan) => {
                 let member = member.as_ref().map_err(|text| ExitError { text: text.clone(), code: 4 })?;
-                if convert(&switch, member, attempt, to, options)? != plan {
+                if convert(&mut switch, member, attempt, to, options)? != plan {
                     return Err(ExitError { text: "this member's data has changed since it voted for the switch".into(), code: 4 });
                 }
             }
@@ -146,7 +155,7 @@ pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Rec
     });
     let kept = reporting(gossip, &own, &members, install).await?;
     let (program, seconds) = (program_of(dir), began.elapsed().as_secs_f32());
-    match kept {
+    match &kept {
         Some(kept) if is_empty => tracing::warn!(
             attempt,
             former_files = %kept.display(),
@@ -165,7 +174,7 @@ pub async fn run(config: &Config, etcd: &Path, gossip: &Arc<Gossip>, record: Rec
         let _ = reporting(gossip, &Report { program, ..finished }, &members, tokio::time::timeout(MAX_START_DELAY, wait)).await;
     }
     ports.close().await;
-    Ok(())
+    Ok(kept.is_some())
 }
 
 fn remove_superseded(data_dir: &Path, record: &Record) -> Result<(), ExitError> {

@@ -9,7 +9,8 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use rustix::process::{self, Pid, Signal};
+use quorate_cli::switch::PreparationAnswer;
+use rustix::process::{self, Pid, Resource, Rlimit, Signal};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{self, SignalKind};
 
@@ -57,6 +58,27 @@ pub fn command(program: &Path) -> Command {
     command
 }
 
+/// A running etcd, for use on another thread.
+#[derive(Clone, Copy)]
+pub struct EtcdProcess(Pid);
+
+impl EtcdProcess {
+    /// Makes etcd show `answer` in `/debug/vars`.
+    pub fn show(self, answer: PreparationAnswer) -> io::Result<()> {
+        let mut former = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+        #[expect(unsafe_code, reason = "rustix cannot read another process's limit without setting it")]
+        if unsafe { libc::prlimit(self.0.as_raw_pid(), libc::RLIMIT_NOFILE, std::ptr::null(), &raw mut former) } != 0 {
+            return Err(io::Error::last_os_error());
+        }
+        let limit = Rlimit { current: Some(answer.soft_limit(former.rlim_max)), maximum: Some(former.rlim_max) };
+        Ok(process::prlimit(Some(self.0), Resource::Nofile, limit).map(drop)?)
+    }
+
+    pub fn status_path(self) -> String {
+        format!("/proc/{}/status", self.0.as_raw_pid())
+    }
+}
+
 pub struct Etcd {
     child: Child,
     /// Receives etcd's notification. systemd accepts one only from the process that it started.
@@ -90,24 +112,27 @@ impl Etcd {
         })
     }
 
+    pub fn process(&self) -> Option<EtcdProcess> {
+        self.child.id().and_then(|id| Pid::from_raw(id.cast_signed())).map(EtcdProcess)
+    }
+
     /// Relays signals and notifications until `until` completes, and then kills etcd, because a graceful
-    /// stop waits for open streams. If etcd exits first, this process exits in the same way.
-    pub async fn run_until<T>(mut self, signals: &mut Signals, until: impl Future<Output = T>) -> T {
+    /// stop waits for open streams. If etcd exits first, returns its status as the error.
+    pub async fn run_until<T>(mut self, signals: &mut Signals, until: impl Future<Output = T>) -> Result<T, ExitStatus> {
         let (mut until, mut is_stopping, mut message) = (std::pin::pin!(until), false, [0; 64]);
         loop {
             let notified = async { self.notifications.as_ref()?.recv(&mut message).await.ok() };
             tokio::select! {
                 biased;
-                status = self.child.wait() => exit_like(status.unwrap_or(ExitStatus::from_raw(1 << 8))),
+                status = self.child.wait() => return Err(status.unwrap_or(ExitStatus::from_raw(1 << 8))),
                 signal = signals.next() => {
                     is_stopping = true;
-                    let pid = self.child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-                    let _ = pid.map(|pid| process::kill_process(pid, signal));
+                    let _ = self.process().map(|etcd| process::kill_process(etcd.0, signal));
                 }
                 Some(length) = notified => if message[..length].starts_with(b"READY=1") { notify_ready() },
                 result = &mut until, if !is_stopping => {
                     let _ = self.child.kill().await;
-                    return result;
+                    return Ok(result);
                 }
             }
         }

@@ -7,6 +7,7 @@ mod attempt;
 mod etcd;
 mod gossip;
 mod kept;
+mod preparer;
 mod readiness;
 mod record;
 #[cfg(test)]
@@ -23,6 +24,7 @@ use rustix::process::Signal;
 
 use self::etcd::{Etcd, Signals};
 use self::gossip::Gossip;
+use self::preparer::Preparer;
 use self::readiness::Reporter;
 use self::record::{Record, Vote};
 use self::watch::Watcher;
@@ -88,17 +90,19 @@ pub async fn supervise<'a>(config: &'a Config, etcd: &'a Path) -> Result<(Extens
     data_dir::convert_from_etcd(&disk_settings(config), None, drop)?;
     // The check of the settings reports unusable certificates.
     let gossip = Gossip::new(startup::peer_dial(config).unwrap_or_else(|_| Arc::new(PlainDial)));
-    let mut supervisor = Supervisor { config, etcd, gossip, signals, has_stopped: false };
+    let mut supervisor = Supervisor { config, etcd, gossip, signals, has_stopped: false, preparer: None };
     let mut vote = std::env::var(VOTE_VARIABLE).ok().and_then(|vote| serde_json::from_str(&vote).ok());
+    let mut has_switched = false;
     loop {
         let record = Record::load(dir)?;
         if let Some(vote) = record.vote.clone().or(vote.take()) {
-            until_signal(&mut supervisor.signals, attempt::run(config, etcd, &supervisor.gossip, record, vote)).await?;
+            let attempt = attempt::run(config, etcd, &supervisor.gossip, record, vote, supervisor.preparer.take());
+            has_switched = until_signal(&mut supervisor.signals, attempt).await?;
             supervisor.has_stopped = true;
         } else if until_signal(&mut supervisor.signals, program_to_run(config, &supervisor.gossip)).await? == Program::Etcd {
             vote = Some(supervisor.run_etcd(record).await?);
         } else {
-            return Ok(supervisor.serve_quorate(record));
+            return Ok(supervisor.serve_quorate(record, has_switched));
         }
     }
 }
@@ -110,6 +114,8 @@ struct Supervisor<'a> {
     signals: Signals,
     /// An attempt has just ended. Clients are waiting, so the slow checks of a start are skipped.
     has_stopped: bool,
+    /// The preparer of the etcd that has just stopped.
+    preparer: Option<Preparer>,
 }
 
 impl<'a> Supervisor<'a> {
@@ -150,6 +156,8 @@ impl<'a> Supervisor<'a> {
         if let Some(vote) = watcher(record.clone()).poll_etcd(&mut alarms) {
             return Ok(vote);
         }
+        // These requests for a preparation are old.
+        alarms.take_cleared();
         problem = problem.or_else(|| readiness::v2_problem(config));
         if holds_etcd_data(dir) && record.rehearsal.is_none() && problem.is_none() && !self.has_stopped {
             let config = config.clone();
@@ -164,11 +172,24 @@ impl<'a> Supervisor<'a> {
             .for_each(|problem| tracing::warn!(problem, "running etcd, but this member cannot switch to Quorate"));
         let etcd = Etcd::start(self.etcd, &format!("{ARGV_PREFIX}{}", serde_json::json!(readiness)))?;
         let url = config.advertise_peer_urls.first().map(ToString::to_string).unwrap_or_default();
-        Ok(etcd.run_until(&mut self.signals, watcher(record).watch_etcd(alarms, &url)).await)
+        let process = etcd.process().expect("the child was not awaited yet");
+        let (requests, preparer) = Preparer::start(disk_settings(config), process)?;
+        let stopped = etcd.run_until(&mut self.signals, watcher(record).watch_etcd(alarms, &url, requests)).await;
+        match stopped {
+            Ok(vote) => {
+                self.preparer = Some(preparer);
+                Ok(vote)
+            }
+            Err(status) => {
+                // The next start may be etcd's own, which would never remove the copy.
+                until_signal(&mut self.signals, blocking(move || drop(preparer.finish()))).await;
+                etcd::exit_like(status)
+            }
+        }
     }
 
-    fn serve_quorate(self, record: Record) -> (Extensions, impl Future<Output = ExitError> + use<'a>) {
-        let Self { config, etcd, gossip, mut signals, has_stopped } = self;
+    fn serve_quorate(self, record: Record, has_switched: bool) -> (Extensions, impl Future<Output = ExitError> + use<'a>) {
+        let Self { config, etcd, gossip, mut signals, has_stopped, .. } = self;
         let (on_node, node) = tokio::sync::oneshot::channel();
         let reporter = Arc::new(Reporter {
             config: config.clone(),
@@ -182,6 +203,7 @@ impl<'a> Supervisor<'a> {
             on_node: Some(on_node),
             // The members have just compared their data, and would wait for each other.
             skips_initial_check: has_stopped,
+            has_fresh_database: has_switched,
             ..Extensions::default()
         };
         let last_upload = extensions.last_upload.clone();

@@ -65,7 +65,6 @@ pub async fn under_etcd(config: &Config, etcd: &Path, record: &Record, problem: 
         problem: problem.or_else(|| layout_problem(&startup::disk_settings(config))).or_else(rejected),
         warning: describe(false, "will reject its certificates that have such a name"),
         no_way_back: etcd_problem(etcd, config.file.as_deref()).await,
-        max_bytes: Some(data_dir::max_convertible_bytes(&config.data_dir).unwrap_or(0)),
         rehearsal: record.rehearsal,
         ..unchecked(config, Program::Etcd, record)
     }
@@ -188,7 +187,7 @@ pub fn rehearse(config: &Config, record: &mut Record) -> Result<(), ExitError> {
 
 /// Returns the member that was converted.
 pub fn convert_and_discard(config: &Config) -> Result<StoppedMember, ExitError> {
-    let switch = Switch::begin(&startup::disk_settings(config))?;
+    let mut switch = Switch::begin(&startup::disk_settings(config), None)?;
     let member = switch.inspect()?;
     switch.stage_converted(&member, member.cluster.clone(), conversion_options(config), None)?;
     Ok(switch.discard().map(|()| member)?)

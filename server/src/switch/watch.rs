@@ -2,9 +2,10 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
-use quorate_cli::switch::{Fence, Program};
+use quorate_cli::switch::{Fence, PreparationRequest, Program};
 use quorate_proto::entry::{Alarm, AlarmAction, AlarmKind, Command, command::Op};
 
 use super::POLL_INTERVAL;
@@ -63,8 +64,8 @@ impl<'a> Watcher<'a> {
         self.poll(Some(alarms.ids()).filter(|(cluster_id, _)| *cluster_id != 0)?, raised.into_iter())
     }
 
-    /// Watches the etcd whose peer URL is `url`.
-    pub async fn watch_etcd(mut self, mut alarms: EtcdAlarms, url: &str) -> Vote {
+    /// Watches the etcd whose peer URL is `url`, and passes the requests for a preparation to `preparer`.
+    pub async fn watch_etcd(mut self, mut alarms: EtcdAlarms, url: &str, preparer: Sender<PreparationRequest>) -> Vote {
         let (latest, dial) = (parking_lot::Mutex::new(None), &self.gossip.dial);
         let list_members = async {
             loop {
@@ -81,6 +82,10 @@ impl<'a> Watcher<'a> {
                 }
                 if let Some(vote) = self.poll_etcd(&mut alarms) {
                     return vote;
+                }
+                let request = alarms.take_cleared().into_iter().filter_map(PreparationRequest::of).next_back();
+                if let Some(request) = request.filter(|_| self.blocker.is_none()) {
+                    let _ = preparer.send(request);
                 }
             }
         };

@@ -185,6 +185,7 @@ impl Cluster {
                 wal_dir: None,
                 rocks: RocksOptions { block_cache: 8 << 20, write_buffer: 8 << 20, background_jobs: 1, max_open_files: 512 },
                 delta: FlushPolicy { freeze_bytes: self.tuning.freeze_bytes, has_keeper: true },
+                is_fresh: false,
             },
             heartbeat: Duration::from_millis(50),
             election: Duration::from_millis(500),

@@ -29,6 +29,8 @@ const FAILPOINTS: [&str; 7] = [
     "convert-before-exchange",
     "convert-after-exchange",
 ];
+/// Only a switch to Quorate converts before the fence.
+const PREPARATION_FAILPOINTS: [&str; 2] = ["switch-preparing", "switch-prepared"];
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The time for the other members to reach a fail point after the first. Some cannot without a majority.
 const FAILPOINT_GRACE: Duration = Duration::from_secs(2);
@@ -84,13 +86,15 @@ impl fmt::Display for Step {
     }
 }
 
-/// Returns every disruption in both directions.
+/// Returns every disruption in each direction that has it.
 pub fn steps() -> impl Iterator<Item = Step> {
+    let preparing = PREPARATION_FAILPOINTS.into_iter().flat_map(|name| [Disruption::KillOne(name), Disruption::KillAll(name)]);
     [Disruption::None, Disruption::KillCommand, Disruption::MemberDown, Disruption::MemberDownForRoundTrip]
         .into_iter()
         .chain(FAILPOINTS.map(Disruption::KillOne))
         .chain(FAILPOINTS.map(Disruption::KillAll))
         .flat_map(|disruption| [Program::Quorate, Program::Etcd].map(|to| Step { disruption, to }))
+        .chain(preparing.map(|disruption| Step { disruption, to: Program::Quorate }))
 }
 
 /// Polls `is_done` for at most `timeout`, and returns its last result.

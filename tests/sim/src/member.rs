@@ -249,8 +249,7 @@ pub fn founding(at: usize, members: usize, learners: usize) -> BootstrapPlan {
         members: (0..members).map(row).collect(),
         joins: false,
         stamp: Default::default(),
-        term: 0,
-        index: 0,
+        ..Default::default()
     }
 }
 

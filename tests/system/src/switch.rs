@@ -14,6 +14,8 @@ use tempfile::TempDir;
 /// The values of `quoratectl switch --to`.
 pub const QUORATE: &str = "quorate";
 pub const ETCD: &str = "etcd";
+/// The member ID of the alarm that fences a cluster's first switch.
+pub const FIRST_FENCE: u64 = 0x5357_4348_0000_0001;
 
 /// Calls `attempt` until it succeeds. Panics with its last error after [`TIMEOUT`].
 #[track_caller]
@@ -201,6 +203,13 @@ impl Cluster {
         runtime().block_on(async { Client::new(Config::new([&self.members[0].client]))?.alarm(request).await }).expect("the alarm");
     }
 
+    /// Raises the fence of a first switch to Quorate, like a command that then dies.
+    pub fn fence(&self) {
+        self.raise_alarm(FIRST_FENCE, AlarmType::Corrupt);
+        // etcd's WAL shows the fence as committed only with the next entry.
+        let _ = self.etcdctl(0, &["alarm", "list", "--command-timeout=1s"]);
+    }
+
     /// Replaces the data of the stopped member `at` with `snapshot`, in the format of `program`.
     pub fn restore(&self, at: usize, program: &str, snapshot: &Path) {
         let (member, list) = (&self.members[at], initial_cluster(&self.members));
@@ -225,6 +234,7 @@ impl Cluster {
         let before = states();
         let output = self.quoratectl(&["switch", "--to", program]).expect("the switch succeeds");
         println!("{output}");
+        assert!(!output.contains("no copy"));
         assert!(output.contains("estimated pause: ") && output.to_lowercase().contains(&format!("switched to {program}")));
         assert_eq!(states(), before);
         self.assert_serves(program);

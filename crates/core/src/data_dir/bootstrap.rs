@@ -39,12 +39,20 @@ pub struct BootstrapPlan {
     pub term: u64,
     /// The lowest Raft index of a restored cluster. etcd's tokens contain an index, and its clients may remember one.
     pub index: u64,
+    /// The origin of a restored cluster, if the caller has hashed the content.
+    pub origin: Option<u64>,
 }
 
 impl BootstrapPlan {
     /// Returns the index at which the log of a restored member starts.
     pub fn restored_index(&self) -> u64 {
         self.index.max(RESTORED_INDEX)
+    }
+
+    /// Returns the seed of a restored cluster's origin. Equal content at different indexes, as after two switches of an idle
+    /// cluster, starts different histories.
+    pub fn origin_seed(&self, index: u64) -> u64 {
+        self.cluster_id ^ index.saturating_sub(RESTORED_INDEX)
     }
 
     /// Who joins has no vote and no say before the cluster's own log tells it the configuration.
@@ -71,9 +79,11 @@ pub(super) fn first_group(conf: &ConfState, term: u64, index: u64) -> Group {
 /// Writes the rows that a founding member begins with, durably.
 pub(super) fn found_rows(store: &Arc<Store>, founding: &BootstrapPlan, conf: &ConfState, index: u64) -> Result<(), StartError> {
     let mut machine = StateMachine::open_without_leases(store.clone())?;
-    // Equal content at different indexes, as after two switches of an idle cluster, starts different histories.
-    let seed = founding.cluster_id ^ index.saturating_sub(RESTORED_INDEX);
-    let origin = if index > EMPTY_INDEX { hash_content(&machine, seed)? } else { 0 };
+    let origin = match founding.origin {
+        Some(origin) => origin,
+        None if index > EMPTY_INDEX => hash_content(&machine, founding.origin_seed(index))?,
+        None => 0,
+    };
     machine.put_configuration(&configuration(conf));
     // The members of a cluster that is joined are written down as well: this one must be able to answer them before it has their rows.
     let (index, term) = if founding.joins { (0, 0) } else { (index, 1) };

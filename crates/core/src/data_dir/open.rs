@@ -32,7 +32,7 @@ pub fn open_log(
     settle(paths, settings, identity, files)?;
     let rows = database_in_use(paths)?;
     let (rows, log) = std::thread::scope(|scope| {
-        let rows = scope.spawn(|| RocksEngine::verify(&rows, settings.rocks));
+        let rows = scope.spawn(|| if settings.is_fresh { Ok(false) } else { RocksEngine::verify(&rows, settings.rocks) });
         let log = VerifiedLog::read(&paths.wal, identity, files.clone());
         (rows.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), log)
     });

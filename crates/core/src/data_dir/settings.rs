@@ -12,6 +12,8 @@ pub struct DiskSettings {
     pub wal_dir: Option<PathBuf>,
     pub rocks: RocksOptions,
     pub delta: FlushPolicy,
+    /// This process has just written the database, so a start does not check it first.
+    pub is_fresh: bool,
 }
 
 impl DiskSettings {
@@ -27,6 +29,7 @@ impl DiskSettings {
             wal_dir: None,
             rocks: RocksOptions { block_cache: 1 << 20, write_buffer: 1 << 20, background_jobs: 1, max_open_files: 512 },
             delta: FlushPolicy { freeze_bytes: 1 << 20, has_keeper: true },
+            is_fresh: false,
         }
     }
 }

@@ -71,6 +71,9 @@ pub enum StartError {
     /// A restore would not give the requested state.
     #[error("{0}. To accept that loss, pass --accept-data-loss")]
     Shortfall(String),
+    /// A conversion would fill the disk.
+    #[error("{0}")]
+    LacksSpace(String),
     /// A conversion from or to etcd's format failed. `code` is the exit code.
     #[error("{text}")]
     Conversion { text: String, code: i32 },

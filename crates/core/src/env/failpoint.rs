@@ -81,6 +81,10 @@ places! {
     FoundBeforeRename = "found-before-rename",
     /// A founding member has its name, which is not durable.
     FoundAfterRename = "found-after-rename",
+    /// A member has begun to copy the data of its running etcd.
+    SwitchPreparing = "switch-preparing",
+    /// Its copy has caught up, and it has not reported that.
+    SwitchPrepared = "switch-prepared",
     /// A member has stopped serving for a switch between etcd and Quorate.
     SwitchStopped = "switch-stopped",
     /// It has converted its data, and has not voted.

@@ -76,15 +76,16 @@ impl StoreVersion {
         Ok(History { rows, more })
     }
 
-    /// Gives each row to `visit` that a compaction at the mark keeps, in order, whether or not its sweep has been there. The mark must
-    /// not move meanwhile.
+    /// Gives each row from the revision `from` on to `visit` that a compaction at the mark keeps, in order, whether or not its sweep
+    /// has been there. The mark must not move meanwhile.
     pub(super) fn each_kept(
         &self,
+        from: i64,
         mut visit: impl FnMut(Revision, bool, &Bytes) -> Result<(), ReadError>,
     ) -> Result<(), ReadError> {
         let compacted = self.compact_revision();
         let is_swept = self.swept_revision() >= compacted;
-        self.each_row(i64::MIN, self.revision(), |rev, tombstone, kv| {
+        self.each_row(from, self.revision(), |rev, tombstone, kv| {
             let kept = rev.main > compacted
                 // A watch may begin at the mark itself.
                 || (tombstone && rev.main == compacted)

@@ -13,6 +13,7 @@ use crate::types::{LeaseId, Revision};
 use bytes::Bytes;
 use quorate_proto::mvccpb::KeyValue;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Deref;
 
 /// Row bytes written at once.
 const BATCH: usize = 4 << 20;
@@ -23,8 +24,8 @@ const RECENT: usize = 50_000;
 pub(super) const UNKNOWN: Revision = Revision::new(0, 0);
 
 /// Rows being loaded.
-pub struct HistoryImport<'a> {
-    base: &'a dyn Engine,
+pub struct HistoryImport<B> {
+    base: B,
     /// The rows of `log`. They arrive sorted, so they bypass RocksDB's memtable.
     log: Batch,
     /// The rows of the other families.
@@ -36,15 +37,16 @@ pub struct HistoryImport<'a> {
     /// Only what came before is looked up among the rows.
     seen: SeenKeys,
     usage: i64,
+    live_keys: i64,
     max_swept: i64,
 }
 
-impl<'a> HistoryImport<'a> {
+impl<B: Deref<Target: Engine>> HistoryImport<B> {
     /// Begins with rows that hold no history.
-    pub fn new(base: &'a dyn Engine) -> Self {
+    pub fn new(base: B) -> Self {
         let (newest, recent) = (BTreeMap::new(), HashMap::new());
         let (log, batch) = (Batch::default(), Batch::default());
-        Self { base, log, batch, newest, recent, seen: SeenKeys::new(), usage: 0, max_swept: i64::MAX }
+        Self { base, log, batch, newest, recent, seen: SeenKeys::new(), usage: 0, live_keys: 0, max_swept: i64::MAX }
     }
 
     /// Returns the highest revision at which a compaction would remove none of the rows so far.
@@ -68,6 +70,14 @@ impl<'a> HistoryImport<'a> {
         }
         let numbers = if tombstone { (0, 0, 0) } else { (found.create_revision, found.version, found.lease) };
         let (create, version, lease) = numbers;
+        self.live_keys += i64::from(!tombstone) - i64::from(latest.is_some_and(|latest| !latest.tombstone));
+        let former_lease = latest.map_or(0, |latest| latest.lease);
+        if former_lease != lease && former_lease != 0 {
+            self.batch.delete(ColumnFamilyId::Sys, sys::lease_key(former_lease, &found.key));
+        }
+        if former_lease != lease && lease != 0 {
+            self.batch.put(ColumnFamilyId::Sys, sys::lease_key(lease, &found.key), Bytes::new());
+        }
         self.newest.insert(found.key.clone(), Latest { rev: revision, tombstone, create, version, lease, kv_bytes: kv_bytes(&kv) });
         self.usage += row_usage(tombstone, kv.len());
         self.log.put(ColumnFamilyId::Log, log::key(revision, tombstone), kv);
@@ -98,6 +108,34 @@ impl<'a> HistoryImport<'a> {
         if batch.is_empty() { Ok(()) } else { self.base.write(batch) }
     }
 
+    /// Writes the rows so far to the disk, which leaves little work for [`Self::end`].
+    ///
+    /// # Errors
+    /// Fails if the rows cannot be written.
+    pub fn flush(&mut self) -> Result<(), EngineError> {
+        self.write()?;
+        self.base.flush()
+    }
+
+    /// Detaches the keys of every lease that is not among `leases`.
+    fn detach_missing(&self, leases: &BTreeSet<LeaseId>) -> Result<(), EngineError> {
+        let ((lower, upper), mut batch) = (sys::tag_range(sys::LEASE_KEY), Batch::default());
+        let mut cursor = self.base.cursor(ColumnFamilyId::Sys, &lower, Some(&upper))?;
+        while let Some((row, _)) = cursor.row() {
+            let lease = row[1..].first_chunk().map(|id| i64::from_be_bytes(*id)).ok_or_else(|| super::corrupt("sys", row))?;
+            if leases.contains(&lease) {
+                cursor.seek(&sys::lease_key_range(lease).1)?;
+                continue;
+            }
+            batch.delete(ColumnFamilyId::Sys, Bytes::copy_from_slice(row));
+            if batch.size() >= BATCH {
+                self.base.write(std::mem::take(&mut batch))?;
+            }
+            cursor.advance()?;
+        }
+        self.base.write(batch)
+    }
+
     /// Ends the history: `compacted` is the revision below which it may not be read, `swept` the one up to which what was superseded has
     /// gone; below 1 when there is none. Keys are attached to those of their leases that are among `leases`.
     ///
@@ -105,26 +143,12 @@ impl<'a> HistoryImport<'a> {
     /// When the rows cannot be read or written.
     pub fn end(mut self, compacted: i64, swept: i64, leases: &BTreeSet<LeaseId>) -> Result<(), EngineError> {
         self.write()?;
-        let mut live = 0;
-        let mut cursor = self.base.cursor(ColumnFamilyId::Latest, &[], None)?;
-        while let Some((key, row)) = cursor.row() {
-            let latest = Latest::decode(row).ok_or_else(|| super::corrupt("latest", key))?;
-            live += i64::from(!latest.tombstone);
-            if leases.contains(&latest.lease) {
-                self.batch.put(ColumnFamilyId::Sys, sys::lease_key(latest.lease, key), Bytes::new());
-            }
-            if self.batch.size() >= BATCH {
-                self.write()?;
-            }
-            cursor.advance()?;
-        }
-        drop(cursor);
+        self.detach_missing(leases)?;
         let marks = [(sys::COMPACT, compacted), (sys::SWEPT, swept)].into_iter().filter(|(_, revision)| *revision > 0);
-        for (tag, number) in marks.chain([(sys::USAGE, self.usage), (sys::LIVE, live)]) {
+        for (tag, number) in marks.chain([(sys::USAGE, self.usage), (sys::LIVE, self.live_keys)]) {
             self.batch.put(ColumnFamilyId::Sys, sys::single(tag), Bytes::copy_from_slice(&number.to_be_bytes()));
         }
-        self.write()?;
-        self.base.flush()
+        self.flush()
     }
 }
 

@@ -11,11 +11,13 @@
 //! [`read_hold`] delays sweeps for responses in transit and for backups, and [`view`] serves long reads. [`thresholds`] select the code paths.
 //! [`interval_counts`] spares counts most of their walk, [`counts`] carries them from page to page.
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
-//! durable rows, and [`detachments`] repairs those after a crash; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV; [`survey`] tells what the rows are there for.
+//! durable rows, and [`detachments`] repairs those after a crash; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV;
+//! [`content_hash`] identifies a restored state; [`survey`] tells what the rows are there for.
 
 mod changed_revisions;
 mod checkpoint;
 mod compact;
+mod content_hash;
 mod counts;
 mod detachments;
 pub mod encode;
@@ -48,6 +50,7 @@ mod write;
 
 pub use changed_revisions::ChangedRevisions;
 pub use compact::CompactionScan;
+pub use content_hash::{ContentHash, ImportedHistory};
 pub(crate) use detachments::DETACHED_FORMAT;
 pub use detachments::read_applied;
 pub use events::{Event, EventPage, EventSink, RevisionEvents};

@@ -410,7 +410,16 @@ impl Store {
     /// Gives each row to `visit` that a compaction at the mark keeps, in order: its revision, whether it is a deletion, its KeyValue.
     /// Nobody may change the store meanwhile.
     pub fn each_kept(&self, visit: impl FnMut(Revision, bool, &Bytes) -> Result<(), ReadError>) -> Result<(), ReadError> {
-        self.rows.load_full().each_kept(visit)
+        self.each_kept_from(0, visit)
+    }
+
+    /// Works like [`Store::each_kept`] for the revisions from `from` on.
+    pub fn each_kept_from(
+        &self,
+        from: i64,
+        visit: impl FnMut(Revision, bool, &Bytes) -> Result<(), ReadError>,
+    ) -> Result<(), ReadError> {
+        self.rows.load_full().each_kept(from, visit)
     }
 
     /// The rows beside the key space that a copy of it needs: leases, alarms, auth. Which keys a lease has follows from the keys.

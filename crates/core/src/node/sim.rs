@@ -93,6 +93,7 @@ impl SteppedSettings {
                 wal_dir: None,
                 rocks: RocksOptions::default(),
                 delta: self.delta(),
+                is_fresh: false,
             },
             heartbeat: self.heartbeat,
             election: self.election,

@@ -17,7 +17,7 @@
 mod read;
 mod write;
 
-pub use read::{Bolt, Bucket};
+pub use read::{Bolt, Bucket, between_commits};
 pub use write::{Layout, Writer};
 
 use std::hash::Hasher as _;

@@ -1,4 +1,4 @@
-//! Reading a database file that nobody writes to. Nothing in it is believed: each page, offset and length is checked before it is
+//! Reading a database file. Nothing in it is believed: each page, offset and length is checked before it is
 //! used, and keys must ascend, so that a walk ends even where pages point in circles.
 
 use super::{BRANCH, BoltError, ELEMENT, HEAD, IS_BUCKET, LEAF, META_SIZE, Meta, u16_at, u32_at, u64_at};
@@ -76,6 +76,17 @@ impl Page {
         Ok(u64_at(&self.bytes, at + 8))
     }
 
+    /// Returns the first child of a branch that may hold `from` or later keys.
+    fn first_child(&self, from: &[u8]) -> Result<usize, BoltError> {
+        for n in 1..self.count() {
+            let at = self.element(n)?;
+            if self.part(at, u32_at(&self.bytes, at).into(), u32_at(&self.bytes, at + 4))? > from {
+                return Ok(n - 1);
+            }
+        }
+        Ok(self.count() - 1)
+    }
+
     /// Flags, key and value of a leaf's element.
     fn row(&self, n: usize) -> Result<(u32, &[u8], &[u8]), BoltError> {
         let at = self.element(n)?;
@@ -102,18 +113,38 @@ fn meta_at(file: &File, offset: u64) -> Result<Meta, &'static str> {
     Meta::parse(&bytes)
 }
 
-/// The newer of the two metas that is whole.
-fn newest_meta(file: &File) -> Result<Meta, BoltError> {
-    let sizes = (9..26).map(|bits| 1u64 << bits);
-    let sane = |meta: &Meta| sizes.clone().any(|size| size == u64::from(meta.page_size));
+fn page_sizes() -> impl Iterator<Item = u64> {
+    (9..26).map(|bits| 1u64 << bits)
+}
+
+fn has_valid_page_size(meta: &Meta) -> bool {
+    page_sizes().any(|size| size == u64::from(meta.page_size))
+}
+
+fn metas(file: &File) -> (Result<Meta, &'static str>, Option<Meta>) {
     let first = meta_at(file, 0);
     let second = match &first {
-        Ok(meta) if sane(meta) => meta_at(file, meta.page_size.into()).ok(),
+        Ok(meta) if has_valid_page_size(meta) => meta_at(file, meta.page_size.into()).ok(),
         // Without the first one the second says by its place how large pages are.
-        _ => sizes.clone().find_map(|size| meta_at(file, size).ok().filter(|meta| u64::from(meta.page_size) == size)),
+        _ => page_sizes().find_map(|size| meta_at(file, size).ok().filter(|meta| u64::from(meta.page_size) == size)),
     };
-    let newest = first.ok().into_iter().chain(second).filter(sane).max_by_key(|meta| meta.transaction);
+    (first, second)
+}
+
+/// The newer of the two metas that is whole.
+fn newest_meta(file: &File) -> Result<Meta, BoltError> {
+    let (first, second) = metas(file);
+    let newest = first.ok().into_iter().chain(second).filter(has_valid_page_size).max_by_key(|meta| meta.transaction);
     newest.ok_or_else(|| BoltError::NoDatabase(format!("not a bbolt database: page 0: {}", first.err().unwrap_or("its page size"))))
+}
+
+/// Runs `read` on a database that another process writes to. Returns `None` if that process committed meanwhile.
+///
+/// A transaction writes only to pages that the newest meta does not refer to. What `read` saw is
+/// therefore intact as long as no meta has changed.
+pub fn between_commits<T>(file: &File, read: impl FnOnce() -> T) -> Option<T> {
+    let (before, result) = (metas(file), read());
+    (metas(file) == before).then_some(result)
 }
 
 impl Bolt {
@@ -168,10 +199,11 @@ impl Bolt {
         Ok(Page { id, offset, bytes })
     }
 
-    /// Gives each row of a tree to `visit`: its flags, key and value.
+    /// Gives each row of a tree from the key `from` on to `visit`: its flags, key and value.
     fn walk<E: From<BoltError>>(
         &self,
         bucket: &Bucket,
+        from: &[u8],
         mut visit: impl FnMut(&Page, u32, &[u8], &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut last: Option<Vec<u8>> = None;
@@ -187,7 +219,9 @@ impl Bolt {
                 let last = last.get_or_insert_default();
                 last.clear();
                 last.extend_from_slice(key);
-                visit(page, flags, key, value)?;
+                if key >= from {
+                    visit(page, flags, key, value)?;
+                }
             }
             Ok(())
         };
@@ -197,17 +231,25 @@ impl Bolt {
         };
         // Branches on the way to where the walk is, each with its next child.
         let mut way: Vec<(Page, usize)> = Vec::new();
-        let mut next = Some(root);
+        let (mut next, mut has_read_leaf) = (Some(root), false);
         let mut overflow_budget = self.length.saturating_mul(MAX_OVERLAP);
         while let Some(id) = next.take() {
             let page = self.page(id, &mut overflow_budget)?;
             match page.flags() {
-                LEAF => leaf(&page, way.is_empty())?,
+                LEAF => {
+                    leaf(&page, way.is_empty())?;
+                    has_read_leaf = true;
+                }
                 BRANCH if page.count() == 0 => return Err(page.damaged(0, "a branch without children").into()),
                 BRANCH if way.len() == DEPTH || way.iter().any(|(ancestor, _)| ancestor.id == id) => {
                     return Err(page.damaged(0, "its child pages form a cycle").into());
                 }
-                BRANCH => way.push((page, 0)),
+                BRANCH => {
+                    // Only the descent to the first leaf skips children.
+                    let is_first = !from.is_empty() && !has_read_leaf;
+                    let child = if is_first { page.first_child(from)? } else { 0 };
+                    way.push((page, child));
+                }
                 flags => return Err(page.damaged(8, format!("it is neither a branch nor a leaf: flags {flags:#x}")).into()),
             }
             while let Some((branch, at)) = way.last_mut() {
@@ -228,7 +270,7 @@ impl Bolt {
     /// `Damaged` when the tree of buckets is not as bbolt writes it.
     pub fn buckets(&self) -> Result<Vec<(Vec<u8>, Bucket)>, BoltError> {
         let mut found = Vec::new();
-        self.walk(&Bucket { root: Ok(self.meta.root) }, |page, flags, name, value| {
+        self.walk(&Bucket { root: Ok(self.meta.root) }, &[], |page, flags, name, value| {
             if flags & IS_BUCKET == 0 || value.len() < 16 {
                 return Err(page.damaged(0, format!("{:?} is not a bucket", String::from_utf8_lossy(name))));
             }
@@ -249,8 +291,21 @@ impl Bolt {
     ///
     /// # Errors
     /// `Damaged` when the bucket is not as bbolt writes it, or what `visit` returns.
-    pub fn each<E: From<BoltError>>(&self, bucket: &Bucket, mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>) -> Result<(), E> {
-        self.walk(bucket, |page, flags, key, value| match flags & IS_BUCKET {
+    pub fn each<E: From<BoltError>>(&self, bucket: &Bucket, visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>) -> Result<(), E> {
+        self.each_from(bucket, &[], visit)
+    }
+
+    /// Works like [`Self::each`] for the keys from `from` on.
+    ///
+    /// # Errors
+    /// As [`Self::each`].
+    pub fn each_from<E: From<BoltError>>(
+        &self,
+        bucket: &Bucket,
+        from: &[u8],
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.walk(bucket, from, |page, flags, key, value| match flags & IS_BUCKET {
             0 => visit(key, value),
             _ => Err(page.damaged(0, "a nested bucket, which etcd never writes").into()),
         })

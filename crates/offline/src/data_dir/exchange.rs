@@ -15,7 +15,7 @@ use rustix::fs::{Access, AtFlags, CWD, RenameFlags, accessat, renameat_with};
 use super::start_error::StartError;
 use crate::env::failpoint::{self, Failpoint};
 
-/// The prefix of the staging directory of a check, and of an original that is being removed.
+/// The prefix of the directory of a check, of a switch's unfinished copy, and of an original that is being removed.
 const REHEARSAL: &str = ".checking";
 
 /// The program that the data is converted for.
@@ -133,7 +133,7 @@ impl Exchange {
     }
 
     /// Returns the directory that the next [`Self::begin`] removes. That of another user may remain.
-    fn scratch(&self) -> PathBuf {
+    pub fn scratch(&self) -> PathBuf {
         self.dir.join(format!("{REHEARSAL}-{}", rustix::process::geteuid().as_raw()))
     }
 

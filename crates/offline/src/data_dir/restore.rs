@@ -14,7 +14,7 @@ use crate::engine::schema::sys;
 use crate::engine::{self, ColumnFamilyId, RocksEngine};
 use crate::env::files::Files;
 use crate::mvcc::Store;
-use crate::snapshot::{self, ReplayResult, RestoreOptions, Restoring, SnapshotError, USE_ANOTHER_DIRECTORY};
+use crate::snapshot::{self, ReplayResult, RestoreOptions, Restoring, SnapshotError, USE_ANOTHER_DIRECTORY, WalOutline};
 use crate::state::{ApplyError, FEATURE_LEVEL, StateMachine};
 use bytes::Bytes;
 use prost::Message;
@@ -124,10 +124,14 @@ fn raise_restored(folder: &Path, settings: &DiskSettings, founding: &BootstrapPl
 /// # Errors
 /// The text names a key, or the reason why the v2 store is unreadable.
 pub fn check_v2_keys(dir: &Path) -> Result<(), StartError> {
+    check_v2_keys_with(dir, &WalOutline::default())
+}
+
+pub(super) fn check_v2_keys_with(dir: &Path, wal: &WalOutline) -> Result<(), StartError> {
     if !holds_etcd_data(dir) {
         return Ok(());
     }
-    let why = match snapshot::etcd_v2_keys(dir) {
+    let why = match snapshot::etcd_v2_keys(dir, wal) {
         Ok(keys) if keys.is_empty() => return Ok(()),
         Ok(keys) => format!("etcd's v2 store has {} keys, such as {:?}, which would be lost", keys.len(), keys[0]),
         Err(running @ SnapshotError::Refused(_)) => return Err(running.into()),
@@ -143,11 +147,17 @@ fn read_rows(file: &Path, folder: &Path, settings: &DiskSettings, options: &Rest
     }
     private::create_dir(folder).map_err(io(folder))?;
     let mut rows = Restoring::begin(file, folder, settings.rocks, options)?;
+    apply_requests(&mut rows, settings)?;
+    Ok(rows)
+}
+
+/// Applies the entries of etcd's WAL that its database lacks.
+pub(super) fn apply_requests(rows: &mut Restoring, settings: &DiskSettings) -> Result<(), SnapshotError> {
     let requests = std::mem::take(&mut rows.requests);
     if !requests.is_empty() {
-        rows.applied = take_up(&rows, requests, settings)?;
+        rows.applied = take_up(rows, requests, settings)?;
     }
-    Ok(rows)
+    Ok(())
 }
 
 /// The store of a snapshot file, read without making a member of it: its rows lie in `folder`, which the caller removes afterwards.

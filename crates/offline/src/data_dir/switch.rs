@@ -11,19 +11,21 @@ use quorate_proto::entry::AlarmKind;
 
 use super::bootstrap::{BootstrapPlan, EMPTY_INDEX, found};
 use super::conversion::{check_layout, cluster_of, lock_database, plan_of, refused, write_etcd_guard};
+use super::etcd_copy::EtcdCopy;
 use super::exchange::{Direction, Exchange, TO_ETCD, TO_QUORATE, check_exchange};
 use super::identity::holds_etcd_data;
 use super::layout::database;
 use super::origin::hash_content;
-use super::recover::{OfflineMember, open_even_if_empty, open_still};
-use super::restore::restore;
+use super::preparation::Preparation;
+use super::recover::{OfflineMember, open_even_if_empty};
+use super::restore::check_v2_keys_with;
 use super::settings::DiskSettings;
 use super::space;
 use super::start_error::{StartError, io};
 use crate::engine::MemEngine;
 use crate::env::files::RealFiles;
 use crate::mvcc::Store;
-use crate::snapshot::{self, EtcdAlarms, EtcdCluster, EtcdMemberFiles, RestoreOptions};
+use crate::snapshot::{self, EtcdAlarms, EtcdCluster, EtcdMemberFiles, RestoreOptions, WalOutline};
 
 /// Fails if the layout or the file system of the data directory rules out a switch.
 ///
@@ -48,22 +50,28 @@ pub struct StoppedMember {
 /// A data directory whose member is stopped. etcd cannot start on it meanwhile.
 pub struct Switch {
     settings: DiskSettings,
+    /// The copy that was begun while etcd served.
+    copy: Option<EtcdCopy>,
+    wal: WalOutline,
     exchange: Exchange,
     direction: Direction,
     etcd_lock: Option<File>,
 }
 
 impl Switch {
-    /// Locks the directory, and cleans up after an interrupted conversion.
+    /// Takes over from `preparation`, or else locks the directory and cleans up after an interrupted conversion.
     ///
     /// # Errors
     /// Fails if etcd or another conversion is running on it.
-    pub fn begin(settings: &DiskSettings) -> Result<Self, StartError> {
+    pub fn begin(settings: &DiskSettings, preparation: Option<Preparation>) -> Result<Self, StartError> {
         let dir = &settings.data_dir;
-        let exchange = Exchange::begin(dir)?;
+        let (exchange, copy, wal) = match preparation {
+            Some(Preparation { exchange, copy, wal, .. }) => (exchange, copy, wal),
+            None => (Exchange::begin(dir)?, None, WalOutline::default()),
+        };
         let etcd_lock = holds_etcd_data(dir).then(|| lock_database(dir)).transpose()?;
         let direction = if etcd_lock.is_some() { TO_QUORATE } else { TO_ETCD };
-        Ok(Self { settings: settings.clone(), exchange, direction, etcd_lock })
+        Ok(Self { settings: settings.clone(), copy, wal, exchange, direction, etcd_lock })
     }
 
     /// Reads the member. Syncs its files first, so that the result is the same after a power loss.
@@ -79,7 +87,7 @@ impl Switch {
         if let Some(file) = &self.etcd_lock {
             file.sync_all().map_err(io(&database(dir)))?;
             let bytes = snapshot::etcd_database_bytes(dir)?;
-            let (cluster, alarms) = (snapshot::read_etcd_cluster(dir)?, EtcdAlarms::open(dir)?.at_end());
+            let (cluster, alarms) = (EtcdCluster::read(dir, &self.wal)?, EtcdAlarms::open(dir)?.at_end());
             return Ok(StoppedMember { cluster, alarms, bytes, quorate: None });
         }
         let member = open_even_if_empty(&self.settings, &RealFiles::shared())?;
@@ -98,13 +106,13 @@ impl Switch {
     /// # Errors
     /// Fails if the disk or the quota is too small, or the data cannot be converted. Nothing is staged then.
     pub fn stage_converted(
-        &self,
+        &mut self,
         member: &StoppedMember,
         cluster: EtcdCluster,
         options: RestoreOptions,
         quota: Option<u64>,
     ) -> Result<u64, StartError> {
-        let (dir, files) = (&self.settings.data_dir, RealFiles::shared());
+        let dir = &self.settings.data_dir;
         if let Some(OfflineMember { store, machine, .. }) = &member.quorate {
             let converted = space::check_for_etcd(dir, store, &cluster, quota)?;
             return self.exchange.stage(self.direction, |staging| {
@@ -112,13 +120,19 @@ impl Switch {
                 hash_content(machine, cluster.cluster_id)
             });
         }
-        space::check_for_quorate(dir, member.bytes)?;
+        if !options.discards_v2_keys {
+            check_v2_keys_with(dir, &self.wal)?;
+        }
+        let copy = match self.copy.take().filter(|copy| copy.can_finish(dir)) {
+            Some(copy) => copy.check_space(dir, member.bytes).map(|()| copy)?,
+            None => {
+                space::check_for_quorate(dir, member.bytes)?;
+                EtcdCopy::begin(self.exchange.scratch(), self.settings.rocks)?
+            }
+        };
         self.exchange.stage(self.direction, |staging| {
-            let staged = self.settings.in_dir(staging);
-            let options = RestoreOptions { skip_hash: true, ..options };
-            restore(dir, &staged, &plan_of(cluster), &options, &files)?;
-            write_etcd_guard(staging)?;
-            Ok(open_still(&staged, &files)?.machine.ancestry().origin)
+            let origin = copy.finish(dir, &self.settings.in_dir(staging), plan_of(cluster), &options)?;
+            write_etcd_guard(staging).map(|()| origin)
         })
     }
 
@@ -150,6 +164,7 @@ impl Switch {
     /// # Errors
     /// Fails if the disk does. `member` is then the original or the staged one, and whole.
     pub fn install(self) -> Result<PathBuf, StartError> {
+        drop(self.copy);
         self.exchange.install(self.direction)
     }
 
@@ -158,6 +173,7 @@ impl Switch {
     /// # Errors
     /// Fails if the disk does.
     pub fn discard(self) -> Result<(), StartError> {
+        drop(self.copy);
         self.exchange.discard(self.direction)
     }
 }

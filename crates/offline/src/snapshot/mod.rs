@@ -15,6 +15,7 @@ pub use etcd::{
     EtcdAlarms, EtcdCluster, EtcdMember, EtcdMemberFiles, etcd_database_bytes, etcd_proposal, etcd_v2_keys, read_etcd_cluster,
 };
 pub use etcd::{Founding, etcd_auth_rows, export_for_etcd, export_without_checkpoint, founding, save as save_for_etcd};
+pub use etcd::{ImportProgress, LiveImport, WalOutline};
 pub use export::{Export, export, export_with};
 pub use file::is_pipe;
 pub use quorate_core::snapshot::*;

@@ -6,6 +6,7 @@ use super::replay::{self, ChangeFiles, ReplayResult, ReplayTarget};
 use super::{SnapshotError, etcd, rows};
 use crate::engine::schema::sys;
 use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
+use crate::mvcc::ImportedHistory;
 use crate::state::predecessors;
 use bytes::Bytes;
 use prost::Message;
@@ -164,9 +165,31 @@ impl Restoring {
         }
         let (source, base, applied) = etcd::Source::read_while_hashing(path, options.skip_hash, |source| {
             let base = open()?;
-            let applied = etcd::load(&source, base.as_ref(), options.without_auth)?;
+            let (applied, _) = etcd::EtcdImport::new(base.clone()).finish(&source, options.without_auth)?;
             Ok((source, base, applied))
         })?;
+        Self::of_etcd(path, &source, base, applied, options)
+    }
+
+    /// Works like [`Restoring::begin`] for the stopped etcd in `data_dir`, part of whose history `begun` has imported.
+    pub(crate) fn resume(
+        data_dir: &Path,
+        begun: etcd::LiveImport,
+        options: &RestoreOptions,
+    ) -> Result<(Self, ImportedHistory), SnapshotError> {
+        let (source, import) = (etcd::Source::open(data_dir, true)?, begun.into_import());
+        let base = import.base.clone();
+        let (applied, history) = import.finish(&source, options.without_auth)?;
+        Ok((Self::of_etcd(data_dir, &source, base, applied, options)?, history))
+    }
+
+    fn of_etcd(
+        path: &Path,
+        source: &etcd::Source,
+        base: Arc<dyn Engine>,
+        applied: Applied,
+        options: &RestoreOptions,
+    ) -> Result<Self, SnapshotError> {
         let requests = source.requests()?;
         let origin = source.origin(applied.revision)?.filter(|_| requests.is_empty());
         if origin.is_none() && !options.deltas.files.is_empty() {

@@ -59,6 +59,7 @@ mod switch {
     mod full_disk;
     mod membership;
     mod obstacles;
+    mod preparation;
     mod round_trip;
     mod supervisor;
 }

@@ -1,6 +1,6 @@
 //! Decides whether a cluster can switch, and estimates the pause. This module performs no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_cli::switch::{Program, Readiness};
@@ -97,11 +97,8 @@ impl MemberView {
                 readiness.program
             ));
         }
-        let lacks_space = readiness.max_bytes.filter(|max_bytes| self.bytes > *max_bytes).map(|max_bytes| {
-            format!("its free disk space suffices for a store of {} MiB, not {} MiB", max_bytes >> 20, self.bytes.div_ceil(1 << 20))
-        });
         let advice = if program == Program::Etcd { ". Correct this, and restart the member to repeat the check" } else { "" };
-        readiness.problem.clone().or(lacks_space).map(|problem| problem + advice)
+        readiness.problem.clone().map(|problem| problem + advice)
     }
 }
 
@@ -123,10 +120,10 @@ pub fn first_v2_key(node: &serde_json::Value) -> Option<&str> {
     if node["dir"] == true { node["nodes"].as_array()?.iter().find_map(first_v2_key) } else { node["key"].as_str() }
 }
 
-/// Estimates the pause from the slowest member.
-pub fn estimate(members: &[MemberView]) -> Duration {
+/// Estimates the pause from the slowest member. Those that are `prepared` have converted their data.
+pub fn estimate(members: &[MemberView], prepared: &BTreeSet<u64>) -> Duration {
     let conversion = |member: &MemberView| {
-        let readiness = member.readiness()?;
+        let readiness = member.readiness().filter(|_| !prepared.contains(&member.id))?;
         let rehearsal = readiness.rehearsal.unwrap_or_default();
         let (passes, unrehearsed) = match readiness.program {
             Program::Etcd => (1, member.bytes.saturating_sub(rehearsal.bytes)),
@@ -148,7 +145,7 @@ mod tests {
     }
 
     fn ready(change: impl FnOnce(&mut Readiness)) -> MemberView {
-        let mut readiness = Readiness { max_bytes: Some(1 << 30), ..Readiness::default() };
+        let mut readiness = Readiness::default();
         change(&mut readiness);
         member(State::Supervised(readiness.into()))
     }
@@ -163,7 +160,6 @@ mod tests {
             (vec![up(), up(), member(State::NeverStarted)], "never served"),
             (vec![member(State::Unsupervised)], "QUORATE_ETCD_PROGRAM"),
             (vec![MemberView { is_learner: true, ..up() }], "learner"),
-            (vec![ready(|readiness| readiness.max_bytes = Some(100 << 20))], "100 MiB, not 160 MiB"),
             (vec![ready(|readiness| readiness.problem = Some("damaged".into()))], "damaged. Correct"),
             (vec![ready(|readiness| readiness.program = Program::Quorate)], "runs Quorate, unlike"),
         ] {
@@ -196,6 +192,8 @@ mod tests {
     #[test]
     fn estimate_adds_the_growth_since_the_rehearsal() {
         let rehearsed = ready(|readiness| readiness.rehearsal = Some(Rehearsal { bytes: 100 << 20, millis: 5000 }));
-        assert_eq!(estimate(&[rehearsed, ready(|_| {})]), BASE_PAUSE + Duration::from_secs(6));
+        let members = [rehearsed, ready(|_| {})];
+        assert_eq!(estimate(&members, &BTreeSet::new()), BASE_PAUSE + Duration::from_secs(6));
+        assert_eq!(estimate(&members, &[1].into()), BASE_PAUSE);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_cli::switch::{ARGV_PREFIX, CHECK_PATH, READINESS_PATH, Readiness};
+use quorate_cli::switch::{ARGV_PREFIX, CHECK_PATH, PreparationAnswer, READINESS_PATH, Readiness};
 use quorate_client::proto::etcdserverpb::{Member, StatusRequest};
 use quorate_client::{Config, page};
 use serde_json::Value;
@@ -75,7 +75,8 @@ async fn ask(config: &Config, url: &str) -> UrlState {
     let variables: Value = serde_json::from_str(&variables).unwrap_or_default();
     let id = variables["raft.status"]["id"].as_str().and_then(|id| u64::from_str_radix(id, 16).ok()).unwrap_or(0);
     if let Some(readiness) = variables["cmdline"][0].as_str().and_then(|name| name.strip_prefix(ARGV_PREFIX)) {
-        return Ok((id, serde_json::from_str(readiness).ok()));
+        let preparation = variables["file_descriptor_limit"].as_u64().map(PreparationAnswer::of);
+        return Ok((id, serde_json::from_str(readiness).ok().map(|readiness| Readiness { preparation, ..readiness })));
     }
     // Behind a load balancer, another member may answer this request.
     let readiness = page(config, url, READINESS_PATH).await.ok().and_then(|text| serde_json::from_str::<Readiness>(&text).ok());

@@ -15,13 +15,12 @@ fn mib(bytes: u64) -> u64 {
 /// Returns the member's line of the check.
 pub fn member(view: &MemberView) -> String {
     let name = &view.name;
-    let Readiness { program, max_bytes, rehearsal, warning, .. } = match &view.state {
+    let Readiness { program, rehearsal, warning, .. } = match &view.state {
         State::Down(reason) => return format!("{name}: does not respond ({reason})"),
         State::Unreached(reason) => return format!("{name}: not reached ({reason})"),
         State::NeverStarted | State::Unsupervised => return format!("{name}: not prepared for a switch"),
         State::Supervised(readiness) => &**readiness,
     };
-    let space = max_bytes.map_or(String::new(), |bytes| format!(", free space for {} MiB at its start", bytes >> 20));
     let rehearsal = match (program, rehearsal) {
         (Program::Quorate, None) => String::new(),
         (Program::Quorate, Some(done)) => format!(", {} MiB in etcd's format", mib(done.bytes)),
@@ -29,7 +28,7 @@ pub fn member(view: &MemberView) -> String {
         (Program::Etcd, None) => ", no rehearsal (a restart runs one)".into(),
     };
     let warning = warning.as_ref().map_or(String::new(), |warning| format!("\n{name}: warning: {warning}"));
-    format!("{name}: {program}, {} MiB{space}{rehearsal}{warning}", mib(view.bytes))
+    format!("{name}: {program}, {} MiB{rehearsal}{warning}", mib(view.bytes))
 }
 
 /// Says whether the members that respond have an etcd that can take over from Quorate.

@@ -45,6 +45,8 @@ pub struct EtcdAlarms {
     raised: BTreeSet<u64>,
     /// Requests that the WAL does not show as committed yet, by index.
     pending: BTreeMap<u64, AlarmRequest>,
+    /// The member IDs of the requests to clear an alarm that the database does not include.
+    cleared: Vec<u64>,
 }
 
 impl EtcdAlarms {
@@ -95,6 +97,11 @@ impl EtcdAlarms {
         self.raised
     }
 
+    /// Returns the member IDs of the requests to clear an alarm that were polled since the last call, committed or not.
+    pub fn take_cleared(&mut self) -> Vec<u64> {
+        std::mem::take(&mut self.cleared)
+    }
+
     /// Returns the cluster ID and the member ID. Both are 0 until a poll has found the WAL.
     pub fn ids(&self) -> (u64, u64) {
         (self.ids.cluster, self.ids.node)
@@ -109,7 +116,10 @@ impl EtcdAlarms {
                 // An entry replaces all entries from its index on.
                 self.pending.split_off(&index);
                 let request = Request::decode(data).ok().filter(|_| kind == log::NORMAL);
-                self.pending.extend(request.and_then(|request| Some((index, request.alarm?))));
+                if let Some(alarm) = request.and_then(|request| request.alarm) {
+                    self.cleared.extend((alarm.action == DEACTIVATE && index > self.applied).then_some(alarm.member));
+                    self.pending.insert(index, alarm);
+                }
             }
             _ => {}
         }

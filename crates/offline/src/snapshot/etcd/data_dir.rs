@@ -9,7 +9,7 @@ use quorate_cli::private;
 use super::cluster::{EtcdCluster, EtcdMember};
 use super::log::{self, MemberChange, Metadata};
 use super::membership::{ADD_NODE, Membership};
-use super::{SnapshotError, Source, raft_snapshot, save, schema};
+use super::{SnapshotError, Source, WalOutline, raft_snapshot, save, schema};
 use crate::bolt::Layout;
 use crate::mvcc::Store;
 
@@ -18,32 +18,37 @@ use crate::mvcc::Store;
 /// # Errors
 /// Fails if etcd is running, is too new, or its files are damaged.
 pub fn read_etcd_cluster(data_dir: &Path) -> Result<EtcdCluster, SnapshotError> {
-    let source = Source::open(data_dir, true)?;
-    source.is_of_known_version()?;
-    let mut stored = Membership::default();
-    source.each(schema::MEMBERS, |_, row| stored.add_row(row).map_err(|e| source.damaged(format!("a member: {e}"))))?;
-    source.each("members_removed", |id, _| {
-        stored.removed.insert(String::from_utf8_lossy(id).into_owned());
-        Ok(())
-    })?;
-    let (wal, snapshot) = (data_dir.join("member/wal"), raft_snapshot::newest(&data_dir.join("member/snap")).unwrap_or_default());
-    let (start, applied) = (snapshot.position.as_ref().map_or(0, |position| position.index), source.applied_index()?);
-    let (mut membership, tail) = match log::membership_tail(&wal, start) {
-        Ok(tail) if start + tail.entries.len() as u64 >= applied => (Membership::at_snapshot(snapshot, &stored), tail),
-        // etcd 3.7 needs no snapshot file, and takes its members from the database.
-        _ => (stored.clone(), log::membership_tail(&wal, applied)?),
-    };
-    membership.replay(&tail, &stored, applied).map_err(|e| source.damaged(format!("a membership change: {e}")))?;
-    Ok(EtcdCluster {
-        cluster_id: tail.ids.cluster,
-        member_id: tail.ids.node,
-        term: tail.term,
-        index: tail.entries.last().map_or(0, |entry| entry.index).max(tail.commit).max(applied),
-        members: membership.into_members(&stored),
-    })
+    EtcdCluster::read(data_dir, &WalOutline::default())
 }
 
 impl EtcdCluster {
+    /// Works like [`read_etcd_cluster`], but reads only the part of the WAL that `wal` lacks.
+    pub(crate) fn read(data_dir: &Path, wal: &WalOutline) -> Result<Self, SnapshotError> {
+        let source = Source::open(data_dir, true)?;
+        source.is_of_known_version()?;
+        let mut stored = Membership::default();
+        source.each(schema::MEMBERS, |_, row| stored.add_row(row).map_err(|e| source.damaged(format!("a member: {e}"))))?;
+        source.each("members_removed", |id, _| {
+            stored.removed.insert(String::from_utf8_lossy(id).into_owned());
+            Ok(())
+        })?;
+        let snapshot = raft_snapshot::newest(&data_dir.join("member/snap")).unwrap_or_default();
+        let (start, applied) = (snapshot.position.as_ref().map_or(0, |position| position.index), source.applied_index()?);
+        let (mut membership, tail) = match wal.tail(data_dir, start) {
+            Ok(tail) if start + tail.entries.len() as u64 >= applied => (Membership::at_snapshot(snapshot, &stored), tail),
+            // etcd 3.7 needs no snapshot file, and takes its members from the database.
+            _ => (stored.clone(), wal.tail(data_dir, applied)?),
+        };
+        membership.replay(&tail, &stored, applied).map_err(|e| source.damaged(format!("a membership change: {e}")))?;
+        Ok(EtcdCluster {
+            cluster_id: tail.ids.cluster,
+            member_id: tail.ids.node,
+            term: tail.term,
+            index: tail.entries.last().map_or(0, |entry| entry.index).max(tail.commit).max(applied),
+            members: membership.into_members(&stored),
+        })
+    }
+
     /// Returns true if the database in `data_dir` has authentication enabled.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! Log: what etcd's write-ahead log holds beyond its database, which is written later.
 //!
-//! In: the folder of a stopped member's log and the entry up to which the database has everything. Out: the requests after it, in order.
+//! In: the folder of a member's log and the entry up to which the database has everything. Out: the requests after it, in order.
 //! Entries that the log holds count as committed: one of them may have been acknowledged, and to keep one that never was does no harm.
 //!
 //! ```text
@@ -115,53 +115,90 @@ pub fn requests_after(dir: &Path, index: u64) -> Result<Vec<Bytes>, SnapshotErro
 
 /// Reads the entries after `index`. Fails like [`requests_after`].
 pub(super) fn tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
-    read_tail(dir, index, true)
+    TailReader::new(index, |_| true).finish(dir, index)
 }
 
-/// Works like [`tail`], but keeps only the data of membership changes.
-pub(super) fn membership_tail(dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
-    read_tail(dir, index, false)
+/// Reads the end of a log, which may grow between the calls.
+#[derive(Clone)]
+pub(super) struct TailReader {
+    /// The index after which entries are kept.
+    pub after: u64,
+    /// Selects the requests whose data is kept.
+    keeps_request: fn(&Bytes) -> bool,
+    /// The file that `cursor` is in.
+    file: Option<PathBuf>,
+    cursor: Cursor,
+    entries: BTreeMap<u64, Entry>,
+    last: u64,
+    state: State,
+    ids: Metadata,
 }
 
-fn read_tail(dir: &Path, index: u64, keeps_requests: bool) -> Result<Tail, SnapshotError> {
-    let files = files(dir).map_err(|error| SnapshotError::Io { path: dir.to_path_buf(), error })?;
-    let damaged = |text: String| SnapshotError::Damaged(format!("{}: {text}", dir.display()));
-    let next = index.saturating_add(1);
-    let begin = files.iter().rposition(|(first, _)| *first <= next);
-    let begin = begin.ok_or_else(|| damaged(format!("no file of the log has entry {next}")))?;
-    let mut entries: BTreeMap<u64, Entry> = BTreeMap::new();
-    let (mut last, mut state, mut cursor, mut ids) = (0, State::default(), Cursor::default(), Metadata::default());
-    for (n, (_, path)) in files.iter().enumerate().skip(begin) {
-        cursor.offset = 0;
-        records(path, n + 1 == files.len(), &mut cursor, |kind, data| {
-            match kind {
-                ENTRY => {
-                    let mut entry = Entry::decode(data)?;
-                    if !keeps_requests && entry.kind == NORMAL {
-                        entry.data = Bytes::new();
-                    }
-                    last = entry.index;
-                    // An entry takes the place of all from its index on.
-                    entries.split_off(&entry.index);
-                    if entry.index > index {
-                        entries.insert(entry.index, entry);
-                    }
-                }
-                STATE => state = State::decode(data)?,
-                METADATA => ids = Metadata::decode(data)?,
-                _ => {}
+impl TailReader {
+    pub fn new(after: u64, keeps_request: fn(&Bytes) -> bool) -> Self {
+        let (cursor, entries, state, ids) = Default::default();
+        Self { after, keeps_request, file: None, cursor, entries, last: 0, state, ids }
+    }
+
+    /// Returns true if etcd has removed the file at which the reader stands.
+    pub fn is_purged(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| !file.exists())
+    }
+
+    /// Reads the new records. After an error, the next call continues at the record that failed.
+    pub fn advance(&mut self, dir: &Path) -> Result<(), SnapshotError> {
+        let files = files(dir).map_err(|error| SnapshotError::Io { path: dir.to_path_buf(), error })?;
+        let next = self.after.saturating_add(1);
+        let begin = files.iter().rposition(|(first, path)| self.file.as_ref().map_or(*first <= next, |file| file == path));
+        let begin =
+            begin.ok_or_else(|| SnapshotError::Damaged(format!("{}: no file of the log has entry {next}", dir.display())))?;
+        for (n, (_, path)) in files.iter().enumerate().skip(begin) {
+            if self.file.replace(path.clone()).as_ref() != Some(path) {
+                self.cursor.offset = 0;
             }
-            Ok(())
-        })?;
+            let mut cursor = self.cursor;
+            let result = records(path, n + 1 == files.len(), &mut cursor, |kind, data| self.add_record(kind, data));
+            self.cursor = cursor;
+            result?;
+        }
+        Ok(())
     }
-    let State { term, commit } = state;
-    let whole = entries.keys().zip(next..=u64::MAX).all(|(has, wants)| *has == wants);
-    if !whole || commit > last.max(index) {
-        return Err(damaged(format!(
-            "entries after {index} are missing: the log ends at {last} and knew of {commit} as committed"
-        )));
+
+    fn add_record(&mut self, kind: i64, data: Bytes) -> Result<(), prost::DecodeError> {
+        match kind {
+            ENTRY => {
+                let mut entry = Entry::decode(data)?;
+                if entry.kind == NORMAL && !(self.keeps_request)(&entry.data) {
+                    entry.data = Bytes::new();
+                }
+                self.last = entry.index;
+                // An entry takes the place of all from its index on.
+                self.entries.split_off(&entry.index);
+                if entry.index > self.after {
+                    self.entries.insert(entry.index, entry);
+                }
+            }
+            STATE => self.state = State::decode(data)?,
+            METADATA => self.ids = Metadata::decode(data)?,
+            _ => {}
+        }
+        Ok(())
     }
-    Ok(Tail { ids, term, commit, entries: entries.into_values().collect() })
+
+    /// Reads the rest of a stopped etcd's log, and returns the entries after `index`, which is at least `after`.
+    pub fn finish(mut self, dir: &Path, index: u64) -> Result<Tail, SnapshotError> {
+        self.advance(dir)?;
+        let (State { term, commit }, last, next) = (self.state, self.last, index.saturating_add(1));
+        let entries = self.entries.split_off(&next);
+        let whole = entries.keys().zip(next..=u64::MAX).all(|(has, wants)| *has == wants);
+        if !whole || commit > last.max(index) {
+            return Err(SnapshotError::Damaged(format!(
+                "{}: entries after {index} are missing: the log ends at {last} and knew of {commit} as committed",
+                dir.display()
+            )));
+        }
+        Ok(Tail { ids: self.ids, term, commit, entries: entries.into_values().collect() })
+    }
 }
 
 /// The name of a log's first file.
@@ -191,7 +228,7 @@ pub(super) fn first_file(ids: Metadata, term: u64, index: u64, changes: &[Member
 }
 
 /// The position of the next record in a file.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Cursor {
     pub offset: u64,
     /// The running checksum of all earlier records, or 0 if none was read.

@@ -2,8 +2,8 @@
 //!
 //! A snapshot of etcd is its database as it was, a bbolt file ([`crate::bolt`]); `etcdctl snapshot save` puts a sha256 behind it, a copy
 //! of `member/snap/db` has none. A stopped etcd's data directory is taken as well, with what its [`log`] has beyond that. [`import`]
-//! makes durable rows of one, [`save`] one of a store, [`export`] one of a running member's rows, [`status`] says what it holds,
-//! [`schema`] has etcd's names.
+//! makes durable rows of one, [`live_import`] of a running etcd's database, [`save`] one of a store, [`export`] one of a running member's rows,
+//! [`status`] says what it holds, [`schema`] has etcd's names.
 
 mod alarms;
 mod cluster;
@@ -11,6 +11,7 @@ mod data_dir;
 mod export;
 mod founding;
 mod import;
+mod live_import;
 mod log;
 mod member_state;
 mod membership;
@@ -23,22 +24,25 @@ mod status;
 mod tests;
 mod users;
 mod v2_keys;
+mod wal_outline;
 
 pub use alarms::EtcdAlarms;
 pub use cluster::{EtcdCluster, EtcdMember};
 pub use data_dir::{EtcdMemberFiles, etcd_database_bytes, read_etcd_cluster};
 pub use export::{export_for_etcd, export_without_checkpoint};
 pub use founding::{Founding, founding};
-pub(super) use import::load;
+pub(super) use import::EtcdImport;
+pub use live_import::{ImportProgress, LiveImport};
 pub use requests::proposal as etcd_proposal;
 pub use save::save;
 pub(super) use status::status;
 pub use users::etcd_auth_rows;
 pub use v2_keys::etcd_v2_keys;
+pub use wal_outline::WalOutline;
 
 use super::file::{NO_HASH, WRONG_HASH};
 use super::{SnapshotError, count_read};
-use crate::bolt::{Bolt, BoltError, Bucket};
+use crate::bolt::{Bolt, BoltError, Bucket, between_commits};
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use prost::Message;
@@ -46,6 +50,7 @@ use quorate_proto::state::SnapshotHeader;
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io::Read;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 /// A database's length is a multiple of this, so that a file with a sha256 is told from one without.
@@ -104,11 +109,25 @@ impl Source {
 
     fn of_file(path: &Path, skip_hash: bool) -> Result<Self, SnapshotError> {
         let fail = |error: std::io::Error| SnapshotError::Io { path: path.to_path_buf(), error };
-        let mut file = File::open(path).map_err(fail)?;
+        let file = File::open(path).map_err(fail)?;
         if let Err(TryLockError::WouldBlock) = file.try_lock_shared() {
             let text = "a running etcd writes to it: stop it, or take a snapshot with `etcdctl snapshot save`";
             return Err(SnapshotError::Refused(format!("{}: {text}", path.display())));
         }
+        Self::of_open_file(path, file, skip_hash)
+    }
+
+    /// Runs `read` on the database of the etcd that is running on `data_dir`. Returns `None` if etcd committed meanwhile.
+    fn read_running<T>(data_dir: &Path, read: impl FnOnce(&Self) -> Result<T, SnapshotError>) -> Result<Option<T>, SnapshotError> {
+        // A defragmentation or a snapshot from the leader replaces the file, so each call opens it.
+        let path = data_dir.join("member/snap/db");
+        let fail = |error| SnapshotError::Io { path: path.clone(), error };
+        let file = File::open(&path).map_err(fail)?;
+        between_commits(&file, || read(&Self::of_open_file(&path, file.try_clone().map_err(fail)?, true)?)).transpose()
+    }
+
+    fn of_open_file(path: &Path, mut file: File, skip_hash: bool) -> Result<Self, SnapshotError> {
+        let fail = |error: std::io::Error| SnapshotError::Io { path: path.to_path_buf(), error };
         let length = file.metadata().map_err(fail)?.len();
         let size = if length % ALIGN == HASH { length - HASH } else { length };
         let bolt = Bolt::open(file.try_clone().map_err(fail)?, size).map_err(|e| in_file(path, e))?;
@@ -171,15 +190,27 @@ impl Source {
 
     /// Gives each row of a bucket to `visit`, in order; there may be no such bucket.
     fn each(&self, bucket: &str, mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), SnapshotError>) -> Result<(), SnapshotError> {
-        let Some(found) = self.buckets.get(bucket.as_bytes()) else { return Ok(()) };
+        self.each_from(bucket, &[], |key, value| visit(key, value).map(ControlFlow::Continue)).map(drop)
+    }
+
+    /// Works like [`Self::each`] for the keys from `from` on, until `visit` breaks.
+    fn each_from(
+        &self,
+        bucket: &str,
+        from: &[u8],
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, SnapshotError>,
+    ) -> Result<ControlFlow<()>, SnapshotError> {
+        let Some(found) = self.buckets.get(bucket.as_bytes()) else { return Ok(ControlFlow::Continue(())) };
         let row = |key: &[u8], value: &[u8]| {
             count_read(key.len() + value.len());
-            visit(key, value).map_err(Stop::Visitor)
+            visit(key, value).map_err(Stop::Visitor)?.continue_value().ok_or(Stop::Break)
         };
-        self.bolt.each(found, row).map_err(|stop| match stop {
-            Stop::Visitor(e) => e,
-            Stop::Bolt(e) => in_file(&self.path, e),
-        })
+        match self.bolt.each_from(found, from, row) {
+            Ok(()) => Ok(ControlFlow::Continue(())),
+            Err(Stop::Break) => Ok(ControlFlow::Break(())),
+            Err(Stop::Visitor(e)) => Err(e),
+            Err(Stop::Bolt(e)) => Err(in_file(&self.path, e)),
+        }
     }
 
     /// Gives each row of the history that can still be read to `visit`, and what is wrong with the others to `lost`.
@@ -216,6 +247,7 @@ impl Source {
 
 /// Why a walk ended early.
 enum Stop {
+    Break,
     Visitor(SnapshotError),
     Bolt(BoltError),
 }

@@ -34,7 +34,7 @@ fn written(bytes: &[u8]) -> tempfile::NamedTempFile {
 
 fn loaded(path: &Path, skip_hash: bool) -> Result<(Applied, Arc<MemEngine>), SnapshotError> {
     let base = Arc::<MemEngine>::default();
-    let applied = load(&Source::open(path, skip_hash)?, base.as_ref(), false)?;
+    let applied = EtcdImport::new(base.clone()).finish(&Source::open(path, skip_hash)?, false)?.0;
     Ok((applied, base))
 }
 
@@ -142,7 +142,7 @@ fn a_protected_store_stays_protected() {
 
     let open = |path: &Path, without_auth| {
         let base = Arc::<MemEngine>::default();
-        let applied = load(&Source::open(path, false).unwrap(), base.as_ref(), without_auth).unwrap();
+        let applied = EtcdImport::new(base.clone()).finish(&Source::open(path, false).unwrap(), without_auth).unwrap().0;
         opened(&applied, base)
     };
     let table = |store: &Store| {

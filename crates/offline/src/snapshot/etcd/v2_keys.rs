@@ -11,7 +11,7 @@ use bytes::Bytes;
 use prost::Message;
 use serde_json::Value;
 
-use super::{SnapshotError, Source, log, raft_snapshot, schema};
+use super::{SnapshotError, Source, WalOutline, raft_snapshot, schema};
 
 /// The directory of clients' keys in the v2 store. `/0` holds the membership.
 const KEYS: &str = "/1";
@@ -59,7 +59,7 @@ struct Keys(BTreeMap<String, Key>);
 ///
 /// # Errors
 /// Fails if etcd is running, or its v2 store cannot be read.
-pub fn etcd_v2_keys(data_dir: &Path) -> Result<Vec<String>, SnapshotError> {
+pub fn etcd_v2_keys(data_dir: &Path, wal: &WalOutline) -> Result<Vec<String>, SnapshotError> {
     if !may_have_v2_store(&Source::open(data_dir, true)?)? {
         return Ok(Vec::new());
     }
@@ -70,7 +70,7 @@ pub fn etcd_v2_keys(data_dir: &Path) -> Result<Vec<String>, SnapshotError> {
         keys.load(&store.ok_or_else(damaged)?["Root"]["Children"]["1"]);
         index = snapshot.position.unwrap_or_default().index;
     }
-    for entry in log::tail(&data_dir.join("member/wal"), index)?.entries {
+    for entry in wal.tail(data_dir, index)?.entries {
         // Other entries are v3 requests or membership changes.
         if let Ok(request) = Request::decode(entry.data) {
             keys.apply(request, entry.index);

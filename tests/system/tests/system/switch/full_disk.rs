@@ -1,13 +1,12 @@
-//! A disk that has no room for the conversion cancels the switch.
+//! A disk that has no room for the conversion prevents or cancels the switch.
 
 use system_tests::small_disk::SmallDisk;
-use system_tests::switch::{Cluster, ETCD, QUORATE, assert_rejected, eventually, wait_for_output};
+use system_tests::switch::{Cluster, ETCD, QUORATE, eventually, wait_for_output};
 
 /// Enough for etcd to run, but less than the 128 MiB that a switch requires.
 const FREE_BYTES: u64 = 32 << 20;
 
-/// Starts three members, and then fills the disks of the first `count`. The check does not notice,
-/// because it reports the free space at each member's start.
+/// Starts three members, and then fills the disks of the first `count`.
 fn start_and_fill(count: usize) -> (Vec<SmallDisk>, Cluster) {
     let disks: Vec<_> = (0..count).map(|_| SmallDisk::new("320m")).collect();
     let mut cluster = Cluster::new(3);
@@ -22,21 +21,18 @@ fn start_and_fill(count: usize) -> (Vec<SmallDisk>, Cluster) {
 /// Asserts that etcd serves, and that the switch succeeds once the disks have room.
 fn assert_cancelled(disks: &[SmallDisk], cluster: &mut Cluster) {
     cluster.assert_serves(ETCD);
-    for (at, disk) in disks.iter().enumerate() {
-        disk.free();
-        cluster.restart(at);
-    }
+    disks.iter().for_each(SmallDisk::free);
     cluster.switch(QUORATE);
 }
 
 #[test]
 #[ignore = "needs etcd and root"]
-fn full_disk_on_one_or_all_members_cancels_the_switch() {
+fn full_disk_on_one_or_all_members_prevents_the_switch() {
     for count in [1, 3] {
         let (disks, mut cluster) = start_and_fill(count);
-        let before = cluster.state(0);
-        assert_rejected(cluster.quoratectl(&["switch"]), "free");
-        assert_eq!(cluster.state(0), before);
+        let before = (cluster.state(0), cluster.members[0].etcd_child());
+        cluster.assert_switch_rejected(QUORATE, "it has too little free disk space");
+        assert_eq!((cluster.state(0), cluster.members[0].etcd_child()), before);
         assert_cancelled(&disks, &mut cluster);
     }
 }
@@ -46,10 +42,7 @@ fn full_disk_on_one_or_all_members_cancels_the_switch() {
 fn alarm_disarm_ends_a_cancelled_switch_whose_command_died() {
     for count in [1, 3] {
         let (disks, mut cluster) = start_and_fill(count);
-        let etcd = cluster.members[0].etcd_child();
-        let mut command = cluster.spawn_quoratectl(&["switch"]);
-        eventually(|| if cluster.members[0].etcd_child() == etcd { Err(command.log()) } else { Ok(()) });
-        command.kill();
+        cluster.fence();
 
         for at in 0..3 {
             wait_for_output(cluster.members[at].process(), "alarm disarm", 1);

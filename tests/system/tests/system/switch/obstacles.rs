@@ -4,11 +4,9 @@ use harness::{initial_cluster, quorate};
 use quorate_proto::etcdserverpb::AlarmType;
 use std::process::Command;
 use std::time::Duration;
-use system_tests::switch::{Cluster, ETCD, QUORATE, assert_rejected, eventually, finish};
+use system_tests::switch::{Cluster, ETCD, FIRST_FENCE, QUORATE, assert_rejected, eventually, finish};
 use system_tests::text;
 
-/// The member ID of the alarm that fences a cluster's first switch.
-const FIRST_FENCE: u64 = 0x5357_4348_0000_0001;
 /// A supervisor notices a fence within a small part of this time.
 const OBSERVATION: Duration = Duration::from_secs(2);
 
