@@ -55,6 +55,17 @@ fn one_member_switches_repeatedly_and_keeps_the_newest_files_of_each_program() {
 
 #[test]
 #[ignore = "needs etcd"]
+fn truncated_copy_supersedes_no_older_one() {
+    let mut cluster = Cluster::new(1).start();
+    [QUORATE, ETCD, QUORATE].iter().for_each(|program| cluster.switch(program));
+    let dir = cluster.members[0].dir.clone();
+    std::fs::File::options().write(true).open(dir.join("member.etcd.2/snap/db")).unwrap().set_len(3 * 4096).unwrap();
+    cluster.switch(ETCD);
+    assert!(dir.join("member.quorate").exists());
+}
+
+#[test]
+#[ignore = "needs etcd"]
 fn five_members_switch_and_return() {
     switch_with_open_streams(Cluster::new(5).with_mutual_tls(&[CORRUPTION_CHECK]), &[QUORATE, ETCD]);
 }
