@@ -10,6 +10,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use tower::ServiceExt;
 
 use super::pages::PLAIN;
+use super::websocket;
 use crate::net::ConnInfo;
 
 /// All, or only those named.
@@ -58,6 +59,10 @@ impl Access {
             list if list.allows("*") => Some(HeaderValue::from_static("*")),
             list => request.headers().get(header::ORIGIN).filter(|o| o.to_str().is_ok_and(|o| list.allows(o))).cloned(),
         };
+        // Browsers do not apply CORS to a WebSocket.
+        if origin.is_none() && request.headers().contains_key(header::ORIGIN) && websocket::is_requested(request.headers()) {
+            return (StatusCode::FORBIDDEN, PLAIN, "this origin may not open a WebSocket: add it to --cors\n").into_response();
+        }
         let mut response = if request.method() == Method::OPTIONS {
             StatusCode::OK.into_response()
         } else {

@@ -11,7 +11,7 @@ use std::sync::{Arc, LazyLock};
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use bytes::{BufMut, Bytes, BytesMut};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -60,9 +60,18 @@ impl JsonTranscoder {
     pub fn new(router: Router, max_request_bytes: usize) -> Self {
         Self { router, max_message_bytes: max_request_bytes.saturating_add(GRPC_ROOM) }
     }
+
+    pub(super) fn max_json_bytes(&self) -> usize {
+        self.max_message_bytes.saturating_mul(2)
+    }
 }
 
-pub(super) async fn serve(State(calls): State<Arc<JsonTranscoder>>, request: Request) -> Response {
+/// Returns true if the call at `path` reads any number of requests.
+pub(super) fn takes_stream(path: &str) -> bool {
+    METHODS.get(path).is_some_and(|(_, method)| method.is_client_streaming())
+}
+
+pub(super) async fn serve(calls: &JsonTranscoder, request: Request) -> Response {
     let Some((path, method)) = METHODS.get(request.uri().path()) else {
         return refusal(StatusCode::NOT_FOUND, &Status::not_found("Not Found"));
     };

@@ -12,6 +12,7 @@ mod json_stream;
 mod pages;
 mod route_table;
 mod status_page;
+mod websocket;
 
 pub use access::{Access, AllowList};
 pub use health::{Alarm, HealthSource, ReadFuture};
@@ -48,7 +49,7 @@ pub fn client_routes(pages: &StatusSources, calls: Option<JsonTranscoder>, more:
         .route("/debug/vars", any(pages::vars).with_state(pages.live.clone()))
         .route("/debug/quorate", get(pages::live).with_state(pages.live.clone()));
     if let Some(calls) = calls {
-        router = router.route("/v3/{*path}", any(json::serve).with_state(Arc::new(calls)));
+        router = router.route("/v3/{*path}", any(websocket::serve).with_state(Arc::new(calls)));
     }
     if let Some(more) = more {
         router = router.merge(more);

@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::IntoResponse;
+use futures::future::BoxFuture;
 use http::{Request, StatusCode, header};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use quorate_http2::{Answers, Charge, ConnectionAccount, MIN_PROGRESS, STALL_TIMEOUT};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
@@ -26,6 +28,22 @@ const MAX_BUFFER_BYTES: usize = 80 << 10;
 /// hyper's initial buffers and a handler.
 const OVERHEAD_BYTES: usize = 24 << 10;
 
+/// An extension of a `101 Switching Protocols` response, with the work on the upgraded connection.
+///
+/// The connection's own task runs that work, so it stays within the limits of connections and memory.
+#[derive(Clone, Default)]
+pub struct AfterUpgrade(Arc<Mutex<Option<BoxFuture<'static, ()>>>>);
+
+impl AfterUpgrade {
+    pub fn new(work: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self(Arc::new(Mutex::new(Some(Box::pin(work)))))
+    }
+
+    fn take(&self) -> Option<BoxFuture<'static, ()>> {
+        self.0.lock().take()
+    }
+}
+
 pub(super) async fn serve<S>(
     stream: S,
     handler: impl Answers + Send + 'static,
@@ -37,9 +55,10 @@ where
 {
     let account = memory.request(OVERHEAD_BYTES);
     let stream = ChargedStream { stream, charge: account.charge(), read_since_write: 0, stall: None, progress: 0 };
-    let requests = account.clone();
+    let after_upgrade = AfterUpgrade::default();
+    let (requests, slot) = (account.clone(), after_upgrade.clone());
     let service = service_fn(move |request: Request<hyper::body::Incoming>| {
-        let (response, account) = (handler.answer(request.map(Body::new)), requests.clone());
+        let (response, account, slot) = (handler.answer(request.map(Body::new)), requests.clone(), slot.clone());
         async move {
             let response = tokio::select! {
                 biased;
@@ -49,6 +68,9 @@ where
                 }
                 response = response => response,
             };
+            if let Some(work) = response.extensions().get::<AfterUpgrade>() {
+                *slot.0.lock() = work.take();
+            }
             Ok::<_, Infallible>(response.map(|body| ChargedBody { body, account }))
         }
     });
@@ -64,13 +86,18 @@ where
         tokio::select! {
             // The connection is polled first, so that a request without a response gets its 503.
             biased;
-            result = account.scope(connection.as_mut()) => return Ok(result?),
+            result = account.scope(connection.as_mut()) => break result?,
             () = poll_fn(|cx| memory.poll_excess(cx)) => return Err(memory.reject().into()),
             () = closing.cancelled(), if !is_closing => {
                 is_closing = true;
                 connection.as_mut().graceful_shutdown();
             }
         }
+    }
+    let Some(work) = after_upgrade.take() else { return Ok(()) };
+    tokio::select! {
+        () = account.scope(work) => Ok(()),
+        () = poll_fn(|cx| memory.poll_excess(cx)) => Err(memory.reject().into()),
     }
 }
 

@@ -31,6 +31,7 @@ pub use address::{Address, BindError, HostOrPath, Listener, bind_tcp};
 pub use byte_counter::{ByteCounts, Metered};
 pub use child_socket::ChildSocket;
 pub use connection::{ConnInfo, Origin, Remote};
+pub use http1::AfterUpgrade;
 pub use limit::ConnectionLimit;
 pub use quorate_http2::{MemoryAccount, Settings as Http2};
 pub use request_body::BodyReader;

@@ -62,4 +62,5 @@ mod switch {
     mod preparation;
     mod round_trip;
     mod supervisor;
+    mod websocket;
 }
