@@ -60,7 +60,7 @@ impl Access {
             list => request.headers().get(header::ORIGIN).filter(|o| o.to_str().is_ok_and(|o| list.allows(o))).cloned(),
         };
         // Browsers do not apply CORS to a WebSocket.
-        if origin.is_none() && request.headers().contains_key(header::ORIGIN) && websocket::is_requested(request.headers()) {
+        if origin.is_none() && is_cross_origin(request.headers()) && websocket::is_requested(request.headers()) {
             return (StatusCode::FORBIDDEN, PLAIN, "this origin may not open a WebSocket: add it to --cors\n").into_response();
         }
         let mut response = if request.method() == Method::OPTIONS {
@@ -79,6 +79,12 @@ impl Access {
         }
         response
     }
+}
+
+/// Some WebSocket libraries send the server's own address as their origin.
+fn is_cross_origin(headers: &HeaderMap) -> bool {
+    let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    text(header::ORIGIN).is_some_and(|origin| origin.split_once("://").is_none_or(|(_, host)| Some(host) != text(header::HOST)))
 }
 
 fn allow(headers: &mut HeaderMap, origin: HeaderValue) {

@@ -207,7 +207,11 @@ impl Requests {
             let frame = match next_object(&mut requests.body, requests.limit.saturating_mul(2)).await {
                 Ok(Some(json)) => requests.translate(&json).ok(),
                 Err(status) if status.code() == Code::Unavailable => return Err(status),
-                _ if stays_open => std::future::pending().await,
+                _ if stays_open => {
+                    // A WebSocket reads on, and notices the end of its connection, only once nobody waits for its messages.
+                    drop(requests);
+                    return std::future::pending().await;
+                }
                 _ => None,
             };
             Ok(frame.map(|frame| (frame, requests)))

@@ -19,22 +19,27 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::server::create_response;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
-use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_util::io::InspectReader;
 
 use super::json::{self, JsonTranscoder};
-use crate::net::{AfterUpgrade, ConnInfo};
+use crate::net::{AfterUpgrade, ConnInfo, wait_for_late_message};
 
 /// The subprotocol that precedes a token. Browsers cannot set `Authorization`.
 const BEARER: &str = "Bearer";
 /// A larger response is sent in fragments, so the socket never holds a copy of it.
 const FRAME_BYTES: usize = 16 << 10;
+const CONTROL_HEADER_BYTES: usize = 6;
 const READ_BUFFER_BYTES: usize = 4 << 10;
 const WRITE_BUFFER_BYTES: usize = 2 * FRAME_BYTES;
 
 pub(super) fn is_requested(headers: &HeaderMap) -> bool {
-    headers.get(header::UPGRADE).is_some_and(|protocol| protocol.as_bytes().eq_ignore_ascii_case(b"websocket"))
+    let has = |name, token: &str| {
+        let lists = headers.get_all(name).into_iter().filter_map(|list| list.to_str().ok());
+        lists.flat_map(|list| list.split(',')).any(|item| item.trim().eq_ignore_ascii_case(token))
+    };
+    has(header::UPGRADE, "websocket") && has(header::CONNECTION, "upgrade")
 }
 
 /// Serves a call of the JSON gateway over the transport that the client asks for.
@@ -65,7 +70,7 @@ pub(super) async fn serve(State(calls): State<Arc<JsonTranscoder>>, mut request:
 fn authorization(headers: &HeaderMap) -> Option<HeaderValue> {
     let cookies = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok()).flat_map(|list| list.split(';'));
     let cookie = cookies.filter_map(|cookie| cookie.trim().strip_prefix("token=")).map(|token| token.trim_matches('"')).next();
-    let protocol = || headers.get(header::SEC_WEBSOCKET_PROTOCOL)?.to_str().ok()?.strip_prefix(BEARER)?.strip_prefix(',');
+    let protocol = || Some(headers.get(header::SEC_WEBSOCKET_PROTOCOL)?.to_str().ok()?.split_once("Bearer,")?.1);
     format!("{BEARER} {}", cookie.or_else(protocol)?.trim()).try_into().ok()
 }
 
@@ -85,12 +90,14 @@ async fn relay(calls: Arc<JsonTranscoder>, call: Request<()>, upgrade: OnUpgrade
         .max_frame_size(Some(max_bytes))
         .max_message_size(Some(max_bytes));
     let (mut sink, mut messages) = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await.split();
-    let (sender, requests) = mpsc::channel::<Result<Bytes, Infallible>>(1);
+    let (sender, mut requests) = mpsc::channel::<Result<Bytes, Infallible>>(1);
     let takes_stream = json::takes_stream(call.uri().path());
     let read = async {
         let mut sender = Some(sender);
         while let Some(Ok(message)) = messages.next().await {
             if !message.is_text() && !message.is_binary() {
+                // A control frame may arrive between the fragments of a message.
+                partial_bytes.store(partial_bytes.load(Relaxed).saturating_sub(CONTROL_HEADER_BYTES + message.len()), Relaxed);
                 continue;
             }
             partial_bytes.store(0, Relaxed);
@@ -101,14 +108,17 @@ async fn relay(calls: Arc<JsonTranscoder>, call: Request<()>, upgrade: OnUpgrade
         }
     };
     let write = async {
-        let response = json::serve(&calls, call.map(|()| Body::from_stream(ReceiverStream::new(requests)))).await;
+        // The socket may be idle for any time before its first request.
+        let first = futures::stream::iter(requests.recv().await);
+        let response = json::serve(&calls, call.map(|()| Body::from_stream(first.chain(ReceiverStream::new(requests))))).await;
         if send_lines(response.into_body(), &mut sink).await.is_some() {
-            let _ = sink.close().await;
+            let _ = sink.send(Message::Close(Some(CloseFrame { code: CloseCode::Normal, reason: "".into() }))).await;
         }
     };
     tokio::select! {
         () = read => {}
         () = write => {}
+        _ = wait_for_late_message(|| partial_bytes.load(Relaxed)) => {}
     }
 }
 

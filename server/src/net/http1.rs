@@ -97,6 +97,7 @@ where
     let Some(work) = after_upgrade.take() else { return Ok(()) };
     tokio::select! {
         () = account.scope(work) => Ok(()),
+        () = closing.cancelled() => Ok(()),
         () = poll_fn(|cx| memory.poll_excess(cx)) => Err(memory.reject().into()),
     }
 }

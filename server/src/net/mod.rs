@@ -34,7 +34,7 @@ pub use connection::{ConnInfo, Origin, Remote};
 pub use http1::AfterUpgrade;
 pub use limit::ConnectionLimit;
 pub use quorate_http2::{MemoryAccount, Settings as Http2};
-pub use request_body::BodyReader;
+pub use request_body::{BodyReader, wait_for_late_message};
 pub use threads::NetThreads;
 pub use tls::{ClientTls, ServerTls, TlsDialer, TlsError, TlsSettings, TlsVersion};
 

@@ -1,7 +1,7 @@
 //! Reads the messages of a request body, for every protocol.
 //!
 //! The reader charges the bytes as they arrive, paces large uploads while memory is short, and
-//! enforces the deadline of a message. It is the only code that accumulates a request body.
+//! enforces the deadline of a message. Only a WebSocket assembles a message before the reader gets it.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use axum::body::{Body, HttpBody};
 use bytes::{Buf, Bytes};
 use http_body_util::BodyExt;
 use quorate_http2::{Charge, MIN_PROGRESS, STALL_TIMEOUT, admission};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::Status;
 
 /// A message must arrive within this time, plus one second for each [`MIN_BYTES_PER_SECOND`] received.
@@ -152,6 +152,21 @@ impl BodyReader {
             None => self.body = None,
         }
         Ok(self.body.is_some())
+    }
+}
+
+/// Enforces the deadline of messages that the caller assembles. `received` returns the bytes of the incomplete one, or 0.
+/// Completes when a message is late.
+pub async fn wait_for_late_message(received: impl Fn() -> usize) -> Status {
+    let (charge, mut deadline) = (Charge::current(), MessageDeadline::start());
+    loop {
+        sleep_until(deadline.next_check).await;
+        let bytes = received();
+        if bytes == 0 || bytes < deadline.received_at_check {
+            deadline = MessageDeadline::start();
+        } else if let Err(status) = deadline.check(bytes, &charge) {
+            return status;
+        }
     }
 }
 

@@ -16,8 +16,12 @@ use crate::startup::{ExitError, limit_or_available};
 
 /// The copy is kept for this long after the last request, so a switch can use that of a check.
 const LIFETIME: Duration = Duration::from_secs(60);
+/// A copy counts as current for this long while it follows etcd's writes.
+const MAX_LAG: Duration = Duration::from_secs(1);
 /// The memory that must be left beside etcd. All members prepare at once, so the kernel would otherwise kill them all.
 const MEMORY_BYTES: u64 = 192 << 20;
+/// The part of that memory that must stay unused.
+const SPARE_MEMORY_BYTES: u64 = 32 << 20;
 
 /// The thread that serves the requests.
 pub struct Preparer(JoinHandle<Option<Preparation>>);
@@ -69,7 +73,6 @@ impl Shown {
 
 impl Drop for Shown {
     fn drop(&mut self) {
-        // etcd may have ended.
         let _ = self.answer.map(|answer| self.etcd.show(PreparationAnswer { state: PreparationState::Copying, ..answer }));
     }
 }
@@ -83,14 +86,20 @@ fn serve(
 ) -> Result<(), Stopped> {
     tracing::info!("converting a copy of etcd's data, to prepare a switch to Quorate");
     let (mut preparation, mut requested, mut checked) = (Ok(None), Instant::now(), None::<Instant>);
-    let mut shown = Shown { etcd, answer: None };
+    let (mut shown, mut caught_up) = (Shown { etcd, answer: None }, None::<Instant>);
     while requested.elapsed() < LIFETIME {
         let mut step = preparation.and_then(|preparation| advance(settings, preparation).map_err(|error| state_after(&error)));
         // The step has checked the space, which even a switch without a copy needs.
         if step.is_ok() && checked.is_none_or(|at| at.elapsed() > POLL_INTERVAL) {
             (step, checked) = (check_memory(etcd).and(step), Some(Instant::now()));
         }
+        caught_up = match &step {
+            Ok((_, ImportProgress::Current)) => Some(Instant::now()),
+            Ok((_, ImportProgress::Behind)) => caught_up.filter(|at| at.elapsed() < MAX_LAG),
+            _ => None,
+        };
         let (state, wait) = match &step {
+            Ok((_, ImportProgress::Behind)) if caught_up.is_some() => (PreparationState::Current, Duration::ZERO),
             Ok((_, ImportProgress::Current)) => (PreparationState::Current, POLL_INTERVAL),
             Ok((_, ImportProgress::Waiting)) => (PreparationState::Copying, POLL_INTERVAL),
             Ok((_, ImportProgress::Behind | ImportProgress::Outdated)) => (PreparationState::Copying, Duration::ZERO),
@@ -105,7 +114,11 @@ fn serve(
                 (request, requested) = (next, Instant::now());
             }
             Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => return Err(Stopped(preparation.ok().flatten())),
+            Err(RecvTimeoutError::Disconnected) => {
+                // etcd's PID may be reused.
+                shown.answer = None;
+                return Err(Stopped(preparation.ok().flatten()));
+            }
         }
     }
     Ok(())
@@ -121,11 +134,13 @@ fn advance(settings: &DiskSettings, begun: Option<Box<Preparation>>) -> Result<(
 fn check_memory(etcd: EtcdProcess) -> Result<(), PreparationState> {
     // The kernel can evict etcd's mapped database, unless etcd has locked it.
     let used = ["RssAnon:", "VmLck:"].iter().filter_map(|field| read_bytes(&etcd.status_path(), field)).sum();
-    let left = limit_or_available(None).saturating_sub(used).min(read_bytes("/proc/meminfo", "MemAvailable:").unwrap_or(u64::MAX));
-    if left >= MEMORY_BYTES {
+    let own = read_bytes("/proc/self/status", "RssAnon:").unwrap_or(0);
+    let available = read_bytes("/proc/meminfo", "MemAvailable:").map_or(u64::MAX, |bytes| bytes + own);
+    let (left, needed) = (limit_or_available(None).saturating_sub(used).min(available), MEMORY_BYTES.max(own + SPARE_MEMORY_BYTES));
+    if left >= needed {
         return Ok(());
     }
-    let error = format!("{} MiB of memory are left beside etcd, and the copy needs {} MiB", left >> 20, MEMORY_BYTES >> 20);
+    let error = format!("{} MiB of memory are left beside etcd, and the copy needs {} MiB", left >> 20, needed >> 20);
     tracing::warn!(error, "cannot prepare the switch to Quorate");
     Err(PreparationState::Failed)
 }

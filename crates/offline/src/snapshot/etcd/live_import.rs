@@ -16,6 +16,7 @@ use crate::engine::Engine;
 
 /// A slice must be read between two of etcd's commits, which can be a millisecond apart.
 const SLICE_BYTES: usize = 128 << 10;
+const MAX_ATTEMPTS: usize = 100;
 
 /// The state after one slice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub enum ImportProgress {
     Behind,
     /// The import has all rows of etcd's newest commit.
     Current,
-    /// etcd is compacting, so the import has not begun.
+    /// etcd is compacting, or commits too often for a slice to be read.
     Waiting,
     /// etcd has compacted since the import began. A new one must begin.
     Outdated,
@@ -72,11 +73,8 @@ impl LiveImport {
     /// Fails if etcd's database is damaged, or the engine cannot be written. The import is then unusable.
     pub fn advance(&mut self, data_dir: &Path) -> Result<ImportProgress, SnapshotError> {
         let from = self.import.next_key();
-        let slice = loop {
-            if let Some(slice) = Source::read_running(data_dir, |source| Slice::read(source, &from))? {
-                break slice;
-            }
-        };
+        let mut attempts = (0..MAX_ATTEMPTS).map(|_| Source::read_running(data_dir, |source| Slice::read(source, &from)));
+        let Some(slice) = attempts.find_map(Result::transpose).transpose()? else { return Ok(ImportProgress::Waiting) };
         let Compaction { scheduled, finished } = slice.compaction;
         self.database_bytes = slice.database_bytes;
         if self.compacted.is_some_and(|compacted| compacted != scheduled) {

@@ -1,5 +1,6 @@
 //! A WebSocket client of the JSON gateway gets the same results from etcd and from Quorate.
 
+use std::io::ErrorKind;
 use std::net::TcpStream;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -82,8 +83,10 @@ fn websocket_client_works_before_and_after_the_switch() {
     let mut unary = Socket::open(&cluster, "/v3/auth/authenticate", &[("Origin", "http://allowed.test")]);
     assert!(unary.ask(login)["token"].is_string() && unary.0.read().unwrap().is_close());
     assert!(Socket::try_open(&cluster, "/v3/watch", &[("Origin", "http://other.test")]).is_none());
+    assert!(Socket::try_open(&cluster, "/v3/watch", &[("Origin", &cluster.members[0].client)]).is_some());
 
     let mut oversized = Socket::open(&cluster, "/v3/watch", &[]);
-    assert!(oversized.0.send(Message::text(" ".repeat(8 << 20))).is_err() || oversized.0.read().is_err());
+    let ended = oversized.0.send(Message::text(" ".repeat(8 << 20))).and_then(|()| oversized.0.read()).unwrap_err();
+    assert!(!matches!(&ended, tungstenite::Error::Io(error) if error.kind() == ErrorKind::WouldBlock), "{ended}");
     cluster.put(0);
 }
