@@ -43,13 +43,15 @@ pub struct PreparationRequest(u8);
 
 impl PreparationRequest {
     const NUMBERS: u8 = 8;
+    /// Asks the members to remove their copies instead. They answer once they have none.
+    pub const RELEASE: Self = Self(Self::NUMBERS - 2);
     /// The upper half of the alarm's member ID: "PREP" in ASCII.
     const MARK: u64 = 0x5052_4550;
 
     /// Returns a request that no member already seems to have answered.
     pub fn unanswered(answers: &[PreparationAnswer]) -> Self {
         // The usual descriptor limits look like answers to the first and the last number.
-        let unused = (1..Self::NUMBERS).map(Self).find(|request| answers.iter().all(|answer| answer.request != *request));
+        let unused = (1..Self::RELEASE.0).map(Self).find(|request| answers.iter().all(|answer| answer.request != *request));
         unused.unwrap_or(Self(0))
     }
 

@@ -14,7 +14,7 @@ use crate::env::{memory, scheduling};
 use crate::snapshot::ImportProgress;
 use crate::startup::{ExitError, limit_or_available};
 
-/// The copy is kept for this long after the last request, so a switch can use that of a check.
+/// The copy is removed this long after the last request, in case the command has died.
 const LIFETIME: Duration = Duration::from_secs(60);
 /// A copy counts as current for this long while it follows etcd's writes.
 const MAX_LAG: Duration = Duration::from_secs(1);
@@ -33,10 +33,14 @@ impl Preparer {
         let thread = std::thread::Builder::new().name("prepare".into()).spawn(move || {
             scheduling::run_as_batch();
             while let Ok(request) = requests.recv() {
+                if request == PreparationRequest::RELEASE {
+                    let _ = etcd.show(PreparationAnswer { request, state: PreparationState::Current });
+                    continue;
+                }
                 if let Err(Stopped(preparation)) = serve(&settings, etcd, request, &requests) {
                     return preparation.map(|preparation| *preparation);
                 }
-                tracing::info!("no switch followed the preparation; removed the copy of etcd's data");
+                tracing::info!("removed the copy of etcd's data");
                 memory::give_back();
             }
             None
@@ -77,7 +81,7 @@ impl Drop for Shown {
     }
 }
 
-/// Keeps a copy current until no request has arrived for [`LIFETIME`].
+/// Keeps a copy current until it is released, or no request has arrived for [`LIFETIME`].
 fn serve(
     settings: &DiskSettings,
     etcd: EtcdProcess,
@@ -108,6 +112,7 @@ fn serve(
         preparation = step.map(|(preparation, _)| Some(preparation));
         shown.set(PreparationAnswer { request, state });
         match requests.recv_timeout(wait) {
+            Ok(PreparationRequest::RELEASE) => break,
             Ok(next) => {
                 // Only another command repeats a preparation that has failed.
                 preparation = preparation.or_else(|state| if next == request { Err(state) } else { Ok(None) });

@@ -60,10 +60,14 @@ pub async fn run(mut cx: Context) -> CommandResult {
     let survey = if survey.program == Program::Etcd && target == Program::Quorate {
         let answers = Answers::new(&survey.views, accepts_long_pause, time_limit(&survey.views));
         let requests = prepare::keep_requesting(&survey.cluster, answers.request);
-        tokio::select! {
-            prepared = survey.prepare(&config, answers, is_check) => prepared?,
-            error = requests => return Err(error.into()),
+        let prepared = tokio::select! {
+            prepared = survey.prepare(&config, answers, is_check) => prepared,
+            error = requests => Err(error.into()),
+        };
+        if is_check || prepared.is_err() {
+            prepare::release(&config, &survey.cluster, &survey.members, &survey.views).await;
         }
+        prepared?
     } else {
         survey
     };

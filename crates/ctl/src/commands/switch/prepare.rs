@@ -32,6 +32,20 @@ pub async fn keep_requesting(cluster: &Client, request: PreparationRequest) -> E
     }
 }
 
+/// Has the members remove their copies, and waits a short time for that.
+pub async fn release(config: &Config, cluster: &Client, members: &[Member], views: &[MemberView]) {
+    let mut answers = Answers { request: PreparationRequest::RELEASE, ..Answers::new(views, true, POLL_TIMEOUT) };
+    let wait = async {
+        while answers.poll(config, members, views).await == Ok(None) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = wait => {}
+        _ = keep_requesting(cluster, PreparationRequest::RELEASE) => {}
+    }
+}
+
 /// What the members have answered to one request.
 pub struct Answers {
     pub request: PreparationRequest,

@@ -1,9 +1,10 @@
 //! The members convert the bulk of their data while etcd serves.
 
-use quorate_client::{Client, Config};
+use harness::Signal;
+use quorate_client::{Client, Config, page};
 use quorate_proto::etcdserverpb as pb;
 use system_tests::runtime;
-use system_tests::switch::{Cluster, QUORATE, wait_for_output};
+use system_tests::switch::{Cluster, ETCD, QUORATE, assert_rejected, eventually, wait_for_output};
 
 const USED_COPY: &str = "finishing the copy";
 
@@ -26,18 +27,44 @@ fn compact(cluster: &Cluster, revision: i64) {
     cluster.etcdctl(0, &["compact", "--physical", &revision.to_string()]).unwrap();
 }
 
+/// Sends the request `number`, like a command that then dies, and waits until all copies are current.
+fn prepare(cluster: &Cluster, number: u64) {
+    let (action, alarm) = (pb::alarm_request::AlarmAction::Deactivate.into(), pb::AlarmType::Corrupt.into());
+    let request = pb::AlarmRequest { action, member_id: 0x5052_4550 << 32 | number, alarm };
+    runtime().block_on(async { Client::new(Config::new([&cluster.members[0].client]))?.alarm(request).await }).unwrap();
+    for url in cluster.members.iter().map(|member| &member.client) {
+        eventually(|| {
+            let variables = runtime().block_on(page(&Config::new([url]), url, "/debug/vars")).unwrap();
+            let limit = serde_json::from_str::<serde_json::Value>(&variables).unwrap()["file_descriptor_limit"].as_u64().unwrap();
+            if limit % 32 == 4 * number { Ok(()) } else { Err(limit) }
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn switch_without_a_majority_of_copies_needs_consent_to_a_long_pause() {
+    let cluster = Cluster::new(1).start();
+    // A suspended supervisor gives no answer, while its etcd serves.
+    cluster.members[0].signal(Signal::STOP);
+    assert_rejected(cluster.quoratectl(&["switch"]), "--accept-long-pause");
+    cluster.members[0].signal(Signal::CONT);
+    cluster.assert_serves(ETCD);
+    cluster.quoratectl(&["switch", "--accept-long-pause"]).unwrap();
+    cluster.assert_serves(QUORATE);
+}
+
 #[test]
 #[ignore = "needs etcd"]
 fn members_with_and_without_a_copy_agree() {
     let mut cluster = Cluster::new(3).start();
     compact(&cluster, change(&cluster, 1));
-    let output = cluster.quoratectl(&["switch", "--check"]).unwrap();
-    assert!(!output.contains("no copy"), "{output}");
+    prepare(&cluster, 1);
 
     let revision = change(&cluster, 2);
     compact(&cluster, revision - 10);
     cluster.members.iter_mut().for_each(|member| wait_for_output(member.process(), "starts over", 1));
-    cluster.quoratectl(&["switch", "--check"]).unwrap();
+    prepare(&cluster, 2);
     cluster.etcdctl(1, &["defrag"]).unwrap();
     cluster.restart(2);
     change(&cluster, 3);

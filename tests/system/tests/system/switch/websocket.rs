@@ -69,7 +69,7 @@ fn log_in(cluster: &Cluster) -> String {
 #[ignore = "needs etcd"]
 fn websocket_client_works_before_and_after_the_switch() {
     let mut cluster = Cluster::new(1);
-    cluster.members[0].args(["--cors=http://allowed.test"]);
+    cluster.members[0].args(["--cors=http://allowed.test:80"]);
     let mut cluster = cluster.start();
     for command in [&["user", "add", "root:secret"][..], &["user", "grant-role", "root", "root"], &["auth", "enable"]] {
         cluster.etcdctl(0, command).unwrap();
@@ -80,9 +80,9 @@ fn websocket_client_works_before_and_after_the_switch() {
     assert_streams_work(&cluster);
 
     let login = json!({"name": "root", "password": "secret"});
-    let mut unary = Socket::open(&cluster, "/v3/auth/authenticate", &[("Origin", "http://allowed.test")]);
+    let mut unary = Socket::open(&cluster, "/v3/auth/authenticate", &[("Origin", "http://allowed.test:80")]);
     assert!(unary.ask(login)["token"].is_string() && unary.0.read().unwrap().is_close());
-    assert!(Socket::try_open(&cluster, "/v3/watch", &[("Origin", "http://other.test")]).is_none());
+    assert!(Socket::try_open(&cluster, "/v3/watch", &[("Origin", "http://other.test:80")]).is_none());
     assert!(Socket::try_open(&cluster, "/v3/watch", &[("Origin", &cluster.members[0].client)]).is_some());
 
     let mut oversized = Socket::open(&cluster, "/v3/watch", &[]);
