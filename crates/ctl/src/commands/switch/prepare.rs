@@ -8,11 +8,13 @@ use quorate_client::proto::etcdserverpb::alarm_request::AlarmAction;
 use quorate_client::proto::etcdserverpb::{AlarmRequest, AlarmType, Member};
 use quorate_client::{Client, Code, Config, Error};
 
-use super::check::MemberView;
+use super::check::{self, MemberView};
 use super::{POLL_INTERVAL, POLL_TIMEOUT, observe};
 
 /// A member that gives no answer for this long is not waited for.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
+/// A switch with a longer pause needs the user's consent.
+const SHORT_PAUSE: Duration = Duration::from_secs(5);
 const LACKS_SPACE: &str = "it has too little free disk space; the switch needs 1.5 times etcd's database plus 128 MiB";
 const ADVICE: &str = "to convert during the pause instead, pass --accept-long-pause";
 
@@ -51,6 +53,8 @@ pub struct Answers {
     pub request: PreparationRequest,
     /// The members need only show that they have the space.
     accepts_long_pause: bool,
+    /// The members whose data is so small that they need no copy for a short pause.
+    small: BTreeSet<u64>,
     limit: Duration,
     began: Instant,
     /// When each member last answered, or else first responded.
@@ -62,7 +66,11 @@ impl Answers {
     pub fn new(views: &[MemberView], accepts_long_pause: bool, limit: Duration) -> Self {
         let request = PreparationRequest::unanswered(&views.iter().filter_map(answer).collect::<Vec<_>>());
         let answered = views.iter().filter(|view| view.readiness().is_some()).map(|view| (view.id, Duration::ZERO)).collect();
-        Self { request, accepts_long_pause, limit, began: Instant::now(), answered }
+        let is_small = |view: &&MemberView| {
+            view.readiness().is_some() && check::estimate(std::slice::from_ref(view), &BTreeSet::new()) < SHORT_PAUSE
+        };
+        let small = views.iter().filter(is_small).map(|view| view.id).collect();
+        Self { request, accepts_long_pause, small, limit, began: Instant::now(), answered }
     }
 
     /// Asks the members that respond in `views`. Returns those with a current copy once none is left to wait for,
@@ -102,7 +110,7 @@ impl Answers {
                 None => is_pending |= self.answered.get(&view.id).is_some_and(|at| now < self.limit.min(*at + MAX_SILENCE)),
             }
         }
-        if problems.is_empty() && !is_pending && !self.accepts_long_pause && current.len() <= views.len() / 2 {
+        if problems.is_empty() && !is_pending && !self.accepts_long_pause && current.union(&self.small).count() <= views.len() / 2 {
             problems.push(format!("only {} of {} members report a copy of their data; {ADVICE}", current.len(), views.len()));
         }
         if problems.is_empty() { Ok((!is_pending).then_some(current)) } else { Err(problems) }
@@ -123,7 +131,7 @@ mod tests {
         let view = |(state, id): (Option<PreparationState>, u64)| {
             let preparation = state.map(|state| PreparationAnswer { request, state });
             let state = State::Supervised(Readiness { preparation, ..Readiness::default() }.into());
-            MemberView { id, name: format!("m{id}"), urls: Vec::new(), is_learner: false, state, bytes: 0 }
+            MemberView { id, name: format!("m{id}"), urls: Vec::new(), is_learner: false, state, bytes: 1 << 30 }
         };
         states.into_iter().zip(1..).map(view).collect()
     }
@@ -147,6 +155,13 @@ mod tests {
             let problems = update(states, seconds).unwrap_err();
             assert!(problems.len() == 1 && problems[0].starts_with(problem), "{problems:?}");
         }
+    }
+
+    #[test]
+    fn small_store_needs_no_copy() {
+        let silent = views(PreparationRequest::RELEASE, [None; 3]).into_iter().map(|view| MemberView { bytes: 1 << 20, ..view });
+        let silent: Vec<_> = silent.collect();
+        assert_eq!(Answers::new(&silent, false, SECOND).update(&silent, MAX_SILENCE), Ok(Some(BTreeSet::new())));
     }
 
     #[test]

@@ -116,7 +116,7 @@ fn liveness_probes_pass_during_a_switch_and_readiness_probes_fail() {
     let mut cluster = Cluster::new(3).start();
     // Without these supervisors, the first member waits for a majority.
     cluster.members[1..].iter().for_each(|member| member.signal(Signal::STOP));
-    cluster.fence();
+    let command = cluster.spawn_quoratectl(&["switch"]);
     wait_for_output(cluster.members[0].process(), "stopped serving", 1);
     let url = &cluster.members[0].client;
     let probe = |path| runtime().block_on(page(&Config::new([url]), url, path));
@@ -124,7 +124,7 @@ fn liveness_probes_pass_during_a_switch_and_readiness_probes_fail() {
     probe("/health?exclude=NOSPACE&serializable=true").unwrap();
     assert!(probe("/readyz").is_err() && probe("/health").is_err() && probe("/health?serializable=false").is_err());
     cluster.members[1..].iter().for_each(|member| member.signal(Signal::CONT));
-    cluster.assert_serves(QUORATE);
+    finish(command).unwrap();
 }
 
 #[test]

@@ -45,6 +45,13 @@ fn prepare(cluster: &Cluster, number: u64) {
 #[ignore = "needs etcd"]
 fn switch_without_a_majority_of_copies_needs_consent_to_a_long_pause() {
     let cluster = Cluster::new(1).start();
+    let put = |number: u8| pb::PutRequest { key: vec![number].into(), value: vec![number; 1 << 20].into(), ..Default::default() };
+    runtime().block_on(async {
+        let client = Client::new(Config::new([&cluster.members[0].client])).unwrap();
+        for number in 1..80 {
+            client.put(put(number)).await.unwrap();
+        }
+    });
     // A suspended supervisor gives no answer, while its etcd serves.
     cluster.members[0].signal(Signal::STOP);
     assert_rejected(cluster.quoratectl(&["switch"]), "--accept-long-pause");
