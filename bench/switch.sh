@@ -70,6 +70,8 @@ measure() {
     echo "| $1 | $2 B | $target | $estimate | $pause s |"
     rm -rf "$work"/m?/member.*
   done
+  # The etcd of a killed supervisor would hold its ports into the next run.
+  stop TERM 1 2 3
   clean
 }
 

@@ -10,8 +10,9 @@ use quorate_client::proto::etcdserverpb::Member;
 const BASE_PAUSE: Duration = Duration::from_secs(4);
 /// The assumed conversion rate for data that no rehearsal has covered.
 const BYTES_PER_SECOND: f64 = (60 << 20) as f64;
-/// The way back reads the store to measure, write and hash it. One more pass allows for the WAL and for etcd's start.
-const WAY_BACK_PASSES: u32 = 4;
+/// The way back reads the store to measure, write and hash it. The other passes allow for the WAL, for etcd's start
+/// and for a cold page cache.
+const WAY_BACK_PASSES: u32 = 6;
 
 /// The ID of the member at a URL, with its readiness if it is supervised; or why the URL does not respond.
 pub type UrlState = Result<(u64, Option<Readiness>), String>;
@@ -127,8 +128,8 @@ pub fn estimate(members: &[MemberView], prepared: &BTreeSet<u64>) -> Duration {
         let rehearsal = readiness.rehearsal.unwrap_or_default();
         let (passes, unrehearsed) = match readiness.program {
             Program::Etcd => (1, member.bytes.saturating_sub(rehearsal.bytes)),
-            // The member's pass has written nothing.
-            Program::Quorate => (WAY_BACK_PASSES, rehearsal.bytes),
+            // The member's pass has not used the disk. The conversion writes the file, and etcd reads it.
+            Program::Quorate => (WAY_BACK_PASSES, 2 * rehearsal.bytes),
         };
         Some(passes * Duration::from_millis(rehearsal.millis) + Duration::from_secs_f64(unrehearsed as f64 / BYTES_PER_SECOND))
     };
