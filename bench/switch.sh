@@ -47,7 +47,7 @@ load() { "$bin/quorate-bench" load "$@" "${link[@]}" --seconds 3600 >&2; }
 
 # measure KEYS BYTES: prints a row for each direction.
 measure() {
-  local n target pause estimate keys=$1
+  local n target pause keys=$1
   for n in 1 2 3; do start $n "$etcd/etcd"; done
   wait_healthy
   load fill --key-space "$keys" --value-size "$2" --random --clients 3
@@ -63,11 +63,10 @@ measure() {
     pause=$("$bin/quorate-bench" pause "${link[@]}" -- "$bin/quoratectl" "${link[@]}" switch --to "${target,}" 2>"$work/output") ||
       { cat "$work/output" >&2; return 1; }
     cat "$work/output" >&2
-    estimate=$(sed -n 's/^estimated pause: //p' "$work/output")
     wait_healthy
     [ "$("$etcd/etcdctl" "${link[@]}" --command-timeout 60s get --prefix /registry/bench/ --limit 1 -w json | jq .count)" = "$keys" ] ||
       { echo "keys are missing after the switch to $target" >&2; return 1; }
-    echo "| $1 | $2 B | $target | $estimate | $pause s |"
+    echo "| $1 | $2 B | $target | $pause s |"
     rm -rf "$work"/m?/member.*
   done
   # The etcd of a killed supervisor would hold its ports into the next run.
@@ -83,7 +82,7 @@ openssl req -newkey rsa:2048 -nodes -subj /CN=member -keyout "$work/member.key" 
     -extfile <(printf '%s\n' subjectAltName=IP:127.0.0.1 extendedKeyUsage=serverAuth,clientAuth)
 # A pipe to tee would run `measure` in a subshell, whose members the trap could not stop.
 {
-  printf '| Keys | Value | Switch to | Estimate | Pause |\n|---|---|---|---|---|\n'
+  printf '| Keys | Value | Switch to | Pause |\n|---|---|---|---|\n'
   for size in "$@"; do measure "${size%:*}" "${size#*:}"; done
 } >"$data/switch.md"
 cat "$data/switch.md"

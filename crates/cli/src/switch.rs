@@ -163,6 +163,8 @@ pub struct Readiness {
     /// Why the member's etcd could not take over from Quorate.
     pub no_way_back: Option<String>,
     pub kept: Vec<KeptDirectory>,
+    /// Under Quorate, the number of keys.
+    pub keys: u64,
     pub rehearsal: Option<Rehearsal>,
     /// Under etcd, the answer that the command found beside this readiness.
     #[serde(skip)]

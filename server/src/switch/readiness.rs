@@ -114,6 +114,7 @@ impl Reporter {
         let ignored = Some(self.config.own_settings.join(", ")).filter(|names| !names.is_empty());
         Readiness {
             member_id: self.node.get().map_or(0, |node| node.status().member_id),
+            keys: self.node.get().map_or(0, |node| node.store().live_keys()),
             warning: ignored.map(|names| format!("etcd ignores {names}")),
             ..self.unchecked.clone()
         }

@@ -13,6 +13,8 @@ const BYTES_PER_SECOND: f64 = (60 << 20) as f64;
 /// The way back reads the store to measure, write and hash it. The other passes allow for the WAL, for etcd's start
 /// and for a cold page cache.
 const WAY_BACK_PASSES: u32 = 6;
+/// The assumed rate at which a starting etcd indexes and hashes its keys.
+const KEYS_PER_SECOND: f64 = 40_000.0;
 
 /// The ID of the member at a URL, with its readiness if it is supervised; or why the URL does not respond.
 pub type UrlState = Result<(u64, Option<Readiness>), String>;
@@ -131,7 +133,8 @@ pub fn estimate(members: &[MemberView], prepared: &BTreeSet<u64>) -> Duration {
             // The member's pass has not used the disk. The conversion writes the file, and etcd reads it.
             Program::Quorate => (WAY_BACK_PASSES, 2 * rehearsal.bytes),
         };
-        Some(passes * Duration::from_millis(rehearsal.millis) + Duration::from_secs_f64(unrehearsed as f64 / BYTES_PER_SECOND))
+        let seconds = unrehearsed as f64 / BYTES_PER_SECOND + readiness.keys as f64 / KEYS_PER_SECOND;
+        Some(passes * Duration::from_millis(rehearsal.millis) + Duration::from_secs_f64(seconds))
     };
     BASE_PAUSE + members.iter().filter_map(conversion).max().unwrap_or_default()
 }
@@ -188,6 +191,16 @@ mod tests {
         assert_eq!(majority_program(&[switched(), ready(|_| {}), ready(|_| {})], 0), Some(Program::Etcd));
         assert_eq!(majority_program(&[switched(), ready(|_| {}), ready(|_| {})], 1), None);
         assert_eq!(majority_program(&[switched(), member(State::Unsupervised), member(State::Unsupervised)], 0), None);
+    }
+
+    #[test]
+    fn estimate_of_the_way_back_covers_a_million_small_keys() {
+        let rehearsal = Some(Rehearsal { bytes: 330 << 20, millis: 1300 });
+        let member = ready(|readiness| {
+            *readiness = Readiness { program: Program::Quorate, keys: 1_000_000, rehearsal, ..Readiness::default() }
+        });
+        // `bench/switch.sh` measures 27 s.
+        assert!(estimate(&[member], &BTreeSet::new()) > Duration::from_secs(40));
     }
 
     #[test]
