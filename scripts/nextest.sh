@@ -13,7 +13,7 @@ case ${1:-} in
     targets=(--bins --tests)
     [ "${2:-}" = --quick ] || targets+=(--workspace)
     scripts/libraries.sh --configure
-    cargo build "${targets[@]}"
+    cargo build --lib "${targets[@]}"
     mkdir -p "$metadata"
     cargo metadata --format-version=1 --all-features >"$metadata/cargo.json.$$"
     "$nextest" nextest list "${targets[@]}" --list-type=binaries-only --message-format=json >"$metadata/binaries.json.$$"
