@@ -7,7 +7,7 @@
 #   docker build --target with-etcd -t REPOSITORY/etcd:$(scripts/etcd-tag.sh etcd) .      the drop-in that carries the program ./etcd
 #
 # The last stage holds what the programs need and nothing else: no shell, no package manager. scripts/pack-image.py reads that
-# stage too; tests/image/run.sh compares its images with BuildKit's.
+# stage too; tests/packaging/run.sh compares its images with BuildKit's.
 #
 # Docker 20.10 needs DOCKER_BUILDKIT=1. --build-context needs Docker 23 or newer.
 

@@ -18,7 +18,7 @@ CARGO := scripts/libraries.sh cargo
 STAGES := scripts/stages.py
 export PYTHONDONTWRITEBYTECODE := 1
 
-.PHONY: help tools setup python build ship programs run test test-system test-full stages lint verify fix unit sim sim-mutations sim-plants fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts e2e endurance robustness upgrade
+.PHONY: help tools setup python build ship programs run test test-system test-full stages lint fix unit sim sim-mutations fuzz bench dist image image-multiarch packages packages-arm64 olm-bundle charts test-operator endurance robustness upgrade
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
@@ -49,13 +49,11 @@ run: programs ## one member on PORT (2379) in the foreground, built quickly
 lint: tools ## rustfmt, Clippy, ShellCheck, ruff and mypy on files that are not exempt; cargo-deny
 	@scripts/lint.sh
 
-verify: lint
-
 fix: ## formats
 	cargo fmt --all
 
 unit: python
-	@ONLY='unit unit-long members backups test-tools interleavings doctests' $(STAGES) quick
+	@ONLY='unit unit-long server process process-backups harness-tools interleavings unit-doc' $(STAGES) quick
 
 sim: setup ## clusters in virtual time from SEEDS (1..2000); ARGS=--trace shows one seed
 	cargo build --bin sim
@@ -63,9 +61,6 @@ sim: setup ## clusters in virtual time from SEEDS (1..2000); ARGS=--trace shows 
 
 sim-mutations: setup ## plants each known kind of mistake and looks for a seed that finds it
 	cargo run -p sim --features mutations -- --mutation all --seeds $(SEEDS) $(ARGS)
-
-# Its name of before.
-sim-plants: sim-mutations
 
 fuzz: ## runs libFuzzer on each parser, or on FUZZ_TARGET, for FUZZ_MINUTES (20) each
 	@FUZZ_MINUTES=$(FUZZ_MINUTES) scripts/fuzz.sh $(FUZZ_TARGET)
@@ -136,11 +131,11 @@ olm-bundle: ## a bundle of the operator for the Operator Lifecycle Manager, in o
 
 charts: tools ## the charts: schema, lint, golden renderings
 	@scripts/setup.sh jq busybox-static
-	@tests/e2e/charts.sh
+	@tests/charts/render.sh
 
-e2e: build ## the operator in a Kubernetes on this machine, step by step (root)
+test-operator: build ## the operator in a Kubernetes on this machine, step by step (root)
 	@ONLY='docker kubernetes-programs' $(STAGES) system
-	@BIN=$(BIN) MEMBER_BIN=$(abspath $(BIN))/member tests/e2e/run.sh
+	@BIN=$(BIN) MEMBER_BIN=$(abspath $(BIN))/member tests/operator/run.sh
 
 upgrade: build ## three real members from an older build (OLDER=commit) to this one and back, under load (root)
 	@older=$$(scripts/older.sh $(OLDER)) && $(BIN)/robustness --server $(BIN)/quorate --older "$$older" --seed $(SEED) --out $(dir $(BIN))upgrade
@@ -148,12 +143,12 @@ upgrade: build ## three real members from an older build (OLDER=commit) to this 
 MINUTES ?= 30
 SEED ?= 1
 endurance: tools ## a hosted control plane at its quota for MINUTES (30), SEED (1); OLDER=commit tests that release, and UPGRADE=1 upgrades it midway (root)
-	$(CARGO) build --release --workspace $(addprefix --bin=,quorate quoratectl quorate-operator e2e member)
+	$(CARGO) build --release --workspace $(addprefix --bin=,quorate quoratectl quorate-operator operator-load member)
 	@ONLY='docker kubernetes-programs' $(STAGES) system
 	@scripts/setup.sh python3-matplotlib
 	@older=$(if $(OLDER),$$(scripts/older.sh $(OLDER))) && OLDER=$${older%/bin/quorate} MINUTES=$(MINUTES) SEED=$(SEED) \
-	  BIN=$(BIN) MEMBER_BIN=$(abspath $(BIN))/member tests/e2e/run.sh endurance
-	@tests/e2e/plot_endurance.py $(TARGET)/endurance.csv $(TARGET)/endurance.svg
+	  BIN=$(BIN) MEMBER_BIN=$(abspath $(BIN))/member tests/operator/run.sh endurance
+	@tests/operator/plot_endurance.py $(TARGET)/endurance.csv $(TARGET)/endurance.svg
 
 robustness: build ## three real members under faults for MINUTES (30), SEED (1) (root)
 	@$(BIN)/robustness --server $(BIN)/quorate --minutes $(MINUTES) --seed $(SEED) --out $(dir $(BIN))robustness

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 . bench/lib.sh
 [ $# -gt 0 ] || set -- kill-leader 'disk-stall-*' disk-full-follower 'peers-cut-*' port-in-leader loss-leader pause-leader blackhole-follower \
   slow-leader-one-down all-very-slow
-tests/kubernetes/availability.sh -server "$bin/quorate" -etcd "$etcd/etcd" -logs "$data/availability" -settle 3s "$@" | tee "$data/trials.md"
+tests/availability/run.sh -server "$bin/quorate" -etcd "$etcd/etcd" -logs "$data/availability" -settle 3s "$@" | tee "$data/trials.md"
 awk -F ' *[|] *' '
   function pair(column) { return " | " etcd[column] " / " $column }
   NR == 1 { print "| Scenario | Failed requests | Longest write gap, s | Longest watch delay, s | Controllers lost, of 10 | Failed requests, faulty member only |" }

@@ -279,7 +279,7 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - message: retention is a duration such as 1h, or a number
-                          rule: self.matches('^[0-9]+(h|m|s)?$')
+                          rule: self.matches('^([0-9]+|([0-9]+([.][0-9]+)?[smhd])+)$')
                     required:
                     - mode
                     - retention
@@ -303,7 +303,7 @@ spec:
                     x-kubernetes-list-type: atomic
                     x-kubernetes-validations:
                     - message: 'this flag is set by the operator: use its field in spec instead'
-                      rule: self.all(arg, !arg.matches('^--?(name|data-dir|boot-ticket|bootstrap-config|config-file|listen-[a-z-]+|initial-[a-z-]+|advertise-[a-z-]+|force-new-cluster|cert-file|key-file|trusted-ca-file|client-cert-auth|peer-[a-z-]+|auto-tls|quota-backend-bytes|auto-compaction-[a-z]+|max-request-bytes|heartbeat-interval|election-timeout|log-level)(=|$)'))
+                      rule: self.all(arg, !arg.matches('^--?(name|data-dir|bootstrap-config|config-file|listen-[a-z-]+|initial-[a-z-]+|advertise-[a-z-]+|force-new-cluster|cert-file|key-file|trusted-ca-file|client-cert-auth|peer-[a-z-]+|auto-tls|quota-backend-bytes|auto-compaction-[a-z]+|max-request-bytes|heartbeat-interval|election-timeout|log-level)(=|$)'))
                   heartbeatInterval:
                     description: 'Interval between Raft heartbeats, in milliseconds. Default: 100.'
                     format: int32
@@ -439,8 +439,8 @@ spec:
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: keepFor is a number and m, h or d, such as 12h
-                          rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
+                        - message: use a duration such as 30s, 1h30m or 7d
+                          rule: self.matches('^(0[smhd])*[1-9][0-9]*([.][0-9]+)?[smhd]([0-9]+([.][0-9]+)?[smhd])*$')
                       keepRevisions:
                         description: Number of newest revisions to keep. Set either this field or `keepFor`.
                         format: int64
@@ -455,7 +455,7 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - message: a schedule is five fields as in crontab, such as 0 3 * * *, or a macro such as @daily
-                          rule: self.matches('^[[:space:]]*(@yearly|@annually|@monthly|@weekly|@daily|@midnight|@hourly|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
+                          rule: self.matches('(?i)^[[:space:]]*(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
                     required:
                     - schedule
                     type: object
@@ -463,7 +463,7 @@ spec:
                     - message: set exactly one of keepRevisions and keepFor
                       rule: has(self.keepRevisions) != has(self.keepFor)
                   fullStore:
-                    description: 'Deprecated: use quotaExceeded, which takes precedence. Operators up to 0.4.0 set it to `Heal` in every cluster.'
+                    description: Renamed to quotaExceeded. The operator moves the value there.
                     nullable: true
                     properties:
                       action:
@@ -531,7 +531,7 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - message: a schedule is five fields as in crontab, such as 0 3 * * *, or a macro such as @daily
-                          rule: self.matches('^[[:space:]]*(@yearly|@annually|@monthly|@weekly|@daily|@midnight|@hourly|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
+                          rule: self.matches('(?i)^[[:space:]]*(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
                     required:
                     - schedule
                     type: object
@@ -545,6 +545,9 @@ spec:
                     - message: use a time zone such as Europe/Berlin
                       rule: '!self.matches(''^[A-Z][a-z]+/[A-Z][a-z]+(_[A-Z][a-z]+)?$'') || timestamp(''2000-01-01T00:00:00Z'').getHours(self) >= 0'
                 type: object
+                x-kubernetes-validations:
+                - message: rename fullStore to quotaExceeded
+                  rule: '!has(self.fullStore) || has(oldSelf.fullStore)'
               networkPolicy:
                 default:
                   enabled: false
@@ -4075,7 +4078,7 @@ spec:
                 description: |-
                   The zone that should have the leader, as in the node label `topology.kubernetes.io/zone`.
                   Members in other zones vote, and lead only while no member in this zone is healthy. Adding
-                  or removing the field restarts the members one by one. Requires server version 0.2.0.
+                  or removing the field restarts the members one by one.
                   Default: no preference.
                 maxLength: 63
                 nullable: true
@@ -4084,8 +4087,7 @@ spec:
               prefixQuotas:
                 description: |-
                   Size limits for key prefixes. Adding the first or removing the last one restarts the members
-                  one by one. Other changes take effect within about a minute, without a restart. Requires
-                  server version 0.2.0. Default: none.
+                  one by one. Other changes take effect within about a minute, without a restart. Default: none.
                 items:
                   description: A limit on the size of the live keys under a prefix.
                   properties:
@@ -5070,8 +5072,8 @@ spec:
                         maxLength: 16
                         type: string
                         x-kubernetes-validations:
-                        - message: duration is a number and m, h or d, such as 4h
-                          rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
+                        - message: use a duration such as 30s, 1h30m or 7d
+                          rule: self.matches('^(0[smhd])*[1-9][0-9]*([.][0-9]+)?[smhd]([0-9]+([.][0-9]+)?[smhd])*$')
                       schedule:
                         description: |-
                           Start of the window. Cron schedule with five fields (minute, hour, day of month, month, day
@@ -5080,7 +5082,7 @@ spec:
                         type: string
                         x-kubernetes-validations:
                         - message: a schedule is five fields as in crontab, such as 0 3 * * *, or a macro such as @daily
-                          rule: self.matches('^[[:space:]]*(@yearly|@annually|@monthly|@weekly|@daily|@midnight|@hourly|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
+                          rule: self.matches('(?i)^[[:space:]]*(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
                       timeZone:
                         description: 'The time zone of the schedule, such as Europe/Berlin. Default: UTC.'
                         maxLength: 64
@@ -5354,72 +5356,6 @@ spec:
                   type: string
                 type: array
                 x-kubernetes-list-type: atomic
-              errand:
-                description: 'Deprecated: use activeTask.'
-                nullable: true
-                properties:
-                  keep:
-                    description: True if the operator retains the old volumes.
-                    type: boolean
-                  name:
-                    description: Name of the QuorateTask or QuorateRestore.
-                    type: string
-                  note:
-                    description: Human-readable description of the writes that may be lost.
-                    type: string
-                  old:
-                    description: The volumes that hold the old data.
-                    items:
-                      description: A volume that holds data from before a restore or recovery.
-                      properties:
-                        claim:
-                          description: UID of the PersistentVolumeClaim.
-                          type: string
-                        slot:
-                          description: Ordinal of the pod.
-                          format: int32
-                          type: integer
-                        volume:
-                          default: ''
-                          description: Name of the PersistentVolume. Empty if the claim was never bound.
-                          type: string
-                      required:
-                      - claim
-                      - slot
-                      type: object
-                    type: array
-                    x-kubernetes-list-type: atomic
-                  revision:
-                    default: 0
-                    description: A revision that the cluster had reached.
-                    format: int64
-                    type: integer
-                  slot:
-                    description: Ordinal of the pod whose data is used.
-                    format: int32
-                    type: integer
-                  stage:
-                    description: Stopping, Filling, Starting, Retiring or GoingBack.
-                    type: string
-                  startedAt:
-                    description: Start time.
-                    format: date-time
-                    type: string
-                  type:
-                    description: RecoverQuorum or Restore.
-                    type: string
-                  uid:
-                    description: UID of the QuorateTask or QuorateRestore.
-                    type: string
-                required:
-                - keep
-                - name
-                - slot
-                - stage
-                - startedAt
-                - type
-                - uid
-                type: object
               finalRevision:
                 description: The last revision that the members reported, while the cluster stops or hibernates. The backups must reach it.
                 format: int64
@@ -5476,46 +5412,6 @@ spec:
                     type: boolean
                 required:
                 - phase
-                type: object
-              lastErrand:
-                description: 'Deprecated: use lastTask.'
-                nullable: true
-                properties:
-                  done:
-                    description: True if the task or restore succeeded.
-                    type: boolean
-                  kept:
-                    description: Volumes that were replaced and kept.
-                    items:
-                      description: A volume that holds data from before a restore or recovery.
-                      properties:
-                        claim:
-                          description: UID of the PersistentVolumeClaim.
-                          type: string
-                        slot:
-                          description: Ordinal of the pod.
-                          format: int32
-                          type: integer
-                        volume:
-                          default: ''
-                          description: Name of the PersistentVolume. Empty if the claim was never bound.
-                          type: string
-                      required:
-                      - claim
-                      - slot
-                      type: object
-                    type: array
-                    x-kubernetes-list-type: atomic
-                  message:
-                    description: Human-readable result.
-                    type: string
-                  uid:
-                    description: UID of the resource.
-                    type: string
-                required:
-                - done
-                - message
-                - uid
                 type: object
               lastTask:
                 description: The result of the last QuorateTask or QuorateRestore.

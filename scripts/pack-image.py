@@ -7,7 +7,7 @@ the epoch, owners are as the Dockerfile says.
 
 --etcd-program builds the stage `with-etcd`, with FILE as the build context's `etcd`.
 
-An unsupported instruction or option is an error. tests/image/run.sh checks that BuildKit produces the same files, owners,
+An unsupported instruction or option is an error. tests/packaging/run.sh checks that BuildKit produces the same files, owners,
 modes and configuration.
 """
 import gzip

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Rewrites the dependencies of tests/feature-pins, so that all test builds share their crates.
 
-Run it after a change of dependencies, if the stage `shared-build` fails.
+Run it after a change of dependencies, if the stage `harness-shared-build` fails.
 """
 
 import json

@@ -29,6 +29,10 @@ class Stage:
     export: str
     alone: bool
 
+    @property
+    def suite(self) -> str:
+        return self.name.split("-")[0]
+
     def command(self, full: bool) -> str:
         """Returns the stage's Bash script. `full` selects the long variant, if there is one."""
         if self.tests:
@@ -55,7 +59,7 @@ def parse_stage(name: str, section: configparser.SectionProxy) -> Stage:
         export=section.get("export", ""),
         alone=section.getboolean("alone", False),
     )
-    if stage.tier not in (*TIERS, "manual", "prerequisite"):
+    if stage.tier not in (*TIERS, "named", "prerequisite"):
         raise StageError(f"stage {name} has the unknown tier '{stage.tier}'")
     if bool(stage.run) == bool(stage.tests):
         raise StageError(f"stage {name} needs exactly one of 'run' and 'tests'")
@@ -97,3 +101,15 @@ def with_prerequisites(table: dict[str, Stage], selected: list[Stage]) -> list[S
             found.setdefault(need.name, need)
         found.setdefault(stage.name, stage)
     return list(found.values())
+
+
+def markdown(table: dict[str, Stage]) -> str:
+    """Returns the page that lists the stages by suite and tier."""
+    tiers = (*TIERS, "named")
+    stages = [stage for stage in table.values() if stage.tier in tiers]
+    rows = [["Suite", *(f"`{tier}`" for tier in tiers)], ["---"] * (len(tiers) + 1)]
+    for suite in sorted({stage.suite for stage in stages}):
+        own = [stage for stage in stages if stage.suite == suite]
+        rows.append([suite, *(", ".join(f"`{stage.name}`" for stage in own if stage.tier == tier) for tier in tiers)])
+    head = "# Stages\n\nThis page is generated from [`stages.ini`](stages.ini). [Test suites](README.md) says what each suite checks.\n\n"
+    return head + "".join(f"| {' | '.join(row)} |\n" for row in rows)

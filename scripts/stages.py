@@ -56,7 +56,7 @@ def execute(stage: Stage, full: bool, exports: dict[str, str]) -> Result:
     binaries = TARGET / "debug"
     paths = {"BIN": binaries, "QUORATE_BIN": binaries / "quorate", "MEMBER_BIN": binaries / "member", "LOGS": LOGS}
     environment = {**os.environ, **{name: str(path) for name, path in paths.items()}, **exports}
-    if stage.tier == "manual" and "QUORATE_BIN" in os.environ:
+    if stage.tier == "named" and "QUORATE_BIN" in os.environ:
         # A fixture writer runs the server of the release that it records.
         environment["QUORATE_BIN"] = os.environ["QUORATE_BIN"]
     # A stage may call make itself, and must not inherit this run's selection or job server.
@@ -168,7 +168,7 @@ def main() -> int:
     only = os.environ.get("ONLY", "").split()
     selected = select(table, arguments.tier, only)
     if arguments.list and arguments.tier == "full" and not only:
-        selected += [stage for stage in table.values() if stage.tier == "manual"]
+        selected += [stage for stage in table.values() if stage.tier == "named"]
     if arguments.list:
         for stage in selected:
             print(f"{stage.name:27} {stage.tier:14}{' '.join(stage.needs)}")

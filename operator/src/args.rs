@@ -68,33 +68,11 @@ pub struct Run {
 
 #[cfg(test)]
 mod tests {
-    use clap::{CommandFactory, Parser};
+    use clap::CommandFactory;
 
     /// No command has two flags that are one to the parser.
     #[test]
     fn flags_are_distinct() {
         super::Arguments::command().debug_assert();
-    }
-
-    /// Pods that an operator of 0.1.0 made run this program under the names of that release.
-    #[test]
-    fn released_names_are_understood() {
-        let both = [
-            (
-                "deltas --folder /d --in a/ --holder h --endpoint http://m:2379",
-                "incremental --folder /d --prefix a/ --gc-hold h --endpoint http://m:2379",
-            ),
-            (
-                "backup --folder /d --object a --endpoint http://m:2379 --schedule s --prune-deltas",
-                "backup --folder /d --object a --endpoint http://m:2379 --schedule s --prune-incremental",
-            ),
-        ];
-        let read = |line: &str| {
-            let words = ["quorate-operator", "agent"].into_iter().chain(line.split(' '));
-            format!("{:?}", super::Arguments::try_parse_from(words).unwrap_or_else(|e| panic!("{line}: {e}")))
-        };
-        for (old, new) in both {
-            assert_eq!(read(old), read(new));
-        }
     }
 }

@@ -9,8 +9,8 @@ use crate::names::Phase;
 /// The label of backups that names their schedule.
 pub const SCHEDULE_LABEL: &str = "quorate.io/schedule";
 
-/// A new value of either annotation requests another verification. The second is deprecated.
-pub const VERIFY: [&str; 2] = ["quorate.io/verify", "quorate.io/prove"];
+/// A new value of this annotation requests another verification.
+pub const VERIFY: &str = "quorate.io/verify";
 
 pub fn phase(backup: &QuorateBackup) -> Option<Phase> {
     backup.status.as_ref().and_then(|status| Phase::of(&status.phase))
@@ -31,20 +31,16 @@ pub fn verdict(backup: &QuorateBackup) -> Option<bool> {
     }
 }
 
-/// Returns the request for a verification: the annotations' value, or an empty string for `spec.verify`.
+/// Returns the request for a verification: the annotation's value, or an empty string for `spec.verify`.
 pub fn asked(backup: &QuorateBackup) -> Option<String> {
-    let [new, old] = VERIFY.map(|name| backup.annotations().get(name));
-    match (new, old) {
-        (Some(new), Some(old)) if new != old => Some(format!("{new} {old}")),
-        (Some(value), _) | (None, Some(value)) => Some(value.clone()),
-        (None, None) => backup.spec.verify.then(String::new),
-    }
+    backup.annotations().get(VERIFY).cloned().or_else(|| backup.spec.verify.then(String::new))
 }
 
 /// Returns true unless a requested verification still lacks its result.
 pub fn is_settled(backup: &QuorateBackup, status: &BackupStatus) -> bool {
     let Some(asked) = asked(backup).filter(|_| Phase::of(&status.phase) == Some(Phase::Succeeded)) else { return true };
-    status.verification_request() == asked && status.conditions.iter().any(|c| c.type_ == "Verified" && c.status != "Unknown")
+    status.verification_request.as_deref().unwrap_or_default() == asked
+        && status.conditions.iter().any(|c| c.type_ == "Verified" && c.status != "Unknown")
 }
 
 /// Returns true while a verification of `backup` is running or about to start.

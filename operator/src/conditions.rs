@@ -7,14 +7,16 @@
 use std::fmt::Debug;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use kube::api::PostParams;
 use kube::core::object::HasStatus;
 use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::crd::QuorateCluster;
+use crate::crd::restore_plan::RestorePlan;
+use crate::kubernetes::write::Write;
 use crate::names::Phase;
+use crate::names::Reason;
 
 /// What was found in this reconcile.
 pub struct PhaseUpdate<'a> {
@@ -78,8 +80,10 @@ pub fn summarize(conditions: &mut Vec<Condition>, stall: Option<&Condition>, now
 
 /// Returns the cluster's condition Stalled, if it is true while the cluster works on the task with `uid`.
 pub fn stall_of(cluster: Option<&QuorateCluster>, uid: Option<String>) -> Option<&Condition> {
-    let status =
-        cluster?.status.as_ref().filter(|status| status.active_task().is_some_and(|task| Some(&task.uid) == uid.as_ref()))?;
+    let status = cluster?
+        .status
+        .as_ref()
+        .filter(|status| status.active_task.as_ref().is_some_and(|task| Some(&task.uid) == uid.as_ref()))?;
     status.conditions.iter().find(|condition| condition.type_ == "Stalled" && condition.status == "True")
 }
 
@@ -98,7 +102,7 @@ where
     let mut next = object.clone();
     next.meta_mut().managed_fields = None;
     *next.status_mut() = Some(status);
-    api.replace_status(&object.name_any(), &PostParams::default(), &next).await.map(drop)
+    api.update_status(&object.name_any(), &next).await.map(drop)
 }
 
 /// Sets one condition; its time changes only with its status. True when anything changed.
@@ -145,6 +149,11 @@ pub fn set_condition_to(
             true
         }
     }
+}
+
+/// Returns the status, reason and message of the condition TargetCovered.
+pub fn target_covered(plan: &RestorePlan) -> (bool, Reason, String) {
+    (plan.shortfall.is_none(), if plan.shortfall.is_none() { Reason::Covered } else { Reason::Shortfall }, plan.to_string())
 }
 
 #[cfg(test)]

@@ -17,16 +17,19 @@ use kube::runtime::events::{Event, EventType};
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Controller, Predicate, WatchStreamExt, predicates, reflector, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
+use quorate_cli::backoff::Backoff;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::access::{self, StoreObject};
 use crate::backup::{SCHEDULE_LABEL, reconcile, schedule, store};
-use crate::cluster::coverage;
-use crate::cluster::{self, ReconcileContext};
+use crate::cluster;
+use crate::context::ReconcileContext;
 use crate::crd::{
     QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser,
 };
+use crate::kubernetes::write::{self};
+use crate::view::coverage;
 use crate::{restore, task};
 use cleanup::Cleanup;
 
@@ -45,7 +48,7 @@ const RECONCILE_TIMEOUT: Duration = Duration::from_secs(300);
 type Guarded<K> = DeserializeGuard<K>;
 
 /// Failures in a row, by cluster.
-type Failures = Mutex<HashMap<String, u32>>;
+type Failures = Mutex<HashMap<String, Backoff>>;
 
 struct Shared {
     context: ReconcileContext,
@@ -353,19 +356,21 @@ fn key<K: Resource<DynamicType = ()>>(object: &K) -> String {
 }
 
 /// Runs a reconcile and keeps account of it.
-async fn timed<K, F>(shared: &Shared, object: &Guarded<K>, reconcile: F) -> Result<Action, cluster::Error>
+async fn timed<K, F>(shared: &Shared, object: &Guarded<K>, reconcile: F) -> Result<Action, crate::error::Error>
 where
     K: Resource<DynamicType = ()>,
-    F: Future<Output = Result<Duration, cluster::Error>>,
+    F: Future<Output = Result<Duration, crate::error::Error>>,
 {
     if let Err(invalid) = &object.0 {
-        let note =
-            Some(crate::cut(&format!("the operator cannot read this object: {}", invalid.error), cluster::NOTE_LENGTH).to_string());
+        let note = Some(
+            crate::cut(&format!("the operator cannot read this object: {}", invalid.error), crate::act::event::NOTE_LENGTH)
+                .to_string(),
+        );
         let event = Event { type_: EventType::Warning, reason: "InvalidSpec".into(), note, action: "Read".into(), secondary: None };
-        shared.context.recorder.publish(&event, &object.object_ref(&())).await?;
+        write::publish(&shared.context.recorder, &event, &object.object_ref(&())).await?;
     }
     let began = Instant::now();
-    let result = timeout(RECONCILE_TIMEOUT, reconcile).await.unwrap_or(Err(cluster::Error::Slow(RECONCILE_TIMEOUT)));
+    let result = timeout(RECONCILE_TIMEOUT, reconcile).await.unwrap_or(Err(crate::error::Error::Slow(RECONCILE_TIMEOUT)));
     let outcome = match &result {
         Ok(_) => "success",
         Err(error) if error.is_conflict() => "conflict",
@@ -378,16 +383,14 @@ where
     Ok(Action::requeue(next.mul_f64(rand::random_range(0.9..1.1))))
 }
 
-fn again<K: Resource<DynamicType = ()>>(object: Arc<K>, error: &cluster::Error, shared: Arc<Shared>) -> Action {
+fn again<K: Resource<DynamicType = ()>>(object: Arc<K>, error: &crate::error::Error, shared: Arc<Shared>) -> Action {
     let key = key(&*object);
     if error.is_conflict() {
         tracing::debug!(object = key, "somebody else wrote first");
         return Action::requeue(Duration::from_secs(1));
     }
     let mut failures = shared.failures.lock().expect("no one panics in there");
-    let count = failures.entry(key.clone()).or_default();
-    *count = count.saturating_add(1);
-    let pause = (BACKOFF.0 * 2u32.saturating_pow((*count - 1).min(6))).min(BACKOFF.1);
+    let pause = failures.entry(key.clone()).or_insert_with(|| Backoff::new(BACKOFF.0, BACKOFF.1)).pause();
     tracing::warn!(object = key, %error, pause_seconds = pause.as_secs(), "cannot reconcile");
     Action::requeue(pause)
 }

@@ -4,12 +4,13 @@
 //! saw its last change, so clocks of different machines do not matter. The hold is advisory: what really keeps two operators
 //! from acting on one cluster is the compare-and-swap on the cluster's journal.
 
+use crate::kubernetes::write::Write;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::ObjectMeta;
 use kube::{Api, Client, ResourceExt};
 use tokio::time::{sleep, timeout};
 
@@ -67,7 +68,7 @@ impl Election {
         let Some(lease) = self.api.get_opt(&self.name).await? else {
             let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
             let lease = Lease { metadata, spec: Some(self.spec(None)) };
-            return self.swapped(self.api.create(&PostParams::default(), &lease).await);
+            return self.swapped(self.api.insert(&lease).await);
         };
         let holder = lease.spec.as_ref().and_then(|spec| spec.holder_identity.clone()).unwrap_or_default();
         let version = lease.resource_version().unwrap_or_default();
@@ -81,7 +82,7 @@ impl Election {
         }
         let mut next = lease.clone();
         next.spec = Some(self.spec(lease.spec.as_ref()));
-        self.swapped(self.api.replace(&self.name, &PostParams::default(), &next).await)
+        self.swapped(self.api.update(&self.name, &next).await)
     }
 
     /// Holds the Lease; returns when it is lost.
@@ -105,7 +106,7 @@ impl Election {
             return Ok(false);
         }
         lease.spec = Some(self.spec(lease.spec.as_ref()));
-        match self.api.replace(&self.name, &PostParams::default(), &lease).await {
+        match self.api.update(&self.name, &lease).await {
             // Somebody wrote in between; the next look tells who.
             Err(kube::Error::Api(status)) if status.is_conflict() => Ok(true),
             other => other.map(|_| true),
@@ -119,7 +120,7 @@ impl Election {
             if let Some(spec) = &mut lease.spec {
                 spec.holder_identity = Some(String::new());
             }
-            if let Err(error) = self.api.replace(&self.name, &PostParams::default(), &lease).await {
+            if let Err(error) = self.api.update(&self.name, &lease).await {
                 tracing::debug!(%error, "cannot release the lease");
             }
         }
@@ -151,7 +152,7 @@ impl Election {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::fake::Fake;
+    use crate::kubernetes::fake::Fake;
 
     /// Requests that are never answered cost tries and not the hold; who is not answered at all stops working in time.
     #[tokio::test]

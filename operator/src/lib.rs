@@ -1,122 +1,65 @@
 //! The operator of Quorate: it makes, repairs and changes clusters that QuorateCluster resources describe.
 //!
+//! `controller` triggers the reconciles. That of a cluster, in `cluster`, is a pipeline:
+//!
 //! ```text
-//!   controller ─ triggers ─► cluster (observe → validate → plan → build → apply → report)
-//!                              │ Kubernetes: the API server, always read afresh
-//!                              └ member_client: the store's own list of members, by mutual TLS
+//!   spec ─► observe ─► view ─► plan ─► status ─► act
+//!     └───► build ──────────────────────────────┘
 //! ```
 //!
-//! Backups are taken and restored by the `agent`, in the pods of Jobs that `backup` and `cluster::restore` make (`cluster::agent_job`).
+//! `spec`, `view`, `plan`, `build` and `status` are pure. Only `kubernetes::write` writes to Kubernetes, and only `member_client`
+//! calls members.
 //!
-//! `task` and `restore` admit what QuorateTasks and QuorateRestores ask for; the reconciles of their clusters do it. `conditions` stamps how far
-//! such things are.
-//!
-//! `access` brings a cluster's store to what QuorateRoles and QuorateUsers say.
-//!
-//! Only `cluster`, `backup`, `restore`, `access` and `conditions` write to Kubernetes, and only by `member_client` are members talked to; planning
-//! and building are pure.
+//! `backup`, `restore`, `task` and `access` are the other controllers. Backups are taken and restored by the `agent`, in Jobs.
 //!
 //! `prepare_member` is no part of the controllers. It runs in the pods of the chart `quorate`.
 
 pub mod access;
+mod act;
 pub mod address;
 pub mod agent;
-pub mod api_server_proxy;
 pub mod args;
 pub mod backup;
 mod backup_state;
+mod build;
 pub mod cluster;
 pub mod conditions;
+pub mod context;
 pub mod controller;
-pub mod crd;
 pub mod cron;
+mod debounce;
+pub mod error;
 mod expiry;
 pub mod http;
 pub mod kubernetes;
 pub mod leader_election;
 pub mod member_client;
 pub mod metrics;
-pub mod names;
+mod migration;
+mod observe;
 mod once;
+mod pki;
+mod plan;
+mod pod_page;
 pub mod prepare_member;
+mod quantity;
 #[cfg(test)]
 mod reference_tests;
+mod resting;
 pub mod restore;
 pub mod server_program;
+mod spec;
+mod status;
 pub mod task;
 pub mod types;
+mod view;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
+use quantity::quantity;
+pub use quorate_api::{api_server_proxy, crd};
+use quorate_api::{container, cut, names, now};
 use sha2::{Digest, Sha256};
 
 /// A short name for bytes: equal bytes have equal names.
 pub fn short_hash(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().take(6).map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// This second, as Kubernetes writes times.
-pub fn now() -> Time {
-    Time(Timestamp::from_second(Timestamp::now().as_second()).unwrap_or(Timestamp::UNIX_EPOCH))
-}
-
-/// The beginning of a text, of at most so many bytes.
-pub fn cut(text: &str, bytes: usize) -> &str {
-    &text[..text.floor_char_boundary(bytes)]
-}
-
-/// A Kubernetes quantity in thousandths. None when it is none, or too large.
-pub fn quantity(text: &str) -> Option<u128> {
-    let text = text.strip_prefix('+').unwrap_or(text);
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, suffix) = text.split_at(digits);
-    // A power of ten, such as 1e9. An E that nothing follows is exa.
-    if let Some(power) = suffix.strip_prefix(['e', 'E']).filter(|power| !power.is_empty() && *power != "i") {
-        let power = power.strip_prefix('+').unwrap_or(power).parse::<u32>().ok()?;
-        return quantity(number)?.checked_mul(10u128.checked_pow(power)?);
-    }
-    let scale: u128 = match suffix {
-        "m" => 1,
-        "" => 1000,
-        "k" => 1_000_000,
-        "M" => 1_000_000_000,
-        "G" => 1_000_000_000_000,
-        "T" => 1_000_000_000_000_000,
-        "P" => 1_000_000_000_000_000_000,
-        "E" => 1_000_000_000_000_000_000_000,
-        "Ki" => 1000 << 10,
-        "Mi" => 1000 << 20,
-        "Gi" => 1000 << 30,
-        "Ti" => 1000 << 40,
-        "Pi" => 1000 << 50,
-        "Ei" => 1000 << 60,
-        _ => return None,
-    };
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if whole.is_empty() && fraction.is_empty() || fraction.len() > 9 {
-        return None;
-    }
-    let whole: u128 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
-    let tenths = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let part: u128 = if fraction.is_empty() { 0 } else { fraction.parse().ok()? };
-    whole.checked_mul(scale)?.checked_add(part.checked_mul(scale)? / tenths)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::quantity;
-
-    /// Quantities compare across their spellings.
-    #[test]
-    fn quantities() {
-        assert_eq!(quantity("1Gi"), quantity("1024Mi"));
-        assert_eq!(quantity("1.5G"), quantity("1500M"));
-        assert_eq!(quantity("1000m"), quantity("1"));
-        assert!(quantity("8Gi") > quantity("8G"));
-        assert_eq!((quantity("10e9"), quantity("1E3"), quantity("1.5e1")), (quantity("10G"), quantity("1k"), quantity("15")));
-        assert_eq!(quantity("1E"), quantity("1000P"));
-        for bad in ["", "Gi", "1.2.3", "1X", "-1", ".", "1e", "1e-x", "e3"] {
-            assert_eq!(quantity(bad), None, "{bad}");
-        }
-    }
 }

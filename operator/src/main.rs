@@ -9,7 +9,7 @@ use clap::Parser;
 use kube::Client;
 use kube::runtime::events::{Recorder, Reporter};
 use quorate_operator::args::{Arguments, Command, Run};
-use quorate_operator::cluster::ReconcileContext;
+use quorate_operator::context::ReconcileContext;
 use quorate_operator::leader_election::Election;
 use quorate_operator::metrics::Metrics;
 use quorate_operator::{controller, crd, http};

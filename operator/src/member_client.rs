@@ -11,11 +11,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_client::proto::etcdserverpb as pb;
 use quorate_client::{Client, Config, Error, EtcdError, Pem, TlsConfig};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 
+use crate::pod_page;
 use crate::types::Ordinal;
+
+/// The port of a member's probes and metrics.
+const PROBE_PORT: u16 = 2381;
 
 /// How long a member may take to answer. A slow one must not hold the others up for long.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -23,10 +24,6 @@ const PATIENCE: Duration = Duration::from_secs(3);
 pub const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
 /// A real etcd that stands in the place of a member rewrites its whole file, and answers afterwards.
 const DEFRAGMENT_PATIENCE: Duration = Duration::from_secs(60);
-/// As much of the page of figures as is read, bytes.
-const FIGURES_BYTES: u64 = 4 << 20;
-/// As much of a readiness answer as is read, bytes.
-const PAGE_BYTES: u64 = 4096;
 
 /// Where a slot's pod is.
 #[derive(Clone, Debug)]
@@ -73,7 +70,7 @@ pub struct ClusterProbe {
     pub positions: BTreeMap<Ordinal, (u64, u64)>,
     /// Everything before this revision is forgotten. Asked for only when somebody wants to know, or an alarm is on.
     pub compacted: Option<i64>,
-    /// What counts against the quota, bytes, by slot. Asked for with the former; members of older builds do not tell.
+    /// What counts against the quota, bytes, by slot. Asked for with the former.
     pub counted: BTreeMap<Ordinal, i64>,
     /// What the files of members take on disk, and what of that is live, bytes, by slot. As `counted`.
     pub disks: BTreeMap<Ordinal, (i64, i64)>,
@@ -207,7 +204,7 @@ impl Members {
             survey.answers.values().any(|status| status.db_size_quota > 0 && status.db_size >= status.db_size_quota / 100 * 95);
         if (space || is_near_quota || !survey.alarms.is_empty()) && survey.members.is_some() {
             let told = join_all(known.map(|target| async move { (target.slot, Space::of(target.ip).await) })).await;
-            // Releases up to 0.2.0 lack the metric.
+            // Without its metrics, the member's status decides.
             let is_at_quota =
                 |slot| survey.answers.get(slot).is_some_and(|status| (1..=status.db_size).contains(&status.db_size_quota));
             survey.is_full = told.iter().any(|(slot, space)| space.is_full.unwrap_or_else(|| is_at_quota(slot)));
@@ -307,7 +304,7 @@ impl Members {
         // A large store takes longer than the request. The planner then waits for it.
         let is_running = |page: String| Space::read(&page).is_defragmenting;
         match result {
-            Err(_) if page(target.ip, "/metrics", FIGURES_BYTES).await.is_some_and(is_running) => Ok(()),
+            Err(_) if metrics(target.ip).await.is_some_and(is_running) => Ok(()),
             result => result.map(drop),
         }
     }
@@ -366,22 +363,15 @@ pub fn connect(targets: &[MemberAddress], identity: Option<&Identity>, extra_tim
     Client::new(config)
 }
 
-/// Whether the server at this address says that it has not joined a cluster. Readiness is plain HTTP, and the answer is short.
+/// Whether the server at this address says that it has not joined a cluster.
 async fn waits_at_gate(ip: IpAddr) -> bool {
-    page(ip, "/readyz", PAGE_BYTES).await.is_some_and(|page| is_unjoined(&page))
-}
-
-/// By a header of the answer; members of version 0.1.0 have none and say it in the text.
-fn is_unjoined(answer: &str) -> bool {
-    let (head, text) = answer.split_once("\r\n\r\n").unwrap_or_default();
-    let headers = head.lines().filter_map(|line| line.split_once(':'));
-    let state = headers.into_iter().find(|(name, _)| name.eq_ignore_ascii_case("quorate-state"));
-    state.map_or_else(|| text.contains("not joined"), |(_, state)| state.trim() == "unjoined")
+    let response = pod_page::get((ip, PROBE_PORT).into(), "/readyz", PATIENCE).await;
+    response.is_ok_and(|response| response.headers().get("quorate-state").is_some_and(|state| state == "unjoined"))
 }
 
 /// Term and index of the newest entry in a member's log, committed or not: what elections go by.
 async fn log_end(ip: IpAddr) -> Option<(u64, u64)> {
-    let page = page(ip, "/metrics", FIGURES_BYTES).await?;
+    let page = metrics(ip).await?;
     let whole = |name| read_figure(&page, name).map(|value| value as u64);
     Some((whole("quorate_log_last_term")?, whole("quorate_log_last_index")?))
 }
@@ -403,7 +393,7 @@ struct Space {
 impl Space {
     async fn of(ip: IpAddr) -> Self {
         let unknown = Self { is_defragmenting: true, ..Self::default() };
-        page(ip, "/metrics", FIGURES_BYTES).await.map_or(unknown, |page| Self::read(&page))
+        metrics(ip).await.map_or(unknown, |page| Self::read(&page))
     }
 
     fn read(page: &str) -> Self {
@@ -423,25 +413,14 @@ fn read_figure(page: &str, name: &str) -> Option<f64> {
     page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok())
 }
 
-/// A page of a member's port for probes, which is plain HTTP.
-async fn page(ip: IpAddr, path: &str, most: u64) -> Option<String> {
-    let page = async {
-        let mut stream = TcpStream::connect((ip, 2381)).await?;
-        let request = format!("GET {path} HTTP/1.1\r\nHost: member\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await?;
-        let mut page = Vec::new();
-        stream.take(most).read_to_end(&mut page).await?;
-        Ok::<_, std::io::Error>(page)
-    };
-    match timeout(PATIENCE, page).await {
-        Ok(Ok(page)) => Some(String::from_utf8_lossy(&page).into_owned()),
-        _ => None,
-    }
+async fn metrics(ip: IpAddr) -> Option<String> {
+    let response = pod_page::get((ip, PROBE_PORT).into(), "/metrics", PATIENCE).await.ok()?;
+    response.status().is_success().then(|| response.into_body())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{ClusterProbe, Space, is_unjoined, pb, read_figure};
+    use super::{ClusterProbe, Space, pb, read_figure};
 
     /// Of two stores that answer the one that is known counts, and the other's members do not; of a cluster that has none yet both are
     /// told of.
@@ -462,17 +441,6 @@ mod tests {
         assert_eq!(seen(None), (Some(1), 2, vec![0, 1, 2]));
     }
 
-    /// Who has not joined says so by a header, or in the words of version 0.1.0; who has joined may use the same words.
-    #[test]
-    fn who_waits_at_the_gate() {
-        let answer =
-            |headers: &str, text: &str| format!("HTTP/1.1 503 Service Unavailable\r\ncontent-length: 9\r\n{headers}\r\n{text}");
-        assert!(is_unjoined(&answer("Quorate-State: unjoined\r\n", "[-]serving failed: in other words\n")));
-        assert!(is_unjoined(&answer("", "[-]serving failed: not joined\n\n")));
-        assert!(!is_unjoined(&answer("quorate-state: joined\r\n", "a learner has not joined in\n")));
-        assert!(!is_unjoined(&answer("", "[-]linearizable_read failed: etcdserver: request timed out\n")) && !is_unjoined(""));
-    }
-
     /// A figure is found by its whole name, and comments are none.
     #[test]
     fn figures() {
@@ -481,13 +449,13 @@ mod tests {
         assert_eq!((read_figure(page, "bad"), read_figure(page, "c")), (None, None));
     }
 
-    /// What the quota counts and what the disk holds are two things; a member of an older build tells of one alone.
+    /// What the quota counts and what the disk holds are two things.
     #[test]
     fn space_of_a_member() {
-        let older = "etcd_debugging_mvcc_compact_revision 5\netcd_mvcc_db_total_size_in_bytes 900\nquorate_quota_usage_bytes 700\n";
-        assert_eq!(Space::read(older), Space { compacted: Some(5), counted: Some(700), ..Space::default() });
+        let quota = "etcd_debugging_mvcc_compact_revision 5\netcd_mvcc_db_total_size_in_bytes 900\nquorate_quota_usage_bytes 700\n";
+        assert_eq!(Space::read(quota), Space { compacted: Some(5), counted: Some(700), ..Space::default() });
         assert_eq!(Space::read("quorate_store_full 1\n").is_full, Some(true));
-        let page = format!("{older}quorate_db_disk_bytes 90\nquorate_db_disk_live_bytes 40\n");
+        let page = format!("{quota}quorate_db_disk_bytes 90\nquorate_db_disk_live_bytes 40\n");
         assert_eq!(Space::read(&page).disk, Some((90, 40)));
         assert_eq!(Space::read(""), Space::default());
     }

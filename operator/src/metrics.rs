@@ -57,8 +57,6 @@ impl Default for Metrics {
         registry.register("backup_verifications", "Number of backup verifications, by outcome", Family::clone(&verifications));
         let reach = "Unix time up to which all changes are in the backup store, in seconds";
         registry.register("backup_incremental_covered_timestamp_seconds", reach, Family::clone(&covered));
-        // Its name of before.
-        registry.register("backup_deltas_covered_timestamp_seconds", reach, Family::clone(&covered));
         let due = Family::default();
         let wants = "Unix time at which the next full backup is due, in seconds; in the past if it is overdue";
         registry.register("backup_due_timestamp_seconds", wants, Family::clone(&due));

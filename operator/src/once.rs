@@ -2,9 +2,9 @@
 //!
 //! Such a tool keeps an object's name and annotations, but drops its UID and usually its status.
 
-use kube::api::{Patch, PatchParams};
+use crate::kubernetes::write::Object;
+use crate::kubernetes::write::Write;
 use kube::{Api, Resource, ResourceExt};
-use serde::de::DeserializeOwned;
 use serde_json::json;
 
 /// Holds `NAME/UID` of the object that the operator accepted. A renamed copy is a new request.
@@ -24,22 +24,22 @@ pub fn is_copy(object: &impl Resource) -> bool {
 }
 
 /// Marks `object` before the operator acts on it, and returns the updated object.
-pub async fn mark<K: Resource + Clone + DeserializeOwned + std::fmt::Debug>(api: &Api<K>, object: K) -> kube::Result<K> {
+pub async fn mark<K: Object>(api: &Api<K>, object: K) -> kube::Result<K> {
     let uid = if is_copy(&object) { "copy".into() } else { object.uid().unwrap_or_default() };
     annotate(api, &object, ORIGINAL, &format!("{}/{uid}", object.name_any())).await
 }
 
 /// Sets an annotation and returns the updated object. Only logs a denial, such as by an admission
-/// policy or the role of an older chart, because that must not block a backup.
+/// policy, because that must not block a backup.
 pub async fn annotate<K>(api: &Api<K>, object: &K, key: &str, value: &str) -> kube::Result<K>
 where
-    K: Resource + Clone + DeserializeOwned + std::fmt::Debug,
+    K: Object,
 {
     if object.annotations().get(key).is_some_and(|known| known == value) {
         return Ok(object.clone());
     }
     let patch = json!({"metadata": {"uid": object.uid(), "annotations": {key: value}}});
-    match api.patch(&object.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await {
+    match api.merge(&object.name_any(), &patch).await {
         Err(error) if crate::kubernetes::is_denial(&error) => {
             tracing::warn!(%error, "cannot annotate the object, so a recreated copy would run again");
             Ok(object.clone())

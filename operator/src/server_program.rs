@@ -1,4 +1,4 @@
-//! Leaves the commands that need the storage engine to `quorate`. The kubectl plugin links this crate, and must not need RocksDB.
+//! Leaves the commands that need the storage engine to `quorate`. The operator does not link RocksDB.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;

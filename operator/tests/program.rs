@@ -1,5 +1,5 @@
 //! Runs the built program. Cargo builds a package's programs for `cargo test` only if the package
-//! has an integration test, and `tests/system` needs this one.
+//! has an integration test, and `tests/process` needs this one.
 
 use std::process::Command;
 

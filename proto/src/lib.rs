@@ -1,11 +1,12 @@
 //! The messages of Quorate: etcd's v3 services under etcd's names, and Quorate's own for the log, the rows and the peers.
 //!
 //! Everything but [`RawKv`], [`mvccpb::KeyValue`] and the form of a file of deltas ([`segment`]) is generated from the files under
-//! `proto/` at build time. There is no logic here. Every `bytes` field is a [`bytes::Bytes`], so a decoded message shares the buffer it came from.
+//! `proto/` at build time. [`descent`] compares log positions. Every `bytes` field is a [`bytes::Bytes`], so a decoded message shares the buffer it came from.
 //!
 //! Invariant: wherever another message holds a stored pair, the generated type holds a [`RawKv`], the pair as encoded bytes.
 //! A pair is encoded once, when it is written, and spliced into every answer after that.
 
+pub mod descent;
 pub mod methods;
 mod raw_kv;
 pub mod segment;

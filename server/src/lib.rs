@@ -9,6 +9,7 @@ pub mod api;
 pub mod backups;
 pub mod config;
 pub mod discovery;
+pub mod exit;
 pub mod gateway;
 pub mod membership;
 pub mod net;

@@ -2,8 +2,10 @@
 
 use quorate::config::{self, Config, Parsed};
 use quorate::env::{abort, failpoint, host, scheduling};
-use quorate::startup::{self, ExitError, Extensions};
+use quorate::exit::ExitError;
+use quorate::startup::{self, Extensions};
 use quorate::switch;
+use quorate_cli::exit_code;
 use std::panic::AssertUnwindSafe;
 use std::process::ExitCode;
 
@@ -75,7 +77,7 @@ fn main() -> ExitCode {
     startup::connection_limits::raise_limit();
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().thread_name("main").build() {
         Ok(runtime) => runtime,
-        Err(e) => return report(&ExitError { text: format!("cannot start: {e}"), code: 1 }).into(),
+        Err(e) => return report(&ExitError { text: format!("cannot start: {e}"), code: exit_code::FAILED }).into(),
     };
     let args = std::env::args_os().skip(1);
     let parsed = Config::from_env_and_args(args, std::env::vars_os(), |path| std::fs::read(path), host::default_address);
@@ -93,14 +95,14 @@ fn main() -> ExitCode {
         Ok(Parsed::ShowHelp) => {
             return print(&config::help_text());
         }
-        Err(e) => return report(&ExitError { text: e.to_string(), code: e.exit_code().into() }).into(),
+        Err(e) => return report(&ExitError { text: e.to_string(), code: e.exit_code() }).into(),
     };
     if let Err(text) = install_logs(&config.log) {
-        return report(&ExitError { text, code: 1 }).into();
+        return report(&ExitError { text, code: exit_code::FAILED }).into();
     }
     let ended = std::panic::catch_unwind(AssertUnwindSafe(|| runtime.block_on(supervise(&config, &warnings))));
     // Rust's own exit code for a panic.
-    let ended = ended.unwrap_or_else(|_| Err(ExitError { text: "the main thread panicked".into(), code: 101 }));
+    let ended = ended.unwrap_or_else(|_| Err(ExitError { text: "the main thread panicked".into(), code: exit_code::PANIC }));
     let code = ended.map_or_else(|failure| report_at(&failure, is_fatal(&failure, &config)).into(), |()| 0);
     // Whoever still reads may be closing RocksDB on a thread of its own, and the end of main takes RocksDB's statics away under it.
     abort::exit(code)
@@ -202,7 +204,9 @@ async fn run(config: &Config, warnings: &[config::Warning], extensions: Extensio
             }
         }
     }
-    let listen = |kind| signal(kind).map_err(|e| ExitError { text: format!("cannot install signal handlers: {e}"), code: 1 });
+    let listen = |kind| {
+        signal(kind).map_err(|e| ExitError { text: format!("cannot install signal handlers: {e}"), code: exit_code::FAILED })
+    };
     let mut hangup = listen(SignalKind::hangup())?;
     quorate::tools::convert_etcd_data(config)?;
     scheduling::run_promptly();

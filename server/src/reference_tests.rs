@@ -31,7 +31,6 @@ the name has another unit. See [Monitoring](../monitoring.md) for how to collect
 /// source.
 #[rustfmt::skip]
 const OPERATOR_METRICS: &[(&str, &str, &[&str], &str)] = &[
-    ("backup_deltas_covered_timestamp_seconds", "gauge", &["namespace", "schedule"], "Former name of quorate_operator_backup_incremental_covered_timestamp_seconds."),
     ("backup_due_timestamp_seconds", "gauge", &["namespace", "schedule"], "Unix time at which the next full backup is due. It is in the past if a backup is overdue."),
     ("backup_incremental_covered_timestamp_seconds", "gauge", &["namespace", "schedule"], "Unix time up to which every change is in the backup store."),
     ("backup_verifications_total", "counter", &["outcome"], "Backup verifications, by outcome: verified, failed or undecided."),

@@ -9,6 +9,7 @@ mod contradictions;
 mod database_files;
 mod download_queue;
 mod first_state;
+mod health;
 mod held_ports;
 mod http_access;
 mod import;
@@ -25,6 +26,7 @@ mod observers;
 mod public_space;
 mod restored_alone;
 mod root_password;
+mod samplers;
 mod services;
 mod sign_in;
 mod snapshots;
@@ -46,9 +48,9 @@ use self::services::Services;
 use self::sockets::Sockets;
 use crate::backups::{LastUpload, Supervisor};
 use crate::config::Config;
-use crate::data_dir::{REPLACEMENT_ADVICE, StartError};
 use crate::env::files::{Files, RealFiles};
 use crate::env::memory;
+use crate::exit::ExitError;
 use crate::membership::{self, removal, version_monitor};
 use crate::net::{ListenerSet, NetThreads};
 use crate::node::{Node, NodeHandle};
@@ -57,50 +59,16 @@ use crate::telemetry::Metrics;
 use crate::telemetry::audit_log::AuditLog;
 use crate::telemetry::trace::Exporter;
 use crate::watch::WatchHub;
+use quorate_cli::exit_code;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Why the server ended before it served, or could not start. The text is for the operator.
-#[derive(Debug)]
-pub struct ExitError {
-    pub text: String,
-    /// 1: settings or addresses; 3: data directory in use; 4: damaged or foreign data; 5: disk; 6: removed from the cluster.
-    pub code: i32,
-}
-
-/// Precedes the advice in the error about a member whose own files are damaged.
-const DAMAGE: &str = "; the member's data is damaged: ";
-
-impl ExitError {
-    /// Returns true if the member was removed or its data is damaged, so that it needs a new data directory.
-    pub fn needs_new_data_dir(&self) -> bool {
-        self.code == removal::EXIT_CODE || self.text.contains(DAMAGE)
-    }
-
-    fn new(code: i32, text: impl std::fmt::Display) -> Self {
-        Self { text: text.to_string(), code }
-    }
-}
-
-impl From<StartError> for ExitError {
-    fn from(e: StartError) -> Self {
-        let hint = match &e {
-            e if e.is_unreadable() => {
-                format!("; the disk fails to return data. If this repeats, {REPLACEMENT_ADVICE}, on a healthy disk")
-            }
-            e if e.is_wal_damaged() => format!("{DAMAGE}{REPLACEMENT_ADVICE}"),
-            // A wrong path or a missing disk causes these too, so the data may be intact.
-            e if e.wants_rebuild() => format!("; {REPLACEMENT_ADVICE}"),
-            _ => String::new(),
-        };
-        Self::new(e.exit_code(), format!("{e}{hint}"))
-    }
-}
-
 pub(crate) fn make_data_dir(dir: &Path) -> Result<(), ExitError> {
-    RealFiles.create_dir(dir).map_err(|e| ExitError::new(5, format!("cannot create the data directory {}: {e}", dir.display())))
+    RealFiles
+        .create_dir(dir)
+        .map_err(|e| ExitError::new(exit_code::DISK, format!("cannot create the data directory {}: {e}", dir.display())))
 }
 
 /// A server that runs.
@@ -138,25 +106,26 @@ pub struct Extensions {
 
 /// Starts everything; returns when clients are served.
 pub async fn start(config: &Config, extensions: Extensions) -> Result<Server, ExitError> {
-    memory_budget::check_backup_agent(config).map_err(|error| ExitError::new(1, error))?;
+    memory_budget::check_backup_agent(config).map_err(|error| ExitError::new(exit_code::FAILED, error))?;
     let budget = MemoryBudget::of(config);
     memory::keep_freed_for(budget.keeps_freed_for);
     let sign_in = Arc::new(sign_in::sign_in(config)?);
     let password = root_password::read(config)?;
     if let Some(backup) = &config.backup {
-        crate::backups::check(backup).map_err(|error| ExitError::new(1, format!("backups cannot start: {error}")))?;
+        crate::backups::check(backup)
+            .map_err(|error| ExitError::new(exit_code::FAILED, format!("backups cannot start: {error}")))?;
     }
     make_data_dir(&config.data_dir)?;
     let sockets = Sockets::open(config)?;
-    let removed = || ExitError::new(removal::EXIT_CODE, removal::notice(&config.data_dir));
+    let removed = || ExitError::new(exit_code::REMOVED, removal::notice(&config.data_dir));
     if removal::is_marked(&config.data_dir) {
         return Err(removed());
     }
     let metrics = Metrics::new(config.extensive_metrics);
     let (space, audit_log) = (observers::open_space(config)?, observers::open_audit_log(config, &metrics)?);
-    let net = Arc::new(NetThreads::for_clients().map_err(|e| ExitError::new(5, e))?);
+    let net = Arc::new(NetThreads::for_clients().map_err(|e| ExitError::new(exit_code::DISK, e))?);
     let limits = connection_limits::places(config);
-    status_pages::observe_memory(&metrics, limits.client_memory.clone());
+    samplers::observe_memory(&metrics, limits.client_memory.clone());
     let clients = join::ClientListeners {
         net: net.clone(),
         client: (&sockets.client, sockets.client_tls.clone()),
@@ -211,7 +180,7 @@ pub async fn start(config: &Config, extensions: Extensions) -> Result<Server, Ex
             listeners::for_backup_agent(&client),
         )
     });
-    let backups = backups.transpose().map_err(|e| ExitError::new(5, format!("backups cannot start: {e}")))?;
+    let backups = backups.transpose().map_err(|e| ExitError::new(exit_code::DISK, format!("backups cannot start: {e}")))?;
     if let Some(backups) = &backups {
         let _ = extensions.last_upload.set(backups.last_upload());
     }
@@ -253,7 +222,7 @@ impl Server {
     /// Returns why, when this server must end by itself: its member was removed from the cluster.
     pub async fn ended(&self) -> ExitError {
         removal::removed(self.node.handle().clone(), self.peers.clone(), self.data_dir.clone()).await;
-        ExitError::new(removal::EXIT_CODE, removal::notice(&self.data_dir))
+        ExitError::new(exit_code::REMOVED, removal::notice(&self.data_dir))
     }
 
     /// Makes the audit log reopen its file if another program has moved it.
@@ -297,6 +266,7 @@ async fn stop_node(node: Node) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::data_dir::{REPLACEMENT_ADVICE, StartError};
     use crate::engine::EngineError;
     use crate::wal::WalError;
 
@@ -323,7 +293,7 @@ mod tests {
         let dir = || PathBuf::from("x");
         for (error, expected) in [
             (StartError::Base(EngineError::Corrupt("CURRENT is missing".into())).into(), false),
-            (ExitError::new(removal::EXIT_CODE, "removed"), true),
+            (ExitError::new(exit_code::REMOVED, "removed"), true),
             (StartError::NoLog { dir: dir() }.into(), false),
             (StartError::EtcdData { dir: dir() }.into(), false),
             (StartError::NewerIdentity { path: dir(), known: 1 }.into(), false),

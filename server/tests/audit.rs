@@ -21,7 +21,7 @@ fn client(member: &Member, user: Option<&str>) -> Client {
 
 async fn start(log: &Path, flags: &[&str]) -> Member {
     let own = ["--unsafe-no-fsync", "--enable-v2", "--bcrypt-cost=4", "--audit-log-path", log.to_str().unwrap()];
-    let member = Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 1, &[flags, &own].concat()).remove(0);
+    let member = harness::Cluster::start(env!("CARGO_BIN_EXE_quorate"), 1, &[flags, &own].concat()).remove(0);
     client(&member, None).range(pb::RangeRequest { key: "ready".into(), ..Default::default() }).await.unwrap();
     member
 }

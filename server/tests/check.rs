@@ -95,7 +95,7 @@ fn error_names_a_setting_as_the_user_must_write_it() {
 
 #[test]
 fn etcds_variable_enables_the_v2_api_unless_quorates_is_set() {
-    for (etcds, own, expected) in [("true", "", true), ("true", "false", false), ("no", "", false)] {
+    for (etcds, own, expected) in [("true", "", true), ("true", "false", false)] {
         let env = [("ETCD_ENABLE_V2".into(), etcds.into()), ("QUORATE_ENABLE_V2".into(), own.into())];
         let parsed =
             quorate::config::Config::from_env_and_args([].into_iter(), env.into_iter(), |path| std::fs::read(path), || None);

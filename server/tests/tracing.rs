@@ -145,7 +145,7 @@ async fn requests_are_followed_to_the_disk() {
     let port = Port::free();
     let collector = Collector::start(&port).await;
     let address = format!("--distributed-tracing-address=127.0.0.1:{}", port.number());
-    let mut members = Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 3, &["--enable-distributed-tracing", &address]);
+    let mut members = harness::Cluster::start(env!("CARGO_BIN_EXE_quorate"), 3, &["--enable-distributed-tracing", &address]);
     // A member that becomes ready sends GOAWAY on its earlier connections, and this client does not retry.
     members.iter_mut().for_each(Member::assert_ready);
     let mut wanted = BTreeSet::new();
@@ -179,7 +179,7 @@ async fn requests_are_followed_to_the_disk() {
         assert_eq!(tree(&collector.trace(id).await, &CALLER), shown);
         wanted.insert(vec![id; 16]);
     }
-    members.into_iter().for_each(end);
+    members.members.into_iter().for_each(end);
     assert_eq!(collector.spans().into_iter().map(|span| span.trace_id).collect::<BTreeSet<_>>(), wanted);
 }
 
@@ -191,7 +191,7 @@ async fn a_part_of_the_others_is_followed() {
     let address = format!("--distributed-tracing-address=127.0.0.1:{}", port.number());
     let names = ["--distributed-tracing-service-name=store", "--distributed-tracing-instance-id=m-0"];
     let rate = "--distributed-tracing-sampling-rate=1000000";
-    let mut members = Member::start_cluster(
+    let mut members = harness::Cluster::start(
         env!("CARGO_BIN_EXE_quorate"),
         1,
         &["--enable-distributed-tracing", &address, rate, names[0], names[1]],
@@ -223,7 +223,7 @@ async fn a_part_of_the_others_is_followed() {
 async fn a_collector_may_come_later() {
     let port = Port::free();
     let address = format!("--distributed-tracing-address=127.0.0.1:{}", port.number());
-    let members = Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 1, &["--enable-distributed-tracing", &address]);
+    let members = harness::Cluster::start(env!("CARGO_BIN_EXE_quorate"), 1, &["--enable-distributed-tracing", &address]);
     let mut client = client(&members[0]).await;
     client.put(traced(put("a"), 7, "01")).await.expect("a put");
     assert_eq!(tree(&Collector::start(&port).await.trace(7).await, &CALLER), WRITE);
@@ -237,7 +237,7 @@ async fn off_means_off() {
     listener.set_nonblocking(true).expect("a listener that does not wait");
     let address = format!("--distributed-tracing-address=127.0.0.1:{}", port.number());
     let mut members =
-        Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 1, &[&address, "--distributed-tracing-sampling-rate=1000000"]);
+        harness::Cluster::start(env!("CARGO_BIN_EXE_quorate"), 1, &[&address, "--distributed-tracing-sampling-rate=1000000"]);
     let member = members.remove(0);
     client(&member).await.put(traced(put("a"), 9, "01")).await.expect("a put");
     end(member);

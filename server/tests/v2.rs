@@ -28,7 +28,7 @@ impl Alone {
     /// Returns when it serves.
     async fn start(flags: &[&str]) -> Self {
         let alone =
-            Self(Member::start_cluster(env!("CARGO_BIN_EXE_quorate"), 1, &[flags, &["--unsafe-no-fsync"]].concat()).remove(0));
+            Self(harness::Cluster::start(env!("CARGO_BIN_EXE_quorate"), 1, &[flags, &["--unsafe-no-fsync"]].concat()).remove(0));
         alone.client(None).range(pb::RangeRequest { key: "ready".into(), ..Default::default() }).await.expect("it serves");
         alone
     }

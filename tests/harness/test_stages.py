@@ -30,10 +30,10 @@ run = false
 tier = quick
 run = true
 [after-exclusive]
-tier = manual
+tier = named
 run = test -e "$LOGS/exclusive-done"
 [exclusive]
-tier = manual
+tier = named
 alone = yes
 run = sleep 1; touch "$LOGS/exclusive-done"
 [skips]
@@ -58,25 +58,11 @@ tier = full
 needs = absent broken
 run = true
 [by-name]
-tier = manual
+tier = named
 run = false
 [etcd-suite]
-tier = manual
+tier = named
 run = echo "failed: TestAlarm"; seq 9; false
-"""
-
-# The names that ONLY accepted in 0.2.0 or 0.3.0.
-RELEASED_NAMES = """
-build lint s3 gcs azure unit crash sim ports robustness upgrade mixed etcd differential differential-3 etcd-3.4
-migration ctl users insight own-bin-dir etcdutl certificates h2spec docs bin-dir common e2e apiserver-storage proxy
-leasing objects smoke kubernetes definitions decode restore-object full-store full-store-3 prefix-quota prefix-quota-3
-kubernetes-tls-3 kubernetes-migration live-migration image-build image charts alerts olm operator kubeadm
-kubeadm-lifecycle kubeadm-migrate kubeadm-recover packages patroni-v3 patroni-v2 python-etcd status-page sim-mutations
-released interleavings doctests staged runner endurance sim-paths availability conversion check-config migrate-check
-host differential-scripts full-disk discovery ledger operator-upgrade operator-oldest-kubernetes quick-start
-conversion-all-releases operator-cert-manager upgrade-oldest availability-mixed availability-never-worse e2e-timed
-kubernetes-conformance cargo-install grpc-core advisories measurements operator-cost large-backup large-migration
-write-data-fixtures write-deletion-fixture write-backup-fixture write-etcd-fixture
 """
 
 
@@ -145,7 +131,7 @@ class Runner(TemporaryDirectoryTest):
         self.assertGreaterEqual(seconds.pop("total"), max(seconds.values()))
         self.assertEqual(list(seconds.values()), sorted(seconds.values(), reverse=True))
 
-    def test_full_tier_continues_after_failures_and_omits_manual_stages(self):
+    def test_full_tier_continues_after_failures_and_omits_named_stages(self):
         failures = "failed fails-early: exit status 1", "failed uses-broken: its prerequisite broken failed"
         self.check("full", {}, 1, *failures, "stages: 3 passed, 2 failed, 1 skipped")
         self.assertEqual((self.directory / "test-logs/uses-tool.log").read_text(), "long variant\n")
@@ -154,8 +140,15 @@ class Runner(TemporaryDirectoryTest):
 class Table(unittest.TestCase):
     table = stage_table.load((ROOT / "tests/stages.ini").read_text())
 
-    def test_released_stage_names_exist(self):
-        self.assertEqual([name for name in RELEASED_NAMES.split() if name not in self.table], [])
+    def test_each_stage_is_named_after_its_suite(self):
+        suites = {path.name for path in (ROOT / "tests").iterdir() if path.is_dir()} | {"unit", "server", "lint"}
+        self.assertEqual([stage.name for stage in self.table.values() if stage.tier != "prerequisite" and stage.suite not in suites], [])
+
+    def test_list_of_stages_is_current(self):
+        page = ROOT / "tests/STAGES.md"
+        if os.environ.get("QUORATE_WRITE"):
+            page.write_text(stage_table.markdown(self.table))
+        self.assertEqual(page.read_text(), stage_table.markdown(self.table), "run this test with QUORATE_WRITE=1")
 
     def test_quick_tier_needs_only_the_rust_build(self):
         stages = stage_table.with_prerequisites(self.table, stage_table.select(self.table, "quick", []))

@@ -66,10 +66,10 @@ images() {
   done >images/tags
   printf '%s %s\n' "$repository/etcd:$tag"{,.1} "$etcd_image" "localhost/etcd:$etcd_version-0" | awk '$1 != $2' >>images/tags
   "$here/image.sh" localhost/kube:1 kube images/kube.tar && "$here/image.sh" "$etcd_image" etcd images/etcd.tar &&
-    "$repo/scripts/dist.sh" "$bin" dist && "$repo/tests/image/build.sh" --target=etcd "$repository/etcd:$tag" dist images/quorate.tar ||
+    "$repo/scripts/dist.sh" "$bin" dist && "$repo/tests/packaging/build.sh" --target=etcd "$repository/etcd:$tag" dist images/quorate.tar ||
     return 1
   if [ "$scenario" = migrate ]; then
-    "$repo/tests/image/build.sh" --etcd-program="$ETCD_DIR/etcd" "$repository/etcd:$carrying_tag" dist images/with-etcd.tar || return 1
+    "$repo/tests/packaging/build.sh" --etcd-program="$ETCD_DIR/etcd" "$repository/etcd:$carrying_tag" dist images/with-etcd.tar || return 1
   fi
   rm -r kube etcd dist
 }

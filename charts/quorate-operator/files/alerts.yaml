@@ -221,7 +221,7 @@ groups:
           summary: A backup failed verification
           description: The backup is corrupt or incomplete, or a test restore did not match its manifest. Check the Verified condition of the newest QuorateBackups, and take a new backup.
       - alert: QuorateBackupBehind
-        expr: time() - quorate_operator_backup_deltas_covered_timestamp_seconds > 300
+        expr: time() - quorate_operator_backup_incremental_covered_timestamp_seconds > 300
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -8,6 +8,10 @@ Secrets are the widest right: the operator makes and renews the certificates of 
 - apiGroups: [quorate.io]
   resources: [quoratebackupstores, quoratebackupschedules]
   verbs: [get, list, watch]
+# spec.deltas of a schedule is moved to spec.incremental
+- apiGroups: [quorate.io]
+  resources: [quoratebackupschedules]
+  verbs: [patch]
 # a finalizer holds a deleted cluster until its last writes are backed up
 - apiGroups: [quorate.io]
   resources: [quorateclusters]

@@ -1,4 +1,4 @@
-{{- /* files/crds holds the same text as crds/ at the root of the repository: a test of tests/e2e compares, and copies it when asked to. */ -}}
+{{- /* files/crds holds the same text as crds/ at the root of the repository: a test of tests/operator compares, and copies it when asked to. */ -}}
 {{- if .Values.crds.enabled }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 ---

@@ -69,7 +69,7 @@
 {{- fail "recovery.restore.enabled needs a new recovery.id, recovery.member=0, and backup.url or recovery.restore.url" -}}
 {{- end -}}
 
-{{- $owned := "^(name|data-dir|wal-dir|config-file|bootstrap-config|boot-ticket|force-new-cluster|root-password(-file)?|backup-(url|keys|retention|full-interval)|initial-(cluster.*|advertise-peer-urls)|listen-(client|peer|metrics)-urls|discovery-.*)$" -}}
+{{- $owned := "^(name|data-dir|wal-dir|config-file|bootstrap-config|force-new-cluster|root-password(-file)?|backup-(url|keys|retention|full-interval)|initial-(cluster.*|advertise-peer-urls)|listen-(client|peer|metrics)-urls|discovery-.*)$" -}}
 {{- range .Values.extraArgs -}}
 {{- $flag := splitList "=" . | first -}}
 {{- if regexMatch $owned (trimPrefix "--" $flag) -}}

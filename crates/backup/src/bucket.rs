@@ -25,33 +25,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::ValueEnum;
 use object_store::local::LocalFileSystem;
 use object_store::multipart::MultipartStore;
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+pub use quorate_backup_types::{Addressing, Checksum};
 
-use super::{Error, io};
+use crate::{Error, io};
 pub(crate) use listing_guard::InvalidListing;
 pub use location::{canonical_url, resolve_location};
 pub(crate) use resolved::Settings;
-
-/// Where a bucket's name is in its URL.
-#[derive(JsonSchema, Serialize, Deserialize, ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum Addressing {
-    Path,
-    VirtualHost,
-}
-
-/// What an upload is checked by.
-#[derive(JsonSchema, Serialize, Deserialize, ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum Checksum {
-    SHA256,
-    None,
-}
 
 /// Where backups are, as the pod's flags say. Credentials come from the environment.
 #[derive(Clone, Debug, Default, clap::Args)]

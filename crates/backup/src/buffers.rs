@@ -1,7 +1,7 @@
 //! Divides the memory of a backup agent among its buffers.
 
-use crate::upload::PART;
-
+/// The usual size of a part, bytes; smaller objects are sent whole.
+pub const PART: usize = 8 << 20;
 const MIB: usize = 1 << 20;
 /// The smallest part that S3 and GCS accept.
 const MIN_PART: usize = 5 * MIB;

@@ -73,11 +73,11 @@ mod tests {
 
     use super::*;
     use crate::bucket::{open_service, tests::settings};
+    use crate::buffers::PART;
     use crate::catalog::{Manifest, Segment};
     use crate::encryption::Keys;
     use crate::standin::{Habits, Standin};
     use crate::store::is_probe;
-    use crate::upload::PART;
 
     /// Opens the bucket with one key for each byte of `keys`. The first one encrypts.
     fn open(endpoint: &str, keys: &[u8]) -> Store {

@@ -9,17 +9,18 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
+use quorate_cli::backoff::Backoff;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
 use self::binding::Applicant;
 pub use self::binding::Binding;
 use crate::buffers::Buffers;
-use crate::catalog::{self, CONTINUOUS, Catalog, FullBackup, Identity, Manifest};
+use crate::catalog::{self, CONTINUOUS, Identity, Manifest};
 use crate::incremental::Guard;
-use crate::retention::{Candidate, Keep};
 use crate::store::Store;
 use crate::{Error, Report, StoreFlags, bucket, client, full_backup, incremental, now_ms};
+use crate::{millis, retention, schedule};
 
 /// The seconds between two incremental files.
 const INTERVAL_SECONDS: u64 = 5;
@@ -68,10 +69,6 @@ pub struct Status {
     pub binding: Option<Binding>,
 }
 
-fn millis(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
-}
-
 impl Settings {
     /// Checks the URL, the store's variables and the keys, without contacting the store.
     pub fn check(&self) -> Result<(), Error> {
@@ -98,39 +95,6 @@ impl Settings {
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let (flags, location) = self.resolve()?;
         Ok((Store::open(&flags)?, catalog::directory(&location)))
-    }
-
-    /// Returns the full backups in `directory` that have expired at `now_ms`, and the time from which on the
-    /// incremental files are needed.
-    ///
-    /// A backup stays while it is among the newest by sequence, so a clock that jumps ahead expires at most one. The
-    /// newest backup of each branch always stays, because it may be the last copy of a cluster that was replaced.
-    fn expired(&self, catalog: &Catalog, directory: &str, now_ms: i64) -> (Vec<String>, i64) {
-        let is_own = |full: &&FullBackup| catalog::folder(&full.name) == directory && full.is_continuous();
-        let mut fulls: Vec<&FullBackup> = catalog.fulls().filter(is_own).collect();
-        fulls.sort_by_key(|full| std::cmp::Reverse((full.manifest.sequence, full.manifest.seen_ms())));
-        let (retention_ms, interval_ms) = (millis(self.retention), millis(self.full_interval).max(1));
-        let keep = Keep {
-            last: usize::try_from(retention_ms / interval_ms).unwrap_or(usize::MAX).saturating_add(2),
-            since: Some(Timestamp::from_millisecond(now_ms.saturating_sub(retention_ms)).unwrap_or(Timestamp::MIN)),
-            ..Keep::default()
-        };
-        let start_ms = now_ms.saturating_sub(retention_ms);
-        let base = fulls.iter().find(|full| full.is_usable() && full.manifest.seen_ms() <= start_ms).map(|full| &full.name);
-        let last_copies = catalog.newest_of_branches(directory);
-        let expired = keep.superseded(&fulls, |full| Candidate {
-            taken: Timestamp::from_millisecond(full.manifest.seen_ms()).ok(),
-            is_sound: full.is_usable(),
-            is_pinned: Some(&full.name) == base || last_copies.contains(&full),
-        });
-        let regular = fulls.iter().filter(|full| full.is_usable()).take(keep.last).map(|full| full.manifest.seen_ms());
-        (expired.into_iter().map(|full| full.name.clone()).collect(), regular.fold(start_ms, i64::min))
-    }
-
-    /// Returns true if the chain has no full backup, or the newest one is too old. A clock that went back makes it so too.
-    fn needs_full_backup(&self, chain: &Report) -> bool {
-        let age_ms = now_ms().saturating_sub(chain.full_backup_ms).saturating_abs();
-        chain.no_full_backup_ms.is_some() || (chain.full_backup_ms > 0 && age_ms >= millis(self.full_interval))
     }
 }
 
@@ -293,7 +257,8 @@ impl Location<'_> {
             Err(error) => return tracing::warn!(%error, "cannot delete old backups"),
         };
         catalog.retain_expirable(directory, &identity);
-        let (expired, since_ms) = self.settings.expired(&catalog, directory, now_ms());
+        let (expired, since_ms) =
+            retention::expired(self.settings.retention, self.settings.full_interval, &catalog, directory, now_ms());
         full_backup::tidy(store, directory, &expired, Some(CONTINUOUS), true, Some(since_ms), Some(&identity)).await;
     }
 }
@@ -344,9 +309,9 @@ async fn back_up(
     let take_full_backups = async {
         // A full store accepts no upload until this has freed some space.
         location.apply_retention().await;
-        let mut pause = MIN_PAUSE;
+        let mut backoff = Backoff::new(MIN_PAUSE, MAX_PAUSE);
         loop {
-            while !settings.needs_full_backup(&read_chain()) {
+            while !schedule::is_due(&read_chain(), settings.full_interval) {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             let before = read_chain();
@@ -372,7 +337,7 @@ async fn back_up(
                 }
             };
             if !has_failed && tokio::time::timeout(MAX_PAUSE, is_base).await == Ok(true) {
-                pause = MIN_PAUSE;
+                backoff.reset();
             } else {
                 let is_urgent = async {
                     tokio::time::sleep(MAX_URGENT_PAUSE).await;
@@ -380,8 +345,7 @@ async fn back_up(
                         tokio::time::sleep(POLL_INTERVAL).await;
                     }
                 };
-                let _ = tokio::time::timeout(pause, is_urgent).await;
-                pause = MAX_PAUSE.min(pause * 2);
+                let _ = tokio::time::timeout(backoff.pause(), is_urgent).await;
             }
         }
     };
@@ -395,6 +359,7 @@ async fn back_up(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::catalog::FullBackup;
     use crate::catalog::{Listing, Position};
 
     const DAY_MS: i64 = 86_400_000;
@@ -421,7 +386,8 @@ mod tests {
         });
         let day = Duration::from_secs(86_400);
         let settings = Settings { url: String::new(), keys: None, retention: day * 2, full_interval: day };
-        let (names, _) = settings.expired(&listing.finish(today * DAY_MS), "", today * DAY_MS);
+        let (names, _) =
+            retention::expired(settings.retention, settings.full_interval, &listing.finish(today * DAY_MS), "", today * DAY_MS);
         names.iter().map(|name| name.split('-').next().unwrap().parse().unwrap()).collect()
     }
 

@@ -12,12 +12,12 @@ use prost::Message;
 use quorate_client::proto::backup;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-use super::catalog::RestoreTarget;
-pub use super::plan::DownloadError;
-use super::plan::Planned;
-use super::restore_plan::RestorePlan;
-use super::store::Store;
-use super::{DigestTrailer, Error};
+use crate::catalog::RestoreTarget;
+pub use crate::plan::DownloadError;
+use crate::plan::Planned;
+use crate::restore_plan::RestorePlan;
+use crate::store::Store;
+use crate::{DigestTrailer, Error};
 
 const MIN_PREFETCHED_FILES: usize = 2;
 const MAX_PREFETCHED_FILES: usize = 40;

@@ -77,8 +77,8 @@ fn parse(text: &[u8]) -> Option<[u8; 32]> {
     if let Ok(bytes) = text.try_into() {
         return Some(bytes);
     }
-    let text = quorate_cli::text::unmarked(text.to_vec()).ok()?;
-    let text = std::str::from_utf8(&text).ok()?.trim();
+    let text = quorate_cli::text::decode(text).ok()?;
+    let text = text.trim();
     if text.len() != 64 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
     }

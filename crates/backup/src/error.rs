@@ -81,9 +81,6 @@ impl Error {
     }
 }
 
-/// The exit code of a proof whose backup does not hold what it should. Every other failure says nothing of the backup.
-pub const REFUTED: u8 = 10;
-
 /// Returns a function that adds the name `what` to an I/O error.
 pub fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Error {
     let what = what.into();

@@ -17,12 +17,12 @@ use quorate_client::proto::state::SnapshotHeader;
 use quorate_client::{Client, EtcdError};
 use serde::{Deserialize, Serialize};
 
-use super::catalog::{self, Identity, Manifest, Position};
-use super::compression::Compressor;
-use super::members::should_avoid;
-use super::store::Store;
-use super::{DigestTrailer, Error, client, io, now_ms, told_to_stop, unless_stopped};
+use crate::catalog::{self, Identity, Manifest, Position};
+use crate::compression::Compressor;
+use crate::members::should_avoid;
 use crate::restore_plan::RestoreWindow;
+use crate::store::Store;
+use crate::{DigestTrailer, Error, client, io, now_ms, told_to_stop, unless_stopped};
 
 /// How often a backup is begun when compactions come in between.
 const TRIES: usize = 5;

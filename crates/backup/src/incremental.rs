@@ -17,22 +17,23 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
+use quorate_cli::backoff::Backoff;
 use quorate_client::proto::backup as bp;
 use quorate_client::proto::etcdserverpb as pb;
 use quorate_client::proto::segment;
 use quorate_client::proto::state::Epoch;
-use quorate_client::{Client, Code, EtcdError, Streaming};
+use quorate_client::{Client, EtcdError, Streaming};
 use tokio::sync::{Notify, mpsc, watch};
 
 pub use self::guard::Guard;
 use self::inventory::{Inventory, Tip};
 use self::pending::{Pending, Witness, has_changes};
 use self::resume::{ChainEnd, Found, MemberState};
-use super::bucket::StoreFlags;
-use super::catalog::{Coverage, EpochRecord, Identity, KeyPeriod, Position, Segment};
-use super::members::should_avoid;
-use super::store::Store;
-use super::{Error, Report, catalog, client, io, now_ms};
+use crate::bucket::StoreFlags;
+use crate::catalog::{Coverage, EpochRecord, Identity, KeyPeriod, Position, Segment};
+use crate::members::should_avoid;
+use crate::store::Store;
+use crate::{Error, Report, catalog, client, io, now_ms};
 
 /// A member that says nothing for so long is given up; it promised to speak each second.
 const SILENCE: Duration = Duration::from_secs(15);
@@ -55,10 +56,10 @@ pub struct Settings {
     #[command(flatten)]
     pub store: StoreFlags,
     /// The cluster's directory in the store
-    #[arg(long = "prefix", alias = "in", value_name = "NAME")]
+    #[arg(long = "prefix", value_name = "NAME")]
     pub object_folder: String,
     /// Name of the GC hold that makes members retain history for this agent; must be unique per backup location
-    #[arg(long = "gc-hold", alias = "holder", value_name = "NAME")]
+    #[arg(long = "gc-hold", value_name = "NAME")]
     pub holder: String,
     /// A member's client URL; may be given several times
     #[arg(long = "endpoint", required = true, value_name = "URL")]
@@ -144,7 +145,7 @@ pub async fn keep(
 }
 
 async fn follow_in_turn(keeper: &mut IncrementalWriter<'_>, members: &[Client]) {
-    let mut pause = BACKOFF.0;
+    let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1);
     for member in members.iter().cycle() {
         let began = Instant::now();
         let outcome = if should_avoid(member, members).await { Ok(()) } else { keeper.follow(member, members).await };
@@ -159,14 +160,13 @@ async fn follow_in_turn(keeper: &mut IncrementalWriter<'_>, members: &[Client]) 
             keeper.tell(|report| report.error = Some(error.to_string()));
         }
         if began.elapsed() > BACKOFF.1 {
-            pause = BACKOFF.0;
+            backoff.reset();
         }
         let mut stop = keeper.stop.clone();
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(backoff.pause()) => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
-        pause = (pause * 2).min(BACKOFF.1);
     }
 }
 
@@ -536,20 +536,20 @@ impl IncrementalWriter<'_> {
         let file = Segment::describe(&body, &hash);
         drop(body);
         let place = catalog::segment_directory(self.folder, &format!("{cluster:016x}"));
-        let content = super::compression::compress_file(content).map_err(io("zstd"))?;
-        let mut pause = BACKOFF.0;
+        let content = crate::compression::compress_file(content).map_err(io("zstd"))?;
+        let (mut backoff, mut has_retried) = (Backoff::new(BACKOFF.0, BACKOFF.1), false);
         while let Err(error) = self.upload(&place, &file, &content).await {
             tracing::warn!(object = format!("{place}{file}"), %error, "cannot write an incremental file");
             self.tell(|report| report.error = Some(error.to_string()));
             if self.stopping() {
                 return Err(error);
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(BACKOFF.1);
+            tokio::time::sleep(backoff.pause()).await;
+            has_retried = true;
         }
         self.tips.send_replace(Some(Tip { cluster, since: last.since, file, key_since_ms: last.key_since_ms }));
         // An idle agent is always silent on a write-once bucket, so only a retried upload or a record ends a long silence.
-        if pause > BACKOFF.0 || self.stored.elapsed() < MAX_RECORD_AGE {
+        if has_retried || self.stored.elapsed() < MAX_RECORD_AGE {
             self.end_silence();
         }
         (self.last, self.distrusts) = (Some(ChainEnd { file, hash: hash.to_vec(), ..last }), false);
@@ -612,12 +612,8 @@ async fn read(member: &Client, follows_jump: bool, consistency: Consistency) -> 
 async fn observe(member: &Client, consistency: Consistency) -> Result<(MemberState, Witness), Error> {
     let (cluster, witness) = read(member, false, consistency).await?;
     let local = consistency == Consistency::Local;
-    let (revision, ancestry) = match member.backup_ancestry(bp::AncestryRequest { local }).await {
-        Ok(response) => (response.revision, Position::list(&response.epochs)),
-        Err(error) if error.code() == Some(Code::Unimplemented) => (witness.revision, Vec::new()),
-        Err(error) => return Err(error.into()),
-    };
-    Ok((MemberState { cluster, revision, ancestry }, witness))
+    let response = member.backup_ancestry(bp::AncestryRequest { local }).await?;
+    Ok((MemberState { cluster, revision: response.revision, ancestry: Position::list(&response.epochs) }, witness))
 }
 
 /// Returns the identity of `member`'s cluster, after a linearizable read.

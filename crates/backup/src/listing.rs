@@ -2,9 +2,9 @@
 
 use futures::StreamExt;
 
-use super::catalog::{Catalog, FullBackup, Listing, Manifest, Segment, SegmentGraph, Withheld};
-use super::store::Store;
-use super::{Error, full_backup, now_ms};
+use crate::catalog::{Catalog, FullBackup, Listing, Manifest, Segment, SegmentGraph, Withheld};
+use crate::store::Store;
+use crate::{Error, full_backup, now_ms};
 
 const CONCURRENT_READS: usize = 16;
 

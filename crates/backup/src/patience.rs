@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use object_store::{Error, Result};
+use quorate_cli::backoff::Backoff;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::describe;
@@ -54,19 +55,19 @@ impl Patience {
 
     /// Asks until there is an answer, or an error that will not pass. `limit` is for each try.
     pub async fn ask<T, F: Future<Output = Result<T>>>(&self, limit: Duration, ask: impl Fn() -> F) -> Result<T> {
-        let (began, mut pause) = (Instant::now(), self.first);
+        let (began, mut backoff) = (Instant::now(), Backoff::new(self.first, self.longest));
         loop {
             let error = match timeout(limit, ask()).await {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(error)) => error,
                 Err(_) => Error::Generic { store: "store", source: format!("no answer within {} s", limit.as_secs()).into() },
             };
+            let pause = backoff.pause();
             if !is_transient(&error) || began.elapsed() + pause >= self.gives_up {
                 return Err(error);
             }
             tracing::warn!(error = describe(&error), "retrying the request to the backup store");
             sleep(pause).await;
-            pause = (pause * 2).min(self.longest);
         }
     }
 }

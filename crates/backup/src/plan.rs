@@ -3,10 +3,10 @@
 use quorate_client::proto::backup::Delta;
 use quorate_client::proto::segment::hides_time;
 
-use super::catalog::{self, Catalog, Choice, Manifest, RestoreTarget, Segment, Selection, Withheld, format_time};
-use super::store::Store;
-use super::{Error, Source};
+use crate::catalog::{self, Catalog, Choice, Manifest, RestoreTarget, Segment, Selection, Withheld, format_time};
 use crate::restore_plan::RestorePlan;
+use crate::store::Store;
+use crate::{Error, Source};
 
 const MAX_LISTINGS: usize = 3;
 
@@ -242,7 +242,7 @@ impl<'a> Planner<'a> {
 
 /// Returns true if the object may be intact, but cannot be decrypted. That is no reason to settle for older data.
 fn lacks_key(error: &Error) -> bool {
-    matches!(error, Error::Sealed { error, .. } if !matches!(error, super::encryption::Error::Damaged))
+    matches!(error, Error::Sealed { error, .. } if !matches!(error, crate::encryption::Error::Damaged))
 }
 
 /// Returns the shortfall of backups that end at `end_ms`, before `wanted_ms`.

@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-use super::{Error, REFUTED};
+use crate::Error;
+use quorate_cli::exit_code;
 
 /// Where Kubernetes reads a container's termination message.
 const TERMINATION_LOG: &str = "/dev/termination-log";
@@ -17,7 +18,7 @@ pub fn run(work: impl Future<Output = Result<String, Error>>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let (message, code) = match runtime.map(|runtime| runtime.block_on(work)) {
         Ok(Ok(result)) => (result, ExitCode::SUCCESS),
-        Ok(Err(error)) if error.refutes() => (error.to_string(), ExitCode::from(REFUTED)),
+        Ok(Err(error)) if error.refutes() => (error.to_string(), ExitCode::from(exit_code::REFUTED as u8)),
         Ok(Err(error)) => (error.to_string(), ExitCode::FAILURE),
         Err(error) => (error.to_string(), ExitCode::FAILURE),
     };

@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Error;
-use super::restore_plan::RestorePlan;
-use super::store::Store;
+use crate::Error;
+use crate::restore_plan::RestorePlan;
+use crate::store::Store;
 
 /// The variable that sets `--plan` of a restore pod.
 pub const PLAN_VARIABLE: &str = "QUORATE_RESTORE_PLAN";
 
-/// The variable that sets `--accept-data-loss` of a restore pod. An agent of 0.4.0 or earlier would reject the flag.
+/// The variable that sets `--accept-data-loss` of a restore pod. An agent of 0.4.0 would reject the flag.
 pub const ACCEPT_LOSS_VARIABLE: &str = "QUORATE_ACCEPT_DATA_LOSS";
 
 /// The file in a member's directory that holds its binding to a backup location.
@@ -28,7 +28,7 @@ pub struct Restored {
     /// Newer full backups and incremental files that could not be used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub passed_over: Vec<String>,
-    /// The plan. Agents up to 0.2.0 report none.
+    /// The plan, unless the store is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<RestorePlan>,
     /// The preflight found no object in the directory, and `--allow-empty` was given.

@@ -1,8 +1,11 @@
 //! Decides which full backups are superseded. This module performs no I/O.
 
+use crate::catalog::{self, Catalog, FullBackup};
+use crate::millis;
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
+use std::time::Duration;
 
 /// The rules that keep a backup. A backup stays if any of them matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,4 +64,37 @@ impl Keep {
         };
         backups.iter().copied().filter(|backup| is_superseded(backup)).collect()
     }
+}
+
+/// Returns the full backups of `--backup-url` in `directory` that have expired at `now_ms`, and the time from which on the
+/// incremental files are needed.
+///
+/// A backup stays while it is among the newest by sequence, so a clock that jumps ahead expires at most one. The
+/// newest backup of each branch always stays, because it may be the last copy of a cluster that was replaced.
+pub(crate) fn expired(
+    retention: Duration,
+    interval: Duration,
+    catalog: &Catalog,
+    directory: &str,
+    now_ms: i64,
+) -> (Vec<String>, i64) {
+    let is_own = |full: &&FullBackup| catalog::folder(&full.name) == directory && full.is_continuous();
+    let mut fulls: Vec<&FullBackup> = catalog.fulls().filter(is_own).collect();
+    fulls.sort_by_key(|full| std::cmp::Reverse((full.manifest.sequence, full.manifest.seen_ms())));
+    let (retention_ms, interval_ms) = (millis(retention), millis(interval).max(1));
+    let keep = Keep {
+        last: usize::try_from(retention_ms / interval_ms).unwrap_or(usize::MAX).saturating_add(2),
+        since: Some(Timestamp::from_millisecond(now_ms.saturating_sub(retention_ms)).unwrap_or(Timestamp::MIN)),
+        ..Keep::default()
+    };
+    let start_ms = now_ms.saturating_sub(retention_ms);
+    let base = fulls.iter().find(|full| full.is_usable() && full.manifest.seen_ms() <= start_ms).map(|full| &full.name);
+    let last_copies = catalog.newest_of_branches(directory);
+    let expired = keep.superseded(&fulls, |full| Candidate {
+        taken: Timestamp::from_millisecond(full.manifest.seen_ms()).ok(),
+        is_sound: full.is_usable(),
+        is_pinned: Some(&full.name) == base || last_copies.contains(&full),
+    });
+    let regular = fulls.iter().filter(|full| full.is_usable()).take(keep.last).map(|full| full.manifest.seen_ms());
+    (expired.into_iter().map(|full| full.name.clone()).collect(), regular.fold(start_ms, i64::min))
 }

@@ -1,4 +1,4 @@
-//! Objects that go through encryption, in a store that [`super::bucket`] has opened; and what backups keep there besides.
+//! Objects that go through encryption, in a store that [`crate::bucket`] has opened; and what backups keep there besides.
 //!
 //! In: names and contents. Out: whole objects, streamed or at once. Invariant: what is written here is encrypted when the store has keys;
 //! what is read here is decrypted and decompressed if necessary; what is written is on the disk of a volume, or accepted by the service, on
@@ -20,6 +20,7 @@ mod privacy;
 mod probe;
 mod put;
 mod staged_file;
+pub mod upload;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -31,14 +32,15 @@ use object_store::path::Path as ObjectPath;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 use quorate_client::proto::{backup, segment};
 
-use super::bucket::{self, Place, StoreFlags};
-use super::buffers::Buffers;
-use super::catalog::{self, Manifest};
-use super::compression::Decompressor;
-use super::encryption::{Decryptor, Encryptor, Keys};
-use super::patience::{Patience, time_for};
-use super::upload::{PART, Parts, Upload};
-use super::{Error, io};
+use crate::bucket::{self, Place, StoreFlags};
+use crate::buffers::Buffers;
+use crate::buffers::PART;
+use crate::catalog::{self, Manifest};
+use crate::compression::Decompressor;
+use crate::encryption::{Decryptor, Encryptor, Keys};
+use crate::patience::{Patience, time_for};
+use crate::store::upload::{Parts, Upload};
+use crate::{Error, io};
 use folder::remove_staging_files;
 pub use local_file::LocalFile;
 pub use names::is_probe;
@@ -386,9 +388,9 @@ impl Store {
 mod tests {
     use object_store::ClientOptions;
 
-    use super::super::standin::{Habits, Standin};
     use super::*;
     use crate::bucket::{Addressing, Checksum, Settings, open_service};
+    use crate::standin::{Habits, Standin};
 
     const QUICK: Patience =
         Patience { first: Duration::from_millis(1), longest: Duration::from_millis(5), gives_up: Duration::from_secs(5) };

@@ -5,15 +5,18 @@
 //!
 //! [`private`] and [`revision`] hold the rules for commands that copy or restore a store.
 
+pub mod backoff;
 pub mod command;
 pub mod completion;
 pub mod drawing;
+pub mod exit_code;
 pub mod flags;
 pub mod go_format;
 pub mod help;
 pub mod point_in_time;
 pub mod private;
 pub mod progress;
+pub mod proxy;
 pub mod revision;
 pub mod scalar;
 pub mod switch;

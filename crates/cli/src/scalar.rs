@@ -69,18 +69,28 @@ pub fn parse_signed_duration(text: &str) -> Result<(Duration, bool), String> {
     }
 }
 
-/// A Go duration such as `100ms`, `1h30m` or `1.5s`. Negative ones are refused.
+/// A Go duration such as `100ms`, `1h30m` or `1.5s`, also with days of 24 hours: `7d`. Negative ones are refused.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     read_duration(text).map_err(|error| match error {
-        DurationError::Unit("") => "the unit is missing (ns, us, ms, s, m or h)".to_owned(),
-        DurationError::Unit(unit) => format!("unknown unit {unit:?} (ns, us, ms, s, m or h)"),
+        DurationError::Unit("") => "the unit is missing (ns, us, ms, s, m, h or d)".to_owned(),
+        DurationError::Unit(unit) => format!("unknown unit {unit:?} (ns, us, ms, s, m, h or d)"),
+        DurationError::TooLong => "the duration is longer than 292 years".to_owned(),
         DurationError::Other(reason) => reason.to_owned(),
     })
+}
+
+/// Works like [`parse_duration`] in whole seconds, and shortens a duration beyond its limit to that limit.
+pub fn parse_seconds(text: &str) -> Option<i64> {
+    match read_duration(text) {
+        Err(DurationError::TooLong) => Some(i64::MAX / 1_000_000_000),
+        result => i64::try_from(result.ok()?.as_secs()).ok(),
+    }
 }
 
 pub(crate) enum DurationError<'a> {
     /// The unit is unknown or empty.
     Unit(&'a str),
+    TooLong,
     Other(&'static str),
 }
 
@@ -117,13 +127,14 @@ pub(crate) fn read_duration(text: &str) -> Result<Duration, DurationError<'_>> {
             "s" => 1_000_000_000,
             "m" => 60_000_000_000,
             "h" => u128::from(NANOS_PER_HOUR),
+            "d" => 24 * u128::from(NANOS_PER_HOUR),
             _ => return Err(DurationError::Unit(unit)),
         };
         total = total.saturating_add(scaled(number, unit_nanos).ok_or(FORM)?);
         rest = tail;
     }
     if total > i64::MAX as u128 {
-        return Err(DurationError::Other("the duration is longer than 292 years"));
+        return Err(DurationError::TooLong);
     }
     Ok(Duration::from_nanos(total as u64))
 }
@@ -256,7 +267,8 @@ mod tests {
         for (text, nanos) in cases {
             assert_eq!(parse_duration(text), Ok(Duration::from_nanos(nanos)), "{text}");
         }
-        for bad in ["", "5", "-5s", "1x", ".s", "1..5s", "m", "9999999h", "1d", "é"] {
+        assert_eq!(["7d", "1h30m", "999999d", "x"].map(parse_seconds), [Some(604_800), Some(5400), Some(9_223_372_036), None]);
+        for bad in ["", "5", "-5s", "1x", ".s", "1..5s", "m", "9999999h", "1w", "é"] {
             assert!(parse_duration(bad).is_err(), "{bad:?}");
         }
         assert_eq!(parse_signed_duration("-5s"), Ok((Duration::from_secs(5), true)));

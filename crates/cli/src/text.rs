@@ -1,24 +1,30 @@
-//! Decodes text files as editors and shells save them.
+//! Decodes the text that users hand over: UTF-8, or what a byte order mark announces.
 
 use std::io;
 
-/// Converts text that starts with a byte order mark to UTF-8 without the mark. Returns other bytes unchanged.
+/// Decodes `bytes`, and drops a byte order mark.
 ///
 /// # Errors
-/// `InvalidData` if invalid UTF-16 follows a UTF-16 mark.
-pub fn unmarked(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes.as_slice() {
-        [0xef, 0xbb, 0xbf, rest @ ..] => return Ok(rest.to_vec()),
-        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
-        _ => return Ok(bytes),
-    };
-    let (pairs, odd) = rest.as_chunks::<2>();
-    let text = String::from_utf16(&pairs.iter().map(|pair| unit(*pair)).collect::<Vec<_>>());
-    match text {
-        Ok(text) if odd.is_empty() => Ok(text.into_bytes()),
-        _ => Err(io::Error::new(io::ErrorKind::InvalidData, "it starts as UTF-16 but is not valid UTF-16: save it as UTF-8")),
+/// `InvalidData` if they are not valid text.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    match decode_lossy(bytes) {
+        (text, false) => Ok(text),
+        (text, true) => {
+            let line = text.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default().matches('\n').count() + 1;
+            Err(io::Error::new(io::ErrorKind::InvalidData, format!("line {line} is not UTF-8: save the file as UTF-8")))
+        }
     }
+}
+
+/// Decodes a PEM file. Only its blocks matter, so the text between them may have any encoding.
+pub fn decode_pem(bytes: &[u8]) -> Vec<u8> {
+    decode_lossy(bytes).0.into_bytes()
+}
+
+/// Returns the text, and whether it has replacements for malformed bytes.
+fn decode_lossy(bytes: &[u8]) -> (String, bool) {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    (text.into_owned(), is_malformed)
 }
 
 #[cfg(test)]
@@ -26,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marked_text_is_decoded_and_other_bytes_are_unchanged() {
+    fn marked_text_is_decoded_and_other_bytes_are_rejected_with_their_line() {
         let text = "name: m\u{fc}\u{1f5dd}\r\n";
         let units = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
         for (mark, rest) in [
@@ -35,12 +41,10 @@ mod tests {
             (&b"\xff\xfe"[..], units(u16::to_le_bytes)),
             (&b"\xfe\xff"[..], units(u16::to_be_bytes)),
         ] {
-            assert_eq!(unmarked([mark, &rest].concat()).expect("text"), text.as_bytes(), "{mark:x?}");
+            assert_eq!(decode(&[mark, &rest].concat()).unwrap(), text, "{mark:x?}");
         }
-        let der = vec![0x30, 0x82, 0xff, 0xfe, 0];
-        assert_eq!(unmarked(der.clone()).expect("bytes"), der);
-        for broken in [&b"\xff\xfea"[..], b"\xff\xfe\x00\xd8"] {
-            assert_eq!(unmarked(broken.to_vec()).expect_err("no text").kind(), io::ErrorKind::InvalidData);
+        for (broken, line) in [(&b"\xff\xfea"[..], "line 1 "), (b"\xff\xfe\x00\xd8", "line 1 "), (b"a\nm\xfc\n", "line 2 ")] {
+            assert!(decode(broken).unwrap_err().to_string().starts_with(line));
         }
     }
 }

@@ -14,7 +14,7 @@ pub fn common_name(cert: &CertificateDer<'_>) -> String {
 
 /// Returns the [`common_name`] of the first certificate in a PEM file.
 pub fn common_name_of_file(path: &str) -> Option<String> {
-    CertificateDer::from_pem_file(path).ok().map(|cert| common_name(&cert))
+    CertificateDer::from_pem_slice(&quorate_cli::text::decode_pem(&std::fs::read(path).ok()?)).ok().map(|cert| common_name(&cert))
 }
 
 /// Returns the DNS names and the addresses in the subject alternative names.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Request, StatusCode, header};
+use http::{Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -23,6 +23,15 @@ const LARGEST: usize = 64 << 20;
 
 /// Reads a page, within [`Config::timeout`] and [`Config::dial_timeout`]. An answer other than 200 is an error that says which.
 pub async fn page(config: &Config, endpoint: &str, path: &str) -> Result<String> {
+    let response = get_response(config, endpoint, path).await?;
+    match response.status() {
+        StatusCode::OK => Ok(response.into_body()),
+        status => Err(Error::Connect(format!("{path} of {}: {status}", Address::parse(endpoint)?))),
+    }
+}
+
+/// Works like [`page`], but returns the response with any status.
+pub async fn get_response(config: &Config, endpoint: &str, path: &str) -> Result<Response<String>> {
     let reads = read(config, endpoint, path);
     match config.timeout {
         Some(limit) => tokio::time::timeout(limit, reads).await.unwrap_or(Err(Error::Timeout)),
@@ -42,7 +51,7 @@ pub async fn tls_failure(config: &Config, endpoint: &str, limit: Duration) -> Op
     }
 }
 
-async fn read(config: &Config, endpoint: &str, path: &str) -> Result<String> {
+async fn read(config: &Config, endpoint: &str, path: &str) -> Result<Response<String>> {
     let address = Address::parse(endpoint)?;
     let tls = config.tls.clone().map(Arc::new);
     let connector = Connector { address: address.clone(), tls, timeout: config.dial_timeout };
@@ -52,13 +61,10 @@ async fn read(config: &Config, endpoint: &str, path: &str) -> Result<String> {
     let driver = tokio::spawn(connection);
     let request = Request::get(path).header(header::HOST, address.server_name()).body(Empty::<Bytes>::new());
     let answer = requests.send_request(request.map_err(|error| failed(&error))?).await.map_err(|error| failed(&error))?;
-    let status = answer.status();
-    let body = Limited::new(answer.into_body(), LARGEST).collect().await.map_err(|error| failed(&error))?.to_bytes();
+    let (head, body) = answer.into_parts();
+    let body = Limited::new(body, LARGEST).collect().await.map_err(|error| failed(&error))?.to_bytes();
     driver.abort();
-    match status {
-        StatusCode::OK => Ok(String::from_utf8_lossy(&body).into_owned()),
-        status => Err(failed(&status)),
-    }
+    Ok(Response::from_parts(head, String::from_utf8_lossy(&body).into_owned()))
 }
 
 #[cfg(test)]

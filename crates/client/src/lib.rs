@@ -66,7 +66,6 @@ mod line;
 mod members;
 mod migration;
 pub mod proxy;
-mod roots;
 mod services;
 mod snapshot;
 pub mod tcp;
@@ -79,15 +78,10 @@ pub use client::Client;
 pub use concurrency::{Election, LeaderKey, Mutex, Session};
 pub use config::{Config, Credentials, Pem, TlsConfig};
 pub use error::{Error, EtcdError, Result};
-pub use http_get::{page, tls_failure};
+pub use http_get::{get_response, page, tls_failure};
 pub use keep_alive::KeepAlive;
 pub use keys::{FROM_KEY_END, prefix_end};
 pub use quorate_proto as proto;
-pub use roots::system as system_trust_store;
 pub use snapshot::SnapshotFormat;
 pub use tonic::{Code, Streaming};
 pub use watch::{WatchSender, WatchStream, Watcher};
-
-/// As this type was called before.
-#[deprecated(since = "0.1.0", note = "use LeaderKey")]
-pub type Won = LeaderKey;

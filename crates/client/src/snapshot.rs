@@ -39,7 +39,7 @@ impl Client {
     }
 
     /// Works like [`Client::snapshot`], and requests a summary in the snapshot's header. The member
-    /// hashes its data before it sends the first byte. Releases up to 0.2.0 send no summary.
+    /// hashes its data before it sends the first byte.
     pub async fn snapshot_with_summary(&self, request: SnapshotRequest) -> Result<Streaming<SnapshotResponse>> {
         self.open_snapshot(SnapshotFormat::Quorate, true, request).await
     }

@@ -14,7 +14,6 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
 use crate::config::{Pem, TlsConfig};
 use crate::error::{Error, Result, system_text};
-use crate::roots;
 use crate::trust::{Role, TrustStore, identity, with_remedy};
 
 /// Reads the PEM sources and makes the configuration. Errors name the source that could not be used.
@@ -28,7 +27,7 @@ pub(crate) fn client_config(settings: &TlsConfig) -> Result<ClientConfig> {
     } else {
         let trusted = match &settings.authorities {
             Some(pem) => authorities(pem)?,
-            None => roots::system(),
+            None => TrustStore::system(),
         };
         let verifier = trusted.into_server_verifier().map_err(|error| Error::Config(format!("authorities: {error}")))?;
         builder.dangerous().with_custom_certificate_verifier(verifier)
@@ -80,12 +79,13 @@ fn private_key(pem: &Pem) -> Result<PrivateKeyDer<'static>> {
 }
 
 fn read(pem: &Pem) -> Result<Vec<u8>> {
-    match pem {
+    let bytes = match pem {
         Pem::File(path) => {
-            std::fs::read(path).map_err(|error| Error::Config(format!("open {}: {}", path.display(), system_text(&error))))
+            &std::fs::read(path).map_err(|error| Error::Config(format!("open {}: {}", path.display(), system_text(&error))))?
         }
-        Pem::Text(text) => Ok(text.clone()),
-    }
+        Pem::Text(text) => text,
+    };
+    Ok(quorate_cli::text::decode_pem(bytes))
 }
 
 /// Takes any certificate. Whoever can show any can also sign for it, so signatures are not looked at either.

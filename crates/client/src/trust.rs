@@ -21,6 +21,8 @@ use x509_parser::public_key::PublicKey;
 
 use self::adapted::{Adapted, OverOriginal};
 use crate::certificate_names::{matches_host, subject_names};
+use rustls_native_certs::load_certs_from_paths;
+use std::env;
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(aws_lc_rs::default_provider()));
 
@@ -87,6 +89,22 @@ impl Default for TrustStore {
 }
 
 impl TrustStore {
+    pub fn is_empty(&self) -> bool {
+        self.certificates.is_empty()
+    }
+
+    /// Returns the CAs of `SSL_CERT_FILE`, or else of the system's bundle, and those of `SSL_CERT_DIR`, as Go does. Skips invalid ones.
+    pub fn system() -> Self {
+        let file = env::var_os("SSL_CERT_FILE").filter(|file| !file.is_empty()).map(Into::into);
+        let mut certificates = load_certs_from_paths(file.or_else(|| openssl_probe::probe().cert_file).as_deref(), None).certs;
+        for directory in env::var_os("SSL_CERT_DIR").iter().flat_map(env::split_paths) {
+            certificates.extend(load_certs_from_paths(None, Some(&directory)).certs);
+        }
+        let mut store = Self::default();
+        certificates.into_iter().for_each(|certificate| drop(store.add(certificate)));
+        store
+    }
+
     /// Trusts `certificate`. Fails if it is malformed.
     pub fn add(&mut self, certificate: CertificateDer<'static>) -> Result<(), rustls::Error> {
         Arc::make_mut(&mut self.anchors).add(certificate.clone())?;

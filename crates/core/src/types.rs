@@ -1,7 +1,6 @@
 //! Types that every module shares: revisions, key intervals, ids; and how the files are read that people write.
 
 use bytes::Bytes;
-pub use quorate_cli::text::unmarked;
 
 /// Identifies a lease; 0 means "no lease". Negative ids are legal, as in etcd.
 pub type LeaseId = i64;

@@ -1,11 +1,11 @@
 //! Runs every example against a three-member cluster, and kills the leader while they run.
 
+use process_tests::discovery::{Member, PATIENCE};
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
-use system_tests::discovery::{Member, PATIENCE};
 use tempfile::TempDir;
 
 /// A running example and its output file. Dropping this value kills the process.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
-use quorate_operator::crd::{QuorateBackup, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateTask};
-use quorate_operator::names::{ImportPhase, Phase};
+use quorate_api::crd::{QuorateBackup, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateTask};
+use quorate_api::names::{ImportPhase, Phase};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -115,7 +115,7 @@ impl Place {
     {
         let Some(name) = name else { return Ok(()) };
         match self.api::<K>().get(name).await {
-            Err(error) if !quorate_operator::kubernetes::is_rbac_denial(&error) => Err(error.into()),
+            Err(error) if !quorate_api::kubernetes::is_rbac_denial(&error) => Err(error.into()),
             _ => Ok(()),
         }
     }
@@ -152,7 +152,7 @@ fn verified(status: &Value) -> Option<&str> {
 /// A resource for a cluster, under a name of its own.
 fn new(kind: &str, cluster: &str, spec: Value) -> Value {
     // Names of what is made for it are longer still.
-    let name = format!("{}-", quorate_operator::cut(cluster, 38));
+    let name = format!("{}-", quorate_api::cut(cluster, 38));
     json!({"apiVersion": "quorate.io/v1alpha1", "kind": kind, "metadata": {"generateName": name}, "spec": spec})
 }
 
@@ -247,7 +247,7 @@ pub async fn promote(place: &Place, name: &str, member: &str) -> Result<(), Fail
 }
 
 pub async fn restart(place: &Place, name: &str) -> Result<(), Failure> {
-    let now = quorate_operator::now().0.to_string();
+    let now = quorate_api::now().0.to_string();
     place.patch(name, json!({"spec": {"pod": {"annotations": {RESTARTED: now}}}})).await?;
     say(format_args!("restarting the members of {name} one by one: follow with kubectl quorate status {name}"))?;
     Ok(())

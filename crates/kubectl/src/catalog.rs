@@ -7,12 +7,12 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{LogParams, Patch, PatchParams};
-use quorate_backup::catalog::Summary;
-use quorate_operator::backup::listing::REQUEST;
-use quorate_operator::cluster::agent_job::{self, Progress, pod::object_name};
-use quorate_operator::cluster::restore::default_store;
-use quorate_operator::crd::QuorateBackupStore;
-use serde_json::json;
+use quorate_api::crd::QuorateBackupStore;
+use quorate_api::job::{self, Progress};
+use quorate_api::store::REQUEST;
+use quorate_api::store::default_store;
+use quorate_api::store::object_name;
+use serde_json::{Map, Value, json};
 
 use super::status::Format;
 use super::{Failure, Place, say};
@@ -49,11 +49,12 @@ impl Backups {
         let directory = self.location.clone().unwrap_or_else(|| object_name(&spec, &format!("{}/{cluster}", place.namespace)));
         let job = request_job(place, &store, &format!("{}/", directory.trim_matches('/'))).await?;
         let log = wait_for_log(place, &job).await?;
-        let summary: Summary = serde_json::from_str(log.lines().next_back().unwrap_or_default())?;
+        let mut summary: Map<String, Value> = serde_json::from_str(log.lines().next_back().unwrap_or_default())?;
+        let text = summary.remove("text");
         Ok(say(match self.output {
             Some(Format::Json) => format!("{:#}", json!(summary)),
             Some(Format::Yaml) => serde_yaml_ng::to_string(&summary)?,
-            None => summary.to_string(),
+            None => text.as_ref().and_then(Value::as_str).ok_or("upgrade the operator, or pass --output")?.to_owned(),
         })?)
     }
 }
@@ -78,7 +79,7 @@ async fn wait_for_log(place: &Place, job: &str) -> Result<String, Failure> {
     eprintln!("job {job} reads the backup store");
     let mut reported = String::new();
     loop {
-        match agent_job::progress(&place.client, &place.api::<Job>().get(job).await?).await? {
+        match job::progress(&place.client, &place.api::<Job>().get(job).await?).await? {
             Progress::Done(_) | Progress::Unheard => break,
             Progress::Failed(why) | Progress::Refuted(why) => return Err(why.into()),
             Progress::Dark(node) => return Err(format!("node {node} is not reporting").into()),
@@ -90,7 +91,7 @@ async fn wait_for_log(place: &Place, job: &str) -> Result<String, Failure> {
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let pods = agent_job::progress::pods(&place.client, &place.api::<Job>().get(job).await?).await?;
-    let pod = pods.into_iter().find(agent_job::progress::has_succeeded).ok_or("the Job's pod was deleted")?;
+    let pods = job::pods(&place.client, &place.api::<Job>().get(job).await?).await?;
+    let pod = pods.into_iter().find(job::has_succeeded).ok_or("the Job's pod was deleted")?;
     Ok(place.api::<Pod>().logs(&pod.name_any(), &LogParams { container: Some("agent".into()), ..LogParams::default() }).await?)
 }

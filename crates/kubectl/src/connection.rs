@@ -61,7 +61,7 @@ impl Connection {
         let kubeconfig = self.kubeconfig.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
         // A pod reaches its own API server directly.
         if kubeconfig.is_ok() || self.server.is_some() {
-            quorate_operator::api_server_proxy::select(&mut config, &kubeconfig.unwrap_or_default(), &options)?;
+            quorate_api::api_server_proxy::select(&mut config, &kubeconfig.unwrap_or_default(), &options)?;
         }
         config.reset_reader_on_write = true;
         if let Some(token) = self.token {
@@ -80,8 +80,7 @@ impl Connection {
 
 /// Parses a duration such as `1h30m`. A bare number is seconds, as in kubectl.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration = || Duration::try_from(text.parse::<k8s_openapi::jiff::SignedDuration>().ok()?).ok();
-    text.parse().ok().map(Duration::from_secs).or_else(duration).ok_or_else(|| "use a duration such as 30s, 5m or 1h30m".into())
+    text.parse().map(Duration::from_secs).or_else(|_| quorate_cli::scalar::parse_duration(text))
 }
 
 #[cfg(test)]

@@ -117,7 +117,7 @@ fn is_over(failure: &Failure) -> bool {
 
 /// Returns the text of a failure without kube's debug dump.
 fn message(failure: &Failure) -> String {
-    failure.downcast_ref().map_or_else(|| failure.to_string(), quorate_operator::kubernetes::message)
+    failure.downcast_ref().map_or_else(|| failure.to_string(), quorate_api::kubernetes::message)
 }
 
 /// The API server, and where clusters are looked for.
@@ -157,7 +157,7 @@ fn main() -> ExitCode {
     #[expect(unsafe_code, reason = "changes an environment variable")]
     // SAFETY: no other thread has started.
     unsafe {
-        quorate_operator::api_server_proxy::clean_environment();
+        quorate_api::api_server_proxy::clean_environment();
     }
     let arguments = Arguments::parse();
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();

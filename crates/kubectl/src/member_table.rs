@@ -2,9 +2,9 @@
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt;
-use quorate_operator::cluster::container::{OOM_KILLED, oom_kill};
-use quorate_operator::crd::MemberStatus;
-use quorate_operator::names::MemberPhase;
+use quorate_api::container::{OOM_KILLED, oom_kill};
+use quorate_api::crd::MemberStatus;
+use quorate_api::names::MemberPhase;
 
 const NONE: &str = "-";
 

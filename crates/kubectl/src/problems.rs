@@ -1,7 +1,7 @@
 //! The problems that conditions report, each listed once. Pure.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use quorate_operator::names::Reason;
+use quorate_api::names::Reason;
 
 /// Separates the problems in the message of Stalled.
 const PROBLEM_SEPARATOR: &str = ". Also, ";

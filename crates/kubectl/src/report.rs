@@ -7,7 +7,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod, Service};
 use kube::api::{ListParams, LogParams};
 use kube::{Api, Resource, ResourceExt};
-use quorate_operator::crd::{
+use quorate_api::crd::{
     QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser,
 };
 use serde::Serialize;

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::core::DeserializeGuard;
 use kube::{Api, ResourceExt};
-use quorate_operator::crd::{QuorateBackupSchedule, QuorateCluster};
+use quorate_api::crd::{QuorateBackupSchedule, QuorateCluster};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -67,7 +67,7 @@ async fn member_pods(place: &Place, all: bool) -> Option<Vec<Pod>> {
     let listed = api
         .list(&members)
         .await
-        .inspect_err(|error| eprintln!("warning: cannot list pods: {}", quorate_operator::kubernetes::message(error)));
+        .inspect_err(|error| eprintln!("warning: cannot list pods: {}", quorate_api::kubernetes::message(error)));
     Some(listed.ok()?.items)
 }
 
@@ -112,7 +112,8 @@ fn describe(cluster: &QuorateCluster, schedules: &[QuorateBackupSchedule], pods:
         let known = schedule.status.clone().unwrap_or_default();
         let last = known.last_success_at.as_ref().map_or("none yet".to_string(), |at| at.0.to_string());
         let covered = known
-            .incremental()
+            .incremental
+            .as_ref()
             .and_then(|kept| kept.covered_until.clone())
             .map(|until| format!(", every change until {}", until.0));
         writeln!(out, "  backups by {}: last {last}{}", schedule.name_any(), covered.unwrap_or_default()).expect("text takes text");
@@ -120,8 +121,7 @@ fn describe(cluster: &QuorateCluster, schedules: &[QuorateBackupSchedule], pods:
             writeln!(out, "  restorable from {} to {}", window.from, window.until).expect("text takes text");
         }
         // These repeat ContinuousBackup and Ready.
-        let conditions =
-            known.conditions.iter().filter(|condition| !["Flowing", "Valid", "Stalled"].contains(&condition.type_.as_str()));
+        let conditions = known.conditions.iter().filter(|condition| !["Valid", "Stalled"].contains(&condition.type_.as_str()));
         out += &problems::lines(conditions, None);
     }
     if !backed_up {

@@ -19,17 +19,21 @@ use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::cluster::admission::in_effect;
-use crate::cluster::secrets::revocations::{self, Revocations};
-use crate::cluster::validate::ValidatedCluster;
-use crate::cluster::view::Seconds;
-use crate::cluster::{Error, ReconcileContext, observe, secrets};
 use crate::conditions;
+use crate::context::ReconcileContext;
 use crate::crd::access::AccessStatus;
 use crate::crd::{QuorateCluster, import};
-use crate::kubernetes::{self, has_finalizer, list_readable, set_finalizer};
+use crate::error::Error;
+use crate::kubernetes::write::Write;
+use crate::kubernetes::{self, has_finalizer, list_readable};
 use crate::member_client::{self, CHANGE_PATIENCE, Identity};
 use crate::names::Reason;
+use crate::observe;
+use crate::pki::secrets;
+use crate::pki::secrets::revocations::{self, Revocations};
+use crate::spec::ValidatedCluster;
+use crate::spec::in_effect;
+use crate::view::Seconds;
 
 /// Keeps a deleted object until the store has let go of what it stood for.
 const FINALIZER: &str = "quorate.io/store";
@@ -133,7 +137,7 @@ pub async fn reconcile<K: StoreObject>(context: &ReconcileContext, name: &str, n
     if going && !has_finalizer(&object, FINALIZER) {
         return Ok(PACE);
     }
-    let release = async |object: &K| Ok(set_finalizer(&api, object, FINALIZER, false).await.map(|_| PACE)?);
+    let release = async |object: &K| Ok(api.set_finalizer(object, FINALIZER, false).await.map(|_| PACE)?);
     if going && object.is_retained() {
         return release(&object).await;
     }
@@ -141,7 +145,7 @@ pub async fn reconcile<K: StoreObject>(context: &ReconcileContext, name: &str, n
     // What is in the store must be found again when the object is deleted.
     let mut object = object;
     if has_finalizer(&object, FINALIZER) == object.is_retained() {
-        match set_finalizer(&api, &object, FINALIZER, !object.is_retained()).await {
+        match api.set_finalizer(&object, FINALIZER, !object.is_retained()).await {
             Ok(updated) => object = updated,
             Err(error) if kubernetes::is_denial(&error) => {
                 let why = format!("cannot update the finalizer: {}", kubernetes::message(&error));
@@ -278,7 +282,7 @@ async fn contact(context: &ReconcileContext, namespace: &str, name: &str) -> Res
 pub fn store_id(cluster: &QuorateCluster) -> Result<String, Finding> {
     let status = cluster.status.clone().unwrap_or_default();
     let closed = |reason, why: &str| Err(Finding::lacks(reason, format!("cluster {} {why}", cluster.name_any())));
-    let is_busy = status.active_task().is_some();
+    let is_busy = status.active_task.is_some();
     match status.cluster_id {
         None => closed(Reason::Forming, "has no data yet"),
         Some(_) if cluster.spec.paused => closed(Reason::SpecPaused, "is paused (spec.paused)"),

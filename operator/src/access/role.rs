@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use kube::ResourceExt;
 
 use super::{Finding, Store, StoreObject, store};
-use crate::cluster::secrets::revocations::Revocations;
-use crate::cluster::{Error, ReconcileContext};
+use crate::context::ReconcileContext;
 use crate::crd::QuorateRole;
 use crate::crd::access::DeletionPolicy;
+use crate::error::Error;
 use crate::names::Reason;
+use crate::pki::secrets::revocations::Revocations;
 
 impl StoreObject for QuorateRole {
     const HAS_SECRET: bool = false;

@@ -1,8 +1,8 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cluster::fake::Fake;
 use crate::crd::QuorateUser;
+use crate::kubernetes::fake::Fake;
 
 const PATH: &str = "/apis/quorate.io/v1alpha1/namespaces/ns/quorateusers/app";
 const CLUSTER: &str = "/apis/quorate.io/v1alpha1/namespaces/ns/quorateclusters/kv";

@@ -10,12 +10,14 @@ use quorate_client::proto::etcdserverpb::{AuthRoleListRequest, AuthStatusRequest
 use rand::distr::{Alphanumeric, SampleString};
 
 use super::{Finding, Store, StoreObject, store};
-use crate::cluster::certificates::{self, Data};
-use crate::cluster::secrets::revocations::{self, Revocations};
-use crate::cluster::{Error, ReconcileContext, secrets};
+use crate::context::ReconcileContext;
 use crate::crd::QuorateUser;
 use crate::crd::access::DeletionPolicy;
+use crate::error::Error;
 use crate::names::{EventReason, Reason};
+use crate::pki::certificates::{self, Data};
+use crate::pki::secrets;
+use crate::pki::secrets::revocations::{self, Revocations};
 
 /// Characters of a password that is made up.
 const LENGTH: usize = 32;
@@ -91,7 +93,7 @@ impl StoreObject for QuorateUser {
                 "the user gets no Secret until its permissions are enforced: set spec.auth.enabled in QuorateCluster {}",
                 cluster.name
             );
-            let finding = self.keep_roles(store, &has).await?.unwrap_or_else(|| Finding::lacks(Reason::AuthDisabled, why));
+            let finding = keep_roles(self, store, &has).await?.unwrap_or_else(|| Finding::lacks(Reason::AuthDisabled, why));
             return Ok(Finding { secret: Some(None), certificates: Some(issued), ..finding });
         }
         issued.extend(serial(&wanted));
@@ -106,7 +108,7 @@ impl StoreObject for QuorateUser {
             wanted.insert(STORED.into(), mark.clone());
         }
         // The password is on record before the store has it.
-        let written = self.put(context, store, known.as_ref(), &name, &wanted).await;
+        let written = put(self, context, store, known.as_ref(), &name, &wanted).await;
         // A rejected certificate or label must not block a change of roles.
         let rejected = match written {
             Err(error) if data.get("password") == wanted.get("password") && !is_new => Some(error),
@@ -122,9 +124,9 @@ impl StoreObject for QuorateUser {
         // Now it is not set again, whatever becomes of the roles: that would sign all clients out.
         if is_new {
             wanted.insert(STORED.into(), mark);
-            self.put(context, store, api.get_opt(&name).await?.as_ref(), &name, &wanted).await?;
+            put(self, context, store, api.get_opt(&name).await?.as_ref(), &name, &wanted).await?;
         }
-        if let Some(finding) = self.keep_roles(store, &has).await? {
+        if let Some(finding) = keep_roles(self, store, &has).await? {
             return Ok(Finding { secret: Some(Some(name)), certificates, ..finding });
         }
         if let Some(error) = rejected {
@@ -148,34 +150,31 @@ impl StoreObject for QuorateUser {
     }
 }
 
-impl QuorateUser {
-    /// Replaces the user's roles `has` with those of the spec. Returns a finding if a role does not exist.
-    async fn keep_roles(&self, store: &Store, has: &[String]) -> Result<Option<Finding>, Error> {
-        match store::keep_roles(&store.client, &self.stored_name(), has, &self.spec.roles).await {
-            Err(error) if error.etcd() == Some(EtcdError::RoleNotFound) => {
-                let known = store.client.role_list(AuthRoleListRequest {}).await?.roles;
-                let missing: Vec<_> =
-                    self.spec.roles.iter().filter(|role| *role != "root" && !known.contains(role)).cloned().collect();
-                let why = format!("the cluster has no role {}: create a QuorateRole for it", missing.join(", "));
-                Ok(Some(Finding::lacks(Reason::NoRole, why)))
-            }
-            result => Ok(result.map(|()| None)?),
+/// Replaces the user's roles `has` with those of the spec. Returns a finding if a role does not exist.
+async fn keep_roles(user: &QuorateUser, store: &Store, has: &[String]) -> Result<Option<Finding>, Error> {
+    match store::keep_roles(&store.client, &user.stored_name(), has, &user.spec.roles).await {
+        Err(error) if error.etcd() == Some(EtcdError::RoleNotFound) => {
+            let known = store.client.role_list(AuthRoleListRequest {}).await?.roles;
+            let missing: Vec<_> = user.spec.roles.iter().filter(|role| *role != "root" && !known.contains(role)).cloned().collect();
+            let why = format!("the cluster has no role {}: create a QuorateRole for it", missing.join(", "));
+            Ok(Some(Finding::lacks(Reason::NoRole, why)))
         }
+        result => Ok(result.map(|()| None)?),
     }
+}
 
-    async fn put(
-        &self,
-        context: &ReconcileContext,
-        store: &Store,
-        known: Option<&Secret>,
-        name: &str,
-        data: &Data,
-    ) -> Result<(), Error> {
-        let mut secret = secrets::secret(&store.cluster, name, "Opaque", data.clone(), BTreeMap::new());
-        let owner: Option<OwnerReference> = self.controller_owner_ref(&());
-        secret.metadata.owner_references = owner.map(|owner| vec![owner]);
-        Ok(secrets::write(&context.client, known, secret).await?)
-    }
+async fn put(
+    user: &QuorateUser,
+    context: &ReconcileContext,
+    store: &Store,
+    known: Option<&Secret>,
+    name: &str,
+    data: &Data,
+) -> Result<(), Error> {
+    let mut secret = secrets::secret(&store.cluster, name, "Opaque", data.clone(), BTreeMap::new());
+    let owner: Option<OwnerReference> = user.controller_owner_ref(&());
+    secret.metadata.owner_references = owner.map(|owner| vec![owner]);
+    Ok(secrets::write(&context.client, known, secret).await?)
 }
 
 /// The password that somebody put into a Secret. One from a file ends with its last line.

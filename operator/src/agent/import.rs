@@ -10,6 +10,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_cli::backoff::Backoff;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
@@ -90,7 +91,7 @@ pub struct ImportReport {
     /// Why the command ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// The command's code for `error`, or [`OTHER_ERROR`]. Agents up to version 0.3.0 report none.
+    /// The command's code for `error`, or [`OTHER_ERROR`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_code: Option<String>,
 }
@@ -128,25 +129,24 @@ pub async fn run(settings: &Settings) -> Result<(), Error> {
 
 /// Gives the command again until the new cluster has taken over; then the page stays for whoever reads it.
 async fn follow(settings: &Settings, page: &Page, running: &mut Option<Child>) {
-    let mut pause = BACKOFF.0;
+    let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1);
     loop {
         let ended = once(settings, page, running).await;
         *running = None;
         let mut report = page.lock().expect("no one panics in there").clone();
         match ended {
             // The source is still to be closed.
-            Ok(()) if report.source_open == Some(1) => pause = BACKOFF.1,
+            Ok(()) if report.source_open == Some(1) => backoff = Backoff::new(BACKOFF.1, BACKOFF.1),
             Ok(()) if report.phase == ImportPhase::HandedOver.as_str() => std::future::pending().await,
             // Another command hands over; the next one of ours finds out what came of it.
-            Ok(()) => pause = BACKOFF.0,
+            Ok(()) => backoff = Backoff::new(BACKOFF.0, BACKOFF.1),
             Err(Failure { message, code }) => {
                 tracing::warn!(error = message, "the import pauses");
                 (report.error, report.error_code) = (Some(message), Some(code.unwrap_or_else(|| OTHER_ERROR.into())));
                 *page.lock().expect("no one panics in there") = report;
             }
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(BACKOFF.1);
+        sleep(backoff.pause()).await;
     }
 }
 

@@ -3,6 +3,7 @@
 //! A result goes to the pod's termination message and exit code. A long-running agent serves its state on a [`page`].
 
 pub mod import;
+pub mod job;
 pub mod page;
 
 use std::ffi::OsString;
@@ -22,12 +23,6 @@ const KEPT_WORDS: usize = 4096;
 /// Limits the older backups that one backup deletes, so that its result can name them.
 const MAX_DELETED: usize = 16;
 
-/// The operator sets `--fallback-endpoints` through this variable, because an older agent would reject the flag.
-pub const FALLBACK_ENDPOINTS: &str = "QUORATE_FALLBACK_ENDPOINTS";
-
-/// Sets `--safety`, for the same reason.
-pub const SAFETY_BACKUP: &str = "QUORATE_SAFETY_BACKUP";
-
 /// What the agent does.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum AgentCommand {
@@ -43,7 +38,7 @@ pub enum AgentCommand {
         #[arg(long, value_name = "URL")]
         endpoint: String,
         /// Client URLs of the members to try if that one fails
-        #[arg(long, env = FALLBACK_ENDPOINTS, value_delimiter = ',', value_name = "URL")]
+        #[arg(long, value_delimiter = ',', value_name = "URL")]
         fallback_endpoints: Vec<String>,
         /// Directory with tls.crt, tls.key and ca.crt
         #[arg(long, value_name = "DIR")]
@@ -52,10 +47,10 @@ pub enum AgentCommand {
         #[arg(long, value_name = "NAME")]
         schedule: Option<String>,
         /// Mark the backup as taken before a restore
-        #[arg(long, env = SAFETY_BACKUP)]
+        #[arg(long)]
         safety: bool,
         /// Also delete the expired incremental backups
-        #[arg(long = "prune-incremental", alias = "prune-deltas", requires = "schedule")]
+        #[arg(long = "prune-incremental", requires = "schedule")]
         prune_deltas: bool,
         /// Keep only the incremental backups that are needed to restore any time of this period
         #[arg(long, value_name = "SECONDS", requires = "prune_deltas")]
@@ -74,7 +69,6 @@ pub enum AgentCommand {
         object: String,
     },
     /// Write incremental backups continuously
-    #[command(alias = "deltas")]
     Incremental {
         /// The store and the members
         #[command(flatten)]
@@ -146,7 +140,11 @@ async fn carry_out(work: &AgentCommand) -> Result<String, Error> {
             Ok(words_of_taken(BackupResult { manifest, deleted, left, windows }))
         }
         AgentCommand::Catalog { store, object } => {
-            Ok(words(&catalog::Summary::from(store::Store::open(store)?.catalog(object).await?)))
+            let summary = catalog::Summary::from(store::Store::open(store)?.catalog(object).await?);
+            let mut listing = serde_json::json!(summary);
+            // `kubectl quorate backups` prints this by default.
+            listing["text"] = summary.to_string().into();
+            Ok(words(&listing))
         }
         AgentCommand::InServer(arguments) => Err(crate::server_program::exec("agent", arguments)),
         AgentCommand::Import(settings) => import::run(settings).await.map(|()| "stopped".to_string()),

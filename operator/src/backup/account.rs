@@ -3,9 +3,9 @@
 use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::{Api, Client};
 
-use crate::cluster::validate::ValidatedCluster;
 use crate::crd::QuorateCluster;
 use crate::kubernetes::has_finalizer;
+use crate::spec::ValidatedCluster;
 
 /// Returns `cluster` with the account `default` if its generated one is missing or about to be deleted.
 /// Kubernetes rejects a pod without its account, and the generated one has no permissions to lose.

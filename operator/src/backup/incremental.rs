@@ -6,7 +6,7 @@
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
@@ -14,24 +14,24 @@ use super::SCHEDULE_LABEL;
 use super::folder;
 use super::retention::{RunningChain, verdict};
 use crate::address::every_address_here;
-use crate::cluster::admission::in_effect;
-use crate::cluster::agent_job::deployment::{PORT, read};
-use crate::cluster::agent_job::pod::AgentJob;
-use crate::cluster::agent_job::references::{ReferencedObjects, Sharing};
-use crate::cluster::agent_job::{self, image, labels, references};
-use crate::cluster::validate::ValidatedCluster;
-use crate::cluster::{Error, ReconcileContext};
+use crate::agent::job::deployment::{PORT, read};
+use crate::agent::job::pod::AgentJob;
+use crate::agent::job::references::{ReferencedObjects, Sharing};
+use crate::agent::job::{self, image, labels, references};
 use crate::conditions::set_condition;
+use crate::context::ReconcileContext;
 use crate::crd::backup::{IncrementalSpec, IncrementalStatus, QuorateBackupStoreSpec, ScheduleStatus};
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
+use crate::error::Error;
+use crate::kubernetes::write::{MANAGER, Write};
 use crate::names::Reason;
+use crate::spec::ValidatedCluster;
+use crate::spec::in_effect;
 use crate::{kubernetes, now};
 use quorate_backup::Report;
 
-/// Who writes, as Kubernetes keeps account of fields.
-const MANAGER: &str = "quorate-operator";
-/// The condition that says whether changes are kept as they should be. The second name is deprecated.
-const CONDITIONS: [&str; 2] = ["ContinuousBackup", "Flowing"];
+/// The condition that says whether changes are kept as they should be.
+const CONDITION: &str = "ContinuousBackup";
 /// The annotation of the agent's pod that tells what Secrets held when it was made.
 const INPUTS: &str = "quorate.io/inputs";
 /// The status tells how far deltas reach in steps of so many seconds.
@@ -58,11 +58,9 @@ pub async fn advance(
     let Some(spec) = schedule.spec.incremental() else {
         // The gauge may belong to a deleted schedule with the same name.
         context.metrics.covered(&namespace, &own, None);
-        if status.incremental().is_some()
-            || status.conditions.iter().any(|condition| CONDITIONS.contains(&condition.type_.as_str()))
-        {
-            status.set_incremental(None);
-            status.conditions.retain(|condition| !CONDITIONS.contains(&condition.type_.as_str()));
+        if status.incremental.as_ref().is_some() || status.conditions.iter().any(|condition| condition.type_ == CONDITION) {
+            status.incremental = None;
+            status.conditions.retain(|condition| condition.type_ != CONDITION);
             stop(&deployments, schedule).await?;
         }
         return Ok(false);
@@ -74,14 +72,14 @@ pub async fn advance(
                 // The other one's agent would write beside this one's.
                 stop(&deployments, schedule).await?;
                 context.metrics.covered(&namespace, &own, None);
-                status.set_incremental(None);
+                status.incremental = None;
             }
             (false, reason, why, None)
         }
         Ok((cluster, store, inputs)) => {
             let object = deployment(schedule, spec, &cluster, &store, &inputs, context.default_image.as_deref());
             let runs = object["spec"]["replicas"] == json!(1);
-            match deployments.patch(&name(&own), &PatchParams::apply(MANAGER).force(), &Patch::Apply(&object)).await {
+            match deployments.send_patch(&name(&own), &PatchParams::apply(MANAGER).force(), &Patch::Apply(&object)).await {
                 Err(error) if kubernetes::is_denial(&error) => {
                     rejection = Some(format!("cannot apply deployment {}: {}", name(&own), kubernetes::message(&error)));
                 }
@@ -116,22 +114,20 @@ pub async fn advance(
     };
     if let Some(report) = report.as_ref().filter(|report| report.covered_ms > 0) {
         // Once the stream stops, the revision must be exact: a quorum recovery compares the survivor with it.
-        let mut kept = status.incremental().filter(|_| flowing && !is_awaited).cloned();
+        let mut kept = status.incremental.as_ref().filter(|_| flowing && !is_awaited).cloned();
         tell(&mut kept, report);
-        status.set_incremental(kept);
+        status.incremental = kept;
         context.metrics.covered(&namespace, &own, Some(report.covered_ms as f64 / 1000.0));
     } else if !matches!(reason, Reason::KeptByAnother | Reason::Suspended) {
         // Who is to be alarmed by a store that lags must be by one that nothing reaches.
-        context.metrics.covered(&namespace, &own, reached(schedule, status.incremental()));
+        context.metrics.covered(&namespace, &own, reached(schedule, status.incremental.as_ref()));
     }
     // An agent from before the rejection may still run, so its report counts.
     let (reason, message) = match rejection {
         Some(rejection) => (if flowing { reason } else { Reason::Refused }, format!("{message}; {rejection}")),
         None => (reason, message),
     };
-    for condition in CONDITIONS {
-        set_condition(&mut status.conditions, condition, flowing, reason.as_str(), &message, schedule.metadata.generation, now());
-    }
+    set_condition(&mut status.conditions, CONDITION, flowing, reason.as_str(), &message, schedule.metadata.generation, now());
     Ok(needs_full)
 }
 
@@ -237,11 +233,7 @@ async fn stop(deployments: &Api<Deployment>, schedule: &QuorateBackupSchedule) -
     if known.metadata.deletion_timestamp.is_some() {
         return Ok(());
     }
-    let preconditions = Some(Preconditions { uid: known.uid(), resource_version: None });
-    match deployments.delete(&name, &DeleteParams { preconditions, ..DeleteParams::background() }).await {
-        Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(()),
-        other => other.map(drop),
-    }
+    deployments.discard(&known).await
 }
 
 /// What the report means: whether all is well, why not, in words.
@@ -291,9 +283,9 @@ fn deployment(
     labels.insert(SCHEDULE_LABEL.into(), own.clone().into());
     labels.insert("app.kubernetes.io/component".into(), "deltas".into());
     let mut arguments = vec![
-        "deltas".to_string(),
-        format!("--in={}", folder(store, cluster)),
-        format!("--holder={}", holder(store, cluster)),
+        "incremental".to_string(),
+        format!("--prefix={}", folder(store, cluster)),
+        format!("--gc-hold={}", holder(store, cluster)),
         format!("--interval={}", deltas.seconds()),
         format!("--listen={}:{PORT}", every_address_here()),
     ];
@@ -311,7 +303,7 @@ fn deployment(
     };
     let wanted = i32::from(!schedule.spec.suspend && cluster.replicas() > 0);
     let selector = json!({SCHEDULE_LABEL: own, "app.kubernetes.io/component": "deltas"});
-    let mut object = agent_job::deployment::deployment(&worker, &selector, wanted);
+    let mut object = job::deployment::deployment(&worker, &selector, wanted);
     // It reads credentials and keys when it starts.
     object["spec"]["template"]["metadata"]["annotations"][INPUTS] = json!(inputs.hash);
     object
@@ -325,9 +317,9 @@ fn selector(schedule: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::build::tests::is_known;
-    use crate::cluster::validate::tests::sample;
+    use crate::build::tests::is_known;
     use crate::crd::backup::VolumeStore;
+    use crate::spec::tests::sample;
 
     fn schedule(spec: Value) -> QuorateBackupSchedule {
         let mut schedule = QuorateBackupSchedule::new("nightly", serde_json::from_value(spec).unwrap());
@@ -340,7 +332,7 @@ mod tests {
     #[test]
     fn silence_is_behind() {
         let mut one =
-            schedule(json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "0 3 * * *", "deltas": {}}));
+            schedule(json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "0 3 * * *", "incremental": {}}));
         assert_eq!(reached(&one, None), None);
         one.metadata.creation_timestamp = Some(Time(Timestamp::from_second(1000).unwrap()));
         assert_eq!(reached(&one, None), Some(1000.0));
@@ -353,8 +345,7 @@ mod tests {
     /// The Deployment is known to Kubernetes, asks every member, and stops with the schedule or the cluster.
     #[test]
     fn the_deployment() {
-        let wished =
-            json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "0 3 * * *", "deltas": {"interval": "1m"}});
+        let wished = json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "0 3 * * *", "incremental": {"interval": "1m"}});
         let (mut schedule, mut cluster) = (schedule(wished), in_effect(&sample(), Some("q:1")).unwrap());
         let store = QuorateBackupStoreSpec {
             volume: Some(VolumeStore { claim_name: "c".into(), prefix: Some("lab".into()) }),
@@ -376,7 +367,7 @@ mod tests {
         assert_eq!(object["spec"]["template"]["metadata"]["annotations"]["quorate.io/inputs"], "h1");
         let text = object.to_string();
         for word in [
-            "--in=lab/ns/kv/6f0c/",
+            "--prefix=lab/ns/kv/6f0c/",
             "--interval=60",
             "https://kv-2.kv-peer.ns.svc:2379",
             "kv-operator-tls",

@@ -5,16 +5,16 @@ use kube::api::ListParams;
 use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 
-use crate::cluster::admission::in_effect;
-use crate::cluster::agent_job::pod::AgentJob;
-use crate::cluster::agent_job::references::ReferencedObjects;
-use crate::cluster::{Error, ReconcileContext, agent_job};
+use crate::agent::job;
+use crate::agent::job::pod::AgentJob;
+use crate::agent::job::references::ReferencedObjects;
+use crate::context::ReconcileContext;
 use crate::crd::backup::ListingStatus;
 use crate::crd::{QuorateBackupStore, QuorateCluster};
+use crate::error::Error;
 use crate::kubernetes::list_readable;
+use crate::spec::in_effect;
 
-/// The store's annotation that requests a listing: `TOKEN:DIRECTORY`.
-pub const REQUEST: &str = "quorate.io/list";
 /// How long the Job's log stays available.
 const TTL_SECONDS: u32 = 300;
 
@@ -24,8 +24,8 @@ pub(super) async fn is_running(context: &ReconcileContext, namespace: &str, list
     let Some(name) = &listing.job else { return Ok(false) };
     let Some(job) = jobs.get_opt(name).await? else { return Ok(false) };
     // The Job has no retries. It must finish, and not be suspended, for its TTL to apply.
-    agent_job::progress::stop_sidecars(&context.client, &agent_job::progress::pods(&context.client, &job).await?).await?;
-    Ok(!agent_job::progress::has_finished(&job))
+    job::progress::stop_sidecars(&context.client, &job::progress::pods(&context.client, &job).await?).await?;
+    Ok(!job::progress::has_finished(&job))
 }
 
 /// Creates the Job for `request`.
@@ -54,7 +54,7 @@ pub(super) async fn start(
         (_, Some(missing)) => Some(missing.clone()),
         (Err(invalid), _) => Some(invalid.to_string()),
         (Ok(cluster), None) => {
-            let cluster = agent_job::image::with_proven(&context.client, cluster).await?;
+            let cluster = job::image::with_proven(&context.client, cluster).await?;
             let agent = AgentJob::new(
                 &job,
                 json!(store.controller_owner_ref(&())),
@@ -62,9 +62,9 @@ pub(super) async fn start(
                 (&store.spec, inputs),
                 vec!["catalog".into()],
             );
-            let mut object = agent_job::job_of(&AgentJob { image, object: Some(directory), ..agent }, 0);
+            let mut object = job::job_of(&AgentJob { image, object: Some(directory), ..agent }, 0);
             object["spec"]["ttlSecondsAfterFinished"] = TTL_SECONDS.into();
-            agent_job::create(&context.client, &namespace, &object).await?
+            job::create(&context.client, &namespace, &object).await?
         }
     };
     Ok(ListingStatus { request: request.into(), job: error.is_none().then_some(job), error })

@@ -12,8 +12,10 @@ pub mod store;
 pub mod verify;
 mod volume_snapshot;
 
-pub(crate) use crate::cluster::event::record;
-use crate::cluster::{agent_job, coverage, validate::ValidatedCluster};
+pub(crate) use crate::act::event::record;
+use crate::agent::job;
+use crate::spec::ValidatedCluster;
+use crate::view::coverage;
 
 pub use crate::backup_state::SCHEDULE_LABEL;
 
@@ -32,5 +34,5 @@ enum Outcome {
 
 /// The cluster's folder in a store, with a slash at the end. It holds the cluster's UID, so that namesakes never meet.
 fn folder(store: &crate::crd::backup::QuorateBackupStoreSpec, cluster: &ValidatedCluster) -> String {
-    agent_job::pod::object_name(store, &format!("{}/{}/{}/", cluster.namespace, cluster.name, cluster.uid))
+    job::pod::object_name(store, &format!("{}/{}/{}/", cluster.namespace, cluster.name, cluster.uid))
 }

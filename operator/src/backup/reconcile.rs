@@ -6,25 +6,27 @@ use std::time::Duration;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::SCHEDULE_LABEL;
 use super::retention::keep_of;
 use super::{Outcome, folder, retention, verify, volume_snapshot};
-use crate::cluster::admission::in_effect;
-use crate::cluster::agent_job::pod::AgentJob;
-use crate::cluster::agent_job::references;
-use crate::cluster::agent_job::{self, Progress, forget, image, job, trying};
-use crate::cluster::validate::ValidatedCluster;
-use crate::cluster::{Error, ReconcileContext};
+use crate::agent::job::pod::AgentJob;
+use crate::agent::job::references;
+use crate::agent::job::{self, Progress, forget, image, job, trying};
 use crate::conditions::{self, LifecycleFields, PhaseUpdate};
+use crate::context::ReconcileContext;
 use crate::crd::backup::{BackupStatus, QuorateBackupStoreSpec};
 use crate::crd::status::ClusterStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore};
+use crate::error::Error;
+use crate::kubernetes::write::Write;
 use crate::kubernetes::{self, list_readable};
 use crate::names::{MemberPhase, MemberRole, Phase, Reason};
+use crate::spec::ValidatedCluster;
+use crate::spec::in_effect;
 use crate::{now, once};
 use quorate_backup::BackupResult;
 
@@ -139,15 +141,15 @@ async fn follow(
     found: &Job,
 ) -> Result<Outcome, Error> {
     let client = &context.client;
-    Ok(match agent_job::follow(client, found).await? {
+    Ok(match job::follow(client, found).await? {
         Progress::Running(failed) => Outcome::Runs(failed),
         Progress::Held(why) => Outcome::Waits(format!("job {}: {why}", found.name_any())),
         Progress::Dark(node) => {
             // Its pod may still write, so the next one does under another name.
             let attempt = status.attempt.map_or(2, |attempt| attempt + 1);
             let api: Api<QuorateBackup> = Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default());
-            let patch = Patch::Merge(json!({"status": {"attempt": attempt}}));
-            api.patch_status(&backup.name_any(), &PatchParams::default(), &patch).await?;
+            let patch = json!({"status": {"attempt": attempt}});
+            api.merge_status(&backup.name_any(), &patch).await?;
             status.attempt = Some(attempt);
             forget(client, found).await?;
             Outcome::Runs(Some(format!("node {node} is not reporting")))
@@ -203,7 +205,7 @@ async fn begin(
         if matches!(outcome, Outcome::Done) && !is_restored_from(context, &namespace).await? {
             let schedule = schedule(context, backup, &namespace).await?;
             let outdated = outdated(context, backup, schedule.as_ref(), &namespace).await?;
-            volume_snapshot::prune(&crate::cluster::volume_snapshot::api(client, &namespace), &outdated, status).await;
+            volume_snapshot::prune(&crate::kubernetes::volume_snapshot::api(client, &namespace), &outdated, status).await;
         }
         return Ok(outcome);
     }
@@ -243,7 +245,7 @@ fn may_serve(status: &ClusterStatus) -> bool {
     status.conditions.iter().filter(|condition| condition.type_ == "Available").any(|available| match available.status.as_str() {
         "True" => true,
         "False" => matches!(Reason::parse(&available.reason), Some(Reason::HandedOver | Reason::NoEndpoints)),
-        _ => status.active_task().is_none(),
+        _ => status.active_task.is_none(),
     })
 }
 
@@ -277,8 +279,8 @@ async fn make_job(
     if !is_restored_from(context, &namespace).await? {
         // Deltas belong to the schedule that keeps them: another one of the same cluster must not judge them.
         if let Some(incremental) = schedule.as_ref().and_then(|schedule| schedule.spec.incremental()) {
-            arguments.push("--prune-deltas".into());
-            let window = incremental.keep_for.as_deref().and_then(crate::cluster::maintenance::duration);
+            arguments.push("--prune-incremental".into());
+            let window = incremental.keep_for.as_deref().and_then(quorate_cli::scalar::parse_seconds);
             arguments.extend(window.map(|seconds| format!("--keep-incremental-seconds={seconds}")));
         }
         let outdated = outdated(context, backup, schedule.as_ref(), &namespace).await?;
@@ -300,8 +302,8 @@ async fn make_job(
     // The name of the object is on record before anything is written under it.
     let api: Api<QuorateBackup> = Api::namespaced(client.clone(), &namespace);
     let early = json!({"status": {"location": location}});
-    api.patch_status(&name, &PatchParams::default(), &Patch::Merge(early)).await?;
-    Ok(agent_job::create(client, &namespace, &job(&worker)).await?.map_or(Outcome::Runs(None), Outcome::Waits))
+    api.merge_status(&name, &early).await?;
+    Ok(job::create(client, &namespace, &job(&worker)).await?.map_or(Outcome::Runs(None), Outcome::Waits))
 }
 
 /// The schedule that wants it, if there is one.
@@ -371,8 +373,8 @@ async fn outdated(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::fake::Fake;
     use crate::crd::restore::RestoreStatus;
+    use crate::kubernetes::fake::Fake;
 
     #[tokio::test]
     async fn backup_starts_despite_a_failing_cluster_a_missing_account_and_a_rejected_annotation() {
@@ -420,7 +422,7 @@ mod tests {
         assert!(restore(None, 9_999) && restore(Some("Pending"), 6_401) && !restore(Some("Pending"), 6_400));
         assert!(["BackingUp", "Admitted", "Running"].into_iter().all(|phase| restore(Some(phase), 0)));
         assert!(["Rejoining", "Succeeded", "Failed"].into_iter().all(|phase| !restore(Some(phase), 9_999)));
-        let mut cluster = crate::cluster::validate::tests::sample();
+        let mut cluster = crate::spec::tests::sample();
         assert!(!begins(&cluster));
         cluster.spec.bootstrap = Some(serde_json::from_value(json!({"restore": {"backupRef": {"name": "b"}}})).unwrap());
         assert!(begins(&cluster));

@@ -8,23 +8,21 @@ use quorate_backup::retention::{Candidate, Keep};
 use super::verify;
 use crate::backup_state::phase;
 pub use crate::backup_state::{succeeded, verdict};
-use crate::cluster::maintenance::duration;
 use crate::crd::backup::QuorateBackupScheduleSpec;
 use crate::crd::{QuorateBackup, QuorateCluster};
 use crate::names::Phase;
 use crate::once::is_copy;
+use quorate_backup::schedule::Attempt;
 use quorate_backup::{Report, catalog};
+use quorate_cli::scalar::parse_seconds;
+use std::time::Duration;
 
-/// After a backup that failed, the deltas wait so long for the next one, seconds.
-const AGAIN: i64 = 300;
-/// The same after one that was refuted: whatever made it so may be found in the next as well, and each is as large as the store.
-const AGAIN_REFUTED: i64 = 3600;
 /// How many backups that failed are kept, so that somebody can see why.
 const FAILURES: usize = 5;
 
 /// Returns the retention rules of a schedule, or `None` if it keeps all backups.
 pub fn keep_of(spec: &QuorateBackupScheduleSpec, now: Timestamp) -> Option<Keep> {
-    let age = spec.keep_for.as_deref().and_then(duration);
+    let age = spec.keep_for.as_deref().and_then(parse_seconds);
     let periods = [spec.keep_daily, spec.keep_weekly, spec.keep_monthly];
     let has_more = age.is_some() || periods.iter().any(Option::is_some);
     let count = |count: i32| usize::try_from(count).unwrap_or(usize::MAX);
@@ -125,22 +123,23 @@ impl RunningChain<'_> {
 
     /// Returns true if the files have no full backup to start from, and none is under way or has just failed.
     pub fn needs_full(&self, backups: &[QuorateBackup], now: Timestamp) -> bool {
-        let is_base = |backup| self.continues(backup) && (verdict(backup) != Some(false) || is_younger(backup, AGAIN_REFUTED, now));
-        !backups.iter().any(|backup| is_base(backup) || postpones_next(backup, now))
+        !backups.iter().any(|backup| attempt(backup, self.continues(backup), now).postpones_next())
     }
 }
 
 /// Returns true if `backup` is unfinished or has just failed, so that no unscheduled backup should start.
 pub fn postpones_next(backup: &QuorateBackup, now: Timestamp) -> bool {
-    match phase(backup) {
-        Some(Phase::Succeeded) => false,
-        Some(Phase::Failed) => is_younger(backup, AGAIN, now) && !is_copy(backup),
-        _ => true,
-    }
+    attempt(backup, false, now).postpones_next()
 }
 
-fn is_younger(backup: &QuorateBackup, seconds: i64, now: Timestamp) -> bool {
-    backup.creation_timestamp().is_some_and(|made| now.as_second() - made.0.as_second() < seconds)
+fn attempt(backup: &QuorateBackup, is_base: bool, now: Timestamp) -> Attempt {
+    let age = backup.creation_timestamp().map_or(Duration::MAX, |made| now.duration_since(made.0).try_into().unwrap_or_default());
+    match phase(backup) {
+        Some(Phase::Succeeded) if is_base => Attempt::Base { is_refuted: verdict(backup) == Some(false), age },
+        Some(Phase::Failed) if !is_copy(backup) => Attempt::Failed { age },
+        Some(Phase::Succeeded | Phase::Failed) => Attempt::Unrelated,
+        _ => Attempt::Unfinished,
+    }
 }
 
 #[cfg(test)]
@@ -181,7 +180,7 @@ mod tests {
     }
 
     fn cluster(uid: &str, created: i64) -> QuorateCluster {
-        let mut cluster = crate::cluster::validate::tests::sample();
+        let mut cluster = crate::spec::tests::sample();
         cluster.metadata.uid = Some(uid.into());
         cluster.metadata.creation_timestamp = Some(Time(Timestamp::from_second(created).unwrap()));
         cluster

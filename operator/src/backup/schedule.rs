@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::schedule_plan::{Observed, PACE, plan};
 use super::{SCHEDULE_LABEL, coverage, incremental, record, verify};
-use crate::cluster::{Error, ReconcileContext, metadata};
+use crate::act::metadata;
 use crate::conditions;
+use crate::context::ReconcileContext;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
+use crate::error::Error;
+use crate::kubernetes::write::Write;
 use crate::kubernetes::{self, list_readable};
 use crate::names::Reason;
 
@@ -22,12 +25,15 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         context.metrics.without_schedule(namespace, name);
         return Ok(PACE);
     };
+    let schedule = crate::migration::apply(&api, schedule).await?;
     let own = ListParams::default().labels(&format!("{SCHEDULE_LABEL}={name}"));
     let all: Vec<QuorateBackup> = list_readable(Api::namespaced(client(), namespace), &own).await?;
     let cluster = Api::<QuorateCluster>::namespaced(client(), namespace).get_opt(&schedule.spec.cluster_ref.name).await?;
     let has_store =
         Api::<QuorateBackupStore>::namespaced(client(), namespace).get_opt(&schedule.spec.store_ref.name).await?.is_some();
     let mut status = schedule.status.clone().unwrap_or_default();
+    // Operators up to 0.4.0 stored this duplicate of ContinuousBackup, which nothing updates now.
+    status.conditions.retain(|condition| condition.type_ != "Flowing");
     // A failure to run the incremental agent must not stop the full backups.
     let is_awaited = cluster.as_ref().and_then(coverage::waiting_since).is_some();
     let agent = incremental::advance(context, &schedule, &all, is_awaited, &mut status).await;
@@ -47,7 +53,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         if let Some(cluster) = &cluster {
             metadata::add_to_backup(cluster, &mut backup.metadata);
         }
-        match backups.create(&PostParams::default(), &backup).await {
+        match backups.insert(&backup).await {
             Err(kube::Error::Api(status)) if status.is_already_exists() => {}
             // The status is not written, so the backup stays due.
             Err(error) => {
@@ -59,13 +65,13 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     }
     if let Some((backup, due)) = plan.verify {
         let patch = json!({"metadata": {"uid": backup.uid(), "annotations": verify::asking(&due.as_second().to_string())}});
-        match backups.patch(&backup.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await {
+        match backups.merge(&backup.name_any(), &patch).await {
             Err(error) if kubernetes::is_rejection(&error) => report("request the verification of", backup, &error).await,
             result => drop(result?),
         }
     }
     for backup in plan.delete {
-        if let Err(error) = forget(&backups, backup).await {
+        if let Err(error) = backups.discard(backup).await {
             report("delete", backup, &error).await;
         }
     }
@@ -76,20 +82,10 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     agent.map(|_| plan.requeue)
 }
 
-/// Deletes a backup's resource, and with it its Jobs.
-async fn forget(backups: &Api<QuorateBackup>, old: &QuorateBackup) -> kube::Result<()> {
-    // One that was made anew under the name is another.
-    let preconditions = Some(Preconditions { uid: old.uid(), resource_version: None });
-    match backups.delete(&old.name_any(), &DeleteParams { preconditions, ..DeleteParams::background() }).await {
-        Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(()),
-        other => other.map(drop),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::fake::Fake;
+    use crate::kubernetes::fake::Fake;
 
     #[tokio::test]
     async fn rejected_deployment_is_reported_and_full_backups_continue() {

@@ -13,8 +13,6 @@ use kube::ResourceExt;
 
 use super::retention::{failures, is_of, keep_of, postpones_next, proves_next, succeeded, superseded, under_way};
 use super::{SCHEDULE_LABEL, coverage};
-use crate::cluster::admission::replicas_in_effect;
-use crate::cluster::view::Kind;
 use crate::conditions::{set_condition, set_condition_to};
 use crate::crd::backup::{QuorateBackupSpec, ScheduleStatus, Verify};
 use crate::crd::restore_plan::RestoreWindow;
@@ -22,6 +20,8 @@ use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateCluster};
 use crate::cron::{Cron, last_due};
 use crate::names::{EventReason, Phase, Reason};
 use crate::once::is_copy;
+use crate::spec::replicas_in_effect;
+use crate::view::Kind;
 use quorate_backup::catalog::format_time;
 
 /// The longest time between two reconciles.
@@ -195,7 +195,7 @@ fn plan_verification<'a>(
     plan.verify = proof_due(schedule, &cron, backups, status, now)
         .filter(|_| plan.create.is_none() && !is_resting(cluster) && !backups.iter().any(coverage::is_running));
     if let Some((_, due)) = plan.verify {
-        status.set_last_verification_due_at(Time(due));
+        status.last_verification_due_at = Some(Time(due));
     }
     Ok(())
 }
@@ -213,7 +213,7 @@ fn new_backup(schedule: &QuorateBackupSchedule, due: Timestamp, backups: &[Quora
 
 /// Extends the last window by the incremental files that were written since the catalog was read.
 fn extend_last_window(status: &mut ScheduleStatus) {
-    let Some(chain) = status.incremental().cloned() else { return };
+    let Some(chain) = status.incremental.as_ref().cloned() else { return };
     let Some((until, revision)) = chain.covered_until.as_ref().zip(chain.revision) else { return };
     let continues = |window: &RestoreWindow| {
         chain.cluster_id.as_ref() == Some(&window.cluster_id)
@@ -269,7 +269,7 @@ fn proof_due<'a>(
     now: Timestamp,
 ) -> Option<(&'a QuorateBackup, Timestamp)> {
     let made = schedule.metadata.creation_timestamp.as_ref().map_or(now, |made| made.0);
-    let from = status.last_verification_due_at().map_or(made, |last| last.0);
+    let from = status.last_verification_due_at.as_ref().map_or(made, |last| last.0);
     let due = (!schedule.spec.suspend).then(|| last_due(cron, from, now)).flatten()?;
     Some((newest_successful(all)?, due))
 }
@@ -354,7 +354,7 @@ mod tests {
         assert_eq!(due(&schedule, &all, &status, 599), None);
         assert_eq!(due(&schedule, &all, &status, 1300), Some(("b".into(), 1200)));
         assert_eq!(due(&schedule, &all[2..], &status, 1300), None);
-        status.set_last_verification_due_at(Time(second(1200)));
+        status.last_verification_due_at = Some(Time(second(1200)));
         assert_eq!((due(&schedule, &all, &status, 1300), due(&schedule, &all, &status, 1800)), (None, Some(("b".into(), 1800))));
         schedule.spec.suspend = true;
         assert_eq!(due(&schedule, &all, &status, 1800), None);

@@ -5,10 +5,11 @@ use std::time::Duration;
 use kube::{Api, ResourceExt};
 
 use super::listing;
-use crate::cluster::agent_job::references;
-use crate::cluster::{Error, ReconcileContext};
+use crate::agent::job::references;
 use crate::conditions::{self, set_condition};
+use crate::context::ReconcileContext;
 use crate::crd::QuorateBackupStore;
+use crate::error::Error;
 use crate::names::Reason;
 
 /// The referenced objects are not watched.
@@ -22,7 +23,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let inputs = references::read(&context.client, namespace, &store.spec, None).await?;
     let mut status = store.status.clone().unwrap_or_default();
     status.observed_generation = store.metadata.generation;
-    let request = store.annotations().get(listing::REQUEST);
+    let request = store.annotations().get(quorate_api::store::REQUEST);
     if let Some(request) = request.filter(|_| request != status.listing.as_ref().map(|listing| &listing.request)) {
         status.listing = Some(listing::start(context, &store, &inputs, request).await?);
     }

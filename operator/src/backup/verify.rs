@@ -13,17 +13,19 @@ use serde_json::json;
 
 use super::SCHEDULE_LABEL;
 use super::record;
-use crate::cluster::admission::in_effect;
-use crate::cluster::agent_job::pod::AgentJob;
-use crate::cluster::agent_job::references;
-use crate::cluster::agent_job::{self, Progress, failed_at, follow, forget, image, job};
-use crate::cluster::volume_snapshot::{self, SnapshotState};
-use crate::cluster::{Error, ReconcileContext};
+use crate::agent::job::pod::AgentJob;
+use crate::agent::job::references;
+use crate::agent::job::{self, Progress, failed_at, follow, forget, image, job};
 use crate::conditions::set_condition_to;
+use crate::context::ReconcileContext;
 use crate::crd::backup::BackupStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
+use crate::error::Error;
+use crate::kubernetes::volume_snapshot::{self, SnapshotState};
+use crate::kubernetes::write::Write;
 use crate::names::Reason;
 use crate::now;
+use crate::spec::in_effect;
 use quorate_backup::Verified;
 use quorate_backup::restore::ROOM;
 
@@ -32,7 +34,7 @@ pub use crate::backup_state::{is_open, is_running, is_settled};
 
 /// Annotations that ask for one.
 pub fn asking(value: &str) -> BTreeMap<&'static str, &str> {
-    VERIFY.map(|name| (name, value)).into()
+    [(VERIFY, value)].into()
 }
 
 /// The name of the Job of a proof. A backup's name leaves room for ten letters.
@@ -84,15 +86,14 @@ pub async fn advance(context: &ReconcileContext, backup: &QuorateBackup, status:
         },
     };
     // The pods of the proof before have nothing more to tell.
-    let former = self::job_name(&name, status.verification_request());
+    let former = self::job_name(&name, status.verification_request.as_deref().unwrap_or_default());
     if former != job_name {
-        match jobs.delete(&former, &DeleteParams::background()).await {
-            Err(kube::Error::Api(status)) if status.is_not_found() => (),
+        match jobs.remove(&former, None, DeleteParams::background()).await {
             Err(error) if crate::kubernetes::is_denial(&error) => tracing::warn!(job = former, %error, "cannot delete the Job"),
             other => drop(other?),
         }
     }
-    status.set_verification_request(asked);
+    status.verification_request = Some(asked).filter(|request: &String| !request.is_empty());
     let (value, reason, message) = tell(&proof, status);
     let said = |status: &mut BackupStatus| {
         set_condition_to(&mut status.conditions, "Verified", value, reason, &message, backup.metadata.generation, now())
@@ -231,14 +232,14 @@ async fn begin(
             format!("--expect-keys={}", status.keys.unwrap_or_default()),
         ];
         if has_incremental(client, namespace, backup).await? {
-            arguments.push("--chain".into());
+            arguments.push("--with-incremental".into());
         }
         let size = u64::try_from(status.size.unwrap_or(0)).unwrap_or(0);
         let new = AgentJob::new(job_name, owner, &cluster, (&store.spec, &inputs), arguments);
         let (object, scratch) = (Some(location.as_str()), Some(size.saturating_mul(ROOM)));
         AgentJob { image: context.default_image.as_deref(), object, scratch, ..new }
     };
-    Ok(agent_job::create(client, namespace, &job(&worker)).await?.map(VerificationState::Open))
+    Ok(job::create(client, namespace, &job(&worker)).await?.map(VerificationState::Open))
 }
 
 fn unrecorded() -> VerificationState {
@@ -277,7 +278,7 @@ mod tests {
         assert!(is_settled(&backup, &status));
         backup.annotations_mut().extend(asking("1200").into_iter().map(|(name, value)| (name.to_string(), value.to_string())));
         assert!(!is_settled(&backup, &status));
-        status.set_verification_request("1200".into());
+        status.verification_request = Some("1200".into()).filter(|request: &String| !request.is_empty());
         assert!(is_settled(&backup, &status));
         let longest = "b".repeat(52);
         assert!(job_name(&longest, "1200").len() <= 63 && job_name(&longest, "").len() <= 63);

@@ -5,19 +5,24 @@
 //! backups are deleted.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::api::{DeleteParams, DynamicObject, PostParams};
+use kube::api::{DeleteParams, DynamicObject};
 use kube::{Api, ResourceExt};
 use quorate_client::proto::etcdserverpb as pb;
 use serde_json::json;
 
 use super::Outcome;
-use crate::cluster::validate::ValidatedCluster;
-use crate::cluster::volume_snapshot::{DRIVER, REVISION, ReadySnapshot, SnapshotState, api, resource, state};
-use crate::cluster::{Error, ReconcileContext, build, observe, secrets, volumes};
+use crate::build;
+use crate::context::ReconcileContext;
 use crate::crd::backup::{BackupStatus, VolumeSnapshotStore};
 use crate::crd::{QuorateBackup, QuorateCluster};
+use crate::error::Error;
+use crate::kubernetes::volume_snapshot::{DRIVER, REVISION, ReadySnapshot, SnapshotState, api, resource, state};
+use crate::kubernetes::write::Write;
 use crate::member_client::connect;
 use crate::now;
+use crate::observe::{self, volumes};
+use crate::pki::secrets;
+use crate::spec::ValidatedCluster;
 use crate::types::Ordinal;
 
 /// The label with the UID of the QuorateBackup.
@@ -60,7 +65,7 @@ pub(super) async fn follow(
         SnapshotState::Pending(why) if is_late(&found) => {
             let why =
                 why.as_deref().unwrap_or("no progress within an hour; check that the snapshot controller and the CSI driver run");
-            api.delete(&name, &DeleteParams::default()).await?;
+            api.remove(&name, None, DeleteParams::default()).await?;
             Outcome::Failed(format!("the storage provider cannot take VolumeSnapshot {name}: {why}"))
         }
         SnapshotState::Pending(why) => Outcome::Runs(why),
@@ -122,7 +127,7 @@ pub(super) async fn take(
     let (resource, api) = (resource(), api(&context.client, &cluster.namespace));
     let wanted = json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, "spec": spec});
     let wanted: DynamicObject = serde_json::from_value(wanted).expect("it is well formed");
-    match api.create(&PostParams::default(), &wanted).await {
+    match api.insert(&wanted).await {
         Err(kube::Error::Api(status)) if status.is_already_exists() => (),
         Err(kube::Error::Api(status)) if status.is_not_found() => {
             let why = "this Kubernetes has no VolumeSnapshots: install the CSI snapshot controller and its CRDs";
@@ -139,7 +144,7 @@ pub(super) async fn prune(api: &Api<DynamicObject>, outdated: &[String], status:
         let gone = match api.get_opt(name).await {
             // Somebody else's stays.
             Ok(found) if found.as_ref().is_none_or(|found| !found.labels().contains_key(BACKUP)) => continue,
-            Ok(_) => api.delete(name, &DeleteParams::default()).await.map(drop),
+            Ok(_) => api.remove(name, None, DeleteParams::default()).await,
             Err(error) => Err(error),
         };
         match gone {
@@ -152,8 +157,8 @@ pub(super) async fn prune(api: &Api<DynamicObject>, outdated: &[String], status:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::fake::Fake;
     use crate::crd::backup::QuorateBackupSpec;
+    use crate::kubernetes::fake::Fake;
     use serde_json::Value;
 
     const PATH: &str = "/apis/snapshot.storage.k8s.io/v1/namespaces/ns/volumesnapshots";

@@ -7,42 +7,30 @@
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{Api, ResourceExt};
 
-use super::build::{self, TEMPLATE_ANNOTATION};
-use super::observe::ObservedObjects;
-use super::validate::{ValidatedCluster, ValidationError, step, validate};
-use super::view::Seconds;
-use super::{Error, ReconcileContext, adoption, apply, bootstrap, dry_run, error, inherit, secrets};
-use crate::crd::{QuorateCluster, QuorateClusterSpec};
+use crate::act::{adoption, bootstrap};
+use crate::build::{self, TEMPLATE_ANNOTATION};
+use crate::context::ReconcileContext;
+use crate::crd::QuorateCluster;
+use crate::error::{self, Error};
+use crate::kubernetes::apply;
+use crate::kubernetes::dry_run;
 use crate::names::Reason;
+use crate::observe::ObservedObjects;
+use crate::observe::inherit;
+use crate::pki::secrets;
+use crate::spec::last_valid;
+use crate::spec::{ValidatedCluster, ValidationError, check_supported, step, validate};
+use crate::view::Seconds;
 
 /// The spec in effect, and the objects that exist.
-pub(super) struct Admitted {
+pub(crate) struct Admitted {
     pub cluster: ValidatedCluster,
     pub objects: ObservedObjects,
     /// Why the current spec is not in effect.
     pub rejection: Option<(Reason, String)>,
 }
 
-/// Returns the cluster as the other controllers must see it: with the last valid spec, if there is one.
-pub fn in_effect(object: &QuorateCluster, default_image: Option<&str>) -> Result<ValidatedCluster, ValidationError> {
-    let mut cluster = validate(last_valid(object).as_ref().unwrap_or(object), default_image)?;
-    cluster.spec.replicas = replicas_in_effect(cluster.spec.replicas, object);
-    Ok(cluster)
-}
-
-/// Returns `desired`, unless that hibernates a cluster whose members still run.
-pub fn replicas_in_effect(desired: i32, object: &QuorateCluster) -> i32 {
-    object.status.as_ref().filter(|_| desired == 0).map_or(desired, |status| status.replicas)
-}
-
-/// Returns the cluster with its last valid spec. `paused` always applies at once.
-pub fn last_valid(object: &QuorateCluster) -> Option<QuorateCluster> {
-    let status = object.status.as_ref().filter(|status| status.cluster_id.is_some())?;
-    let spec: QuorateClusterSpec = serde_json::from_value(status.applied_spec.clone()?).ok()?;
-    Some(QuorateCluster { spec: QuorateClusterSpec { paused: object.spec.paused, ..spec }, ..object.clone() })
-}
-
-pub(super) async fn admit(context: &ReconcileContext, object: &QuorateCluster, now: Seconds) -> Result<Admitted, Error> {
+pub(crate) async fn admit(context: &ReconcileContext, object: &QuorateCluster, now: Seconds) -> Result<Admitted, Error> {
     let fallback = last_valid(object).filter(|valid| valid.spec != object.spec);
     let attempt = async {
         let (cluster, objects) = resolve(context, object).await?;
@@ -100,6 +88,7 @@ pub(crate) async fn resolve(
     }
     let objects = ObservedObjects::read(client, &cluster, &status.volumes).await?;
     inherit::unset_fields(&mut cluster, &objects, status.cluster_id.is_some());
+    check_supported(&cluster.image)?;
     // A cluster that has data keeps the user that owns its files.
     if objects.set.is_none() && status.cluster_id.is_none() && !cluster.has_assigned_user_ids {
         cluster.has_assigned_user_ids = is_openshift(client).await?;

@@ -11,26 +11,26 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Api, ResourceExt};
 
-use super::coverage::Since;
-use super::observe::{self, ObserveInput, ObservedObjects};
-use super::plan::final_backup;
-use super::requests::PendingRequests;
-use super::validate::ValidatedCluster;
-use super::view::{ClusterView, Seconds};
-use super::{BUSY, Error, QUIET, ReconcileContext, admission, build, error, secrets, status, volumes, write_status};
+use super::{BUSY, QUIET, write_status};
+use crate::act::claims;
+use crate::context::ReconcileContext;
+use crate::crd::QuorateCluster;
 use crate::crd::cluster::VolumePolicy;
-use crate::crd::{ClusterStatus, QuorateCluster};
-use crate::kubernetes::{has_finalizer, set_finalizer};
+use crate::error::{self, Error};
+use crate::kubernetes::has_finalizer;
+use crate::kubernetes::write::Write;
 use crate::member_client::{ClusterProbe, Members};
 use crate::names::EventReason;
+use crate::observe::requests::PendingRequests;
+use crate::observe::{self, ObserveInput, ObservedObjects};
+use crate::pki::secrets;
+use crate::plan::final_backup;
+use crate::spec::ValidatedCluster;
+use crate::view::coverage::Since;
+use crate::view::{ClusterView, Seconds};
+use crate::{build, status};
 
 pub(super) const FINALIZER: &str = "quorate.io/final-backup";
-
-/// Returns true if a deletion of the cluster must wait for its backups.
-pub(super) fn needs_finalizer(cluster: &ValidatedCluster, objects: &ObservedObjects, status: &ClusterStatus) -> bool {
-    let has_backups = status.cluster_id.is_some() && !objects.schedules.is_empty();
-    cluster.spec.storage.when_deleted == VolumePolicy::Delete && (has_backups || cluster.has_backup_finalizer)
-}
 
 /// Makes the cluster the owner of its claims, or ends that.
 pub(super) async fn own_claims(
@@ -41,7 +41,7 @@ pub(super) async fn own_claims(
 ) -> Result<(), Error> {
     let own = objects.claims.values().filter(|claim| claim.labels().get(build::UID_LABEL) == Some(&cluster.uid));
     for claim in own.filter(|claim| is_owner(cluster, claim.owner_references()) != owns) {
-        volumes::tend(&context.client, cluster, claim, owns, false).await?;
+        claims::tend(&context.client, cluster, claim, owns, false).await?;
     }
     Ok(())
 }
@@ -101,9 +101,9 @@ pub(super) async fn reconcile(
         let note =
             "the volume claims are kept, because the backups may lack the last writes: delete them if you do not need the data";
         tracing::warn!(cluster = object.name_any(), namespace = object.namespace(), "{note}");
-        super::event::record(context, object, true, EventReason::VolumesKept.as_str(), note).await;
+        crate::act::event::record(context, object, true, EventReason::VolumesKept.as_str(), note).await;
     }
-    set_finalizer(api, object, FINALIZER, false).await?;
+    api.set_finalizer(object, FINALIZER, false).await?;
     Ok(QUIET)
 }
 
@@ -114,7 +114,7 @@ async fn advance(
     now: Seconds,
 ) -> Result<Action, Error> {
     let old = object.status.clone().unwrap_or_default();
-    let mut cluster = admission::in_effect(object, context.default_image.as_deref())?;
+    let mut cluster = crate::spec::in_effect(object, context.default_image.as_deref())?;
     (cluster.spec.replicas, cluster.spec.paused) = (0, false);
     let objects = ObservedObjects::read(&context.client, &cluster, &old.volumes).await?;
     let (survey, asked) = (probe(context, object, &cluster, &objects, now).await.unwrap_or_default(), PendingRequests::default());

@@ -5,165 +5,40 @@
 //! who has just won the right to write the status, and a crash anywhere leaves either nothing or a step that the next reconcile finds
 //! done.
 
-mod abandoned_claims;
-mod act;
 pub mod admission;
-mod adoption;
-pub mod agent_job;
-pub(crate) mod apply;
-mod authentication;
-mod bootstrap;
-pub(crate) mod build;
-pub mod certificates;
-pub mod container;
-mod contents;
-pub(crate) mod coverage;
 mod deletion;
-pub(crate) mod dry_run;
-mod error;
-pub(crate) mod event;
-mod eviction;
-#[cfg(test)]
-pub(crate) mod fake;
-pub mod import;
-pub mod import_state;
-mod inherit;
-mod leader_zone;
-pub mod maintenance;
-pub(crate) mod metadata;
-pub(crate) mod observe;
-pub mod placement;
-pub mod plan;
-pub mod preflight;
-pub mod requests;
-mod resize;
-pub mod resting;
-pub mod restore;
-pub mod secrets;
-mod start_failure;
-mod status;
-pub mod step_id;
-mod surroundings;
-pub mod task;
-pub mod validate;
-pub mod view;
-mod volume_retention;
-pub mod volume_snapshot;
-pub(crate) mod volumes;
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kube::api::PostParams;
-use kube::runtime::events::{Event, EventType, Recorder};
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Api, ResourceExt};
 
+use crate::act::claims;
+use crate::act::journal::write_status;
+use crate::act::{self, contents, import, metadata, restore, surroundings};
+use crate::context::ReconcileContext;
 use crate::crd::cluster::TlsMode;
 use crate::crd::import::ImportStatus;
 use crate::crd::{ClusterStatus, QuorateCluster, QuorateClusterSpec};
-use crate::kubernetes::{has_finalizer, set_finalizer};
+use crate::error::Error;
+use crate::kubernetes::has_finalizer;
+use crate::kubernetes::write::Write;
 use crate::member_client::{ClusterProbe, Members};
-use crate::metrics::Metrics;
 use crate::names::Reason;
-use certificates::Rotation;
-pub use error::Error;
-use plan::{Step, plan};
-use resting::RestingCluster;
-use secrets::CertificateStatus;
-use task::ExternalStep;
-use validate::ValidatedCluster;
-use view::Seconds;
-
-/// Until the next look while something is under way.
-const BUSY: Duration = Duration::from_secs(2);
-/// Until the next look at a quiet cluster, or at one where nothing has moved for long.
-const QUIET: Duration = Duration::from_secs(15);
+use crate::observe::{self, leader_zone, placement, requests, start_failure};
+use crate::pki::certificates::Rotation;
+use crate::pki::secrets;
+use crate::pki::secrets::CertificateStatus;
+use crate::plan::Step;
+use crate::resting::RestingCluster;
+use crate::spec::ValidatedCluster;
+use crate::status::{BUSY, QUIET};
+use crate::view::Seconds;
+use crate::view::task::ExternalStep;
+use crate::view::{self, import_state, maintenance};
+use crate::{build, error, plan, resting, status};
 
 /// How long pods on volumes that were taken up may be silent before the others' word is enough, seconds.
 const HEARD_WITHIN: Seconds = 60;
-
-/// How long calls may fail before the status says so, seconds: a control plane that elects a leader is no trouble of a cluster's.
-const TOLD_AFTER: Seconds = 30;
-
-/// As long as Kubernetes lets an event's action be, bytes.
-const ACTION_LENGTH: usize = 120;
-/// As long as Kubernetes lets an event's note be, bytes: longer ones are refused whole.
-pub const NOTE_LENGTH: usize = 1000;
-
-/// What all reconciles share.
-pub struct ReconcileContext {
-    /// Kubernetes.
-    pub client: Client,
-    /// The image of clusters that name none.
-    pub default_image: Option<String>,
-    /// What members listen at.
-    pub listen: &'static str,
-    /// Labels of single nodes that people have named, by which drivers say whose disk a volume is on.
-    pub volume_node_labels: Vec<String>,
-    /// The namespace of the operator's pods.
-    pub operator_namespace: String,
-    /// Events.
-    pub recorder: Recorder,
-    /// Figures.
-    pub metrics: Arc<Metrics>,
-    /// What was applied lately.
-    pub applied: apply::Applied,
-    /// Which Secrets were made sure of lately.
-    pub secrets: secrets::SecretCache,
-    /// Why the last step failed, by the cluster's UID, for the status.
-    pub failures: Mutex<HashMap<String, String>>,
-    /// Why the last change to the store's contents failed, by the cluster's UID.
-    pub data_failures: Mutex<HashMap<String, Error>>,
-    /// Since when calls have failed.
-    pub failing: ErrorDebounce,
-    /// Since when calls have failed that do not end a reconcile.
-    pub partly_failing: ErrorDebounce,
-    /// Since when the dry run of a changed spec has failed.
-    pub admission_failing: ErrorDebounce,
-    /// Clusters that need no whole reconcile.
-    pub resting: resting::RestingClusters,
-}
-
-/// Since when reconciles have failed for want of an answer, by the cluster's UID. One call that fails says nothing of a cluster.
-#[derive(Default)]
-pub struct ErrorDebounce(Mutex<HashMap<String, Seconds>>);
-
-impl ErrorDebounce {
-    /// A reconcile failed; true once that has gone on for so long that people should know.
-    pub(crate) fn lasts(&self, uid: &str, now: Seconds) -> bool {
-        let mut since = self.0.lock().expect("no one panics in there");
-        now - *since.entry(uid.to_string()).or_insert(now) >= TOLD_AFTER
-    }
-
-    /// A reconcile went well, or there is nothing to fail for any more.
-    pub(crate) fn over(&self, uid: &str) {
-        self.0.lock().expect("no one panics in there").remove(uid);
-    }
-}
-
-impl ReconcileContext {
-    /// A context with nothing applied yet.
-    pub fn new(client: Client, default_image: Option<String>, recorder: Recorder, metrics: Arc<Metrics>) -> Self {
-        Self {
-            client,
-            default_image,
-            listen: crate::address::every_address_here(),
-            volume_node_labels: Vec::new(),
-            operator_namespace: "default".into(),
-            recorder,
-            metrics,
-            applied: apply::Applied::default(),
-            secrets: secrets::SecretCache::default(),
-            failures: Mutex::default(),
-            data_failures: Mutex::default(),
-            failing: ErrorDebounce::default(),
-            partly_failing: ErrorDebounce::default(),
-            admission_failing: ErrorDebounce::default(),
-            resting: resting::RestingClusters::default(),
-        }
-    }
-}
 
 /// One reconcile. Returns when to look again.
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
@@ -191,7 +66,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         context.admission_failing.over(&uid);
         return Ok(QUIET);
     }
-    let now = now();
+    let (object, now) = (crate::migration::apply(&api, object).await?, now());
     match observe_plan_act(context, &api, &object, now).await {
         Ok((next, rest)) => {
             context.failing.over(&uid);
@@ -256,7 +131,7 @@ fn with_cluster_id(
 /// The plan, once there are volumes to plan for.
 fn plan_for(observed: &view::ClusterView, stage: restore::RestoreStage, from_volumes: bool) -> plan::Plan {
     match stage {
-        restore::RestoreStage::Filled => plan(observed),
+        restore::RestoreStage::Filled => plan::plan(observed),
         restore::RestoreStage::Busy(text) => plan::restoring(observed, text, None),
         restore::RestoreStage::Failed(text) => {
             plan::restoring(observed, text, Some(if from_volumes { Reason::NothingToTakeUp } else { Reason::RestoreFailed }))
@@ -286,11 +161,11 @@ async fn observe_plan_act(
     let old = object.status.clone().unwrap_or_default();
     let paused = cluster.spec.paused;
     cluster.has_backup_finalizer = has_finalizer(object, deletion::FINALIZER);
-    let needs_finalizer = deletion::needs_finalizer(&cluster, &objects, &old);
+    let needs_finalizer = claims::needs_finalizer(&cluster, &objects, &old);
     let (mut errors, mut updated) = (Vec::new(), None);
     if needs_finalizer != cluster.has_backup_finalizer {
         // A rejected finalizer must not block repairs. Without it, a deletion keeps the volumes.
-        match set_finalizer(api, object, deletion::FINALIZER, needs_finalizer).await {
+        match api.set_finalizer(object, deletion::FINALIZER, needs_finalizer).await {
             Err(error) if crate::kubernetes::is_denial(&error) => errors.push(error.into()),
             result => updated = Some(result?),
         }
@@ -308,7 +183,7 @@ async fn observe_plan_act(
     // Who asks costs a page of figures: only where somebody wants to know.
     let asked = requests::read(client, (&cluster.namespace, &cluster.name), &old).await?;
     let space = has_maintenance_windows(&cluster) || !old.alarms.is_empty() || asked.request.is_some();
-    let known = old.cluster_id.as_ref().filter(|_| old.active_task().is_none()).and_then(|id| u64::from_str_radix(id, 16).ok());
+    let known = old.cluster_id.as_ref().filter(|_| old.active_task.is_none()).and_then(|id| u64::from_str_radix(id, 16).ok());
     let mut survey = members.survey(known, space).await;
     let mut old_now = with_cluster_id(&old, &cluster, &objects, &mut survey, now);
     let importing = import::ImportView { cluster: &cluster, objects: &objects, survey: &survey, status: &old, now };
@@ -439,52 +314,6 @@ fn note_failure(context: &ReconcileContext, cluster: &ValidatedCluster, plan: &p
     }
 }
 
-/// Writes a status in place of the one that was read, if it says something new, and tells the news.
-async fn write_status(
-    context: &ReconcileContext,
-    api: &Api<QuorateCluster>,
-    object: &QuorateCluster,
-    old: &ClusterStatus,
-    new: ClusterStatus,
-) -> Result<(), Error> {
-    context.metrics.cluster(&object.namespace().unwrap_or_default(), &object.name_any(), &new);
-    if *old == new {
-        return Ok(());
-    }
-    let news = status::news(old, &new);
-    let mut next = object.clone();
-    next.metadata.managed_fields = None;
-    next.status = Some(new);
-    api.replace_status(&object.name_any(), &PostParams::default(), &next).await?;
-    let reference = object.object_ref(&());
-    for (warning, reason, note) in news {
-        let type_ = if warning { EventType::Warning } else { EventType::Normal };
-        // Events of one action are counted as one, with the words of the first; each step is an action of its own.
-        let action = crate::cut(&note, ACTION_LENGTH).to_string();
-        let note = Some(crate::cut(&note, NOTE_LENGTH).to_string());
-        let event = Event { type_, reason, note, action, secondary: None };
-        if let Err(error) = context.recorder.publish(&event, &reference).await {
-            tracing::debug!(%error, "cannot record an event");
-        }
-    }
-    Ok(())
-}
-
 fn now() -> Seconds {
     k8s_openapi::jiff::Timestamp::now().as_second()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::ErrorDebounce;
-
-    /// A failure is told once it has lasted, and begins anew after a reconcile that went well.
-    #[test]
-    fn failures_are_told_when_they_last() {
-        let failing = ErrorDebounce::default();
-        assert_eq!([0, 29, 30].map(|second| failing.lasts("a", second)), [false, false, true]);
-        assert!(!failing.lasts("b", 30));
-        failing.over("a");
-        assert!(!failing.lasts("a", 31));
-    }
 }

@@ -1,20 +1,19 @@
 //! Reads and creates the objects of one StatefulSet.
 
-use std::fmt::Debug;
-
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, Resource};
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::kubernetes::message;
+use crate::kubernetes::write::Object;
+use crate::kubernetes::write::Write;
 
 /// A namespaced kind of Kubernetes.
-pub trait Kind: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + DeserializeOwned + Clone + Debug {}
+pub trait Kind: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Object {}
 
-impl<K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + DeserializeOwned + Clone + Debug> Kind for K {}
+impl<K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Object> Kind for K {}
 
 /// The objects of one StatefulSet, in the client's namespace.
 pub struct Objects {
@@ -71,7 +70,7 @@ impl Objects {
         fields["kind"] = json!(K::kind(&()));
         fields["metadata"]["name"] = json!(name);
         let manager = PatchParams::apply(&format!("quorate-{:016x}", rand::random::<u64>()));
-        match self.api::<K>().patch(name, &manager, &Patch::Apply(fields)).await {
+        match self.api::<K>().send_patch(name, &manager, &Patch::Apply(fields)).await {
             Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
             result => result.map(drop).map_err(|error| format!("cannot write the {} {name}: {}", K::kind(&()), message(&error))),
         }

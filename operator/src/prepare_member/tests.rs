@@ -3,7 +3,7 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::*;
-use crate::cluster::fake::Fake;
+use crate::kubernetes::fake::Fake;
 
 const RECORD: &str = "/api/v1/namespaces/default/configmaps/kv-formed";
 const PASSWORD: &str = "/api/v1/namespaces/default/secrets/kv-root-password";

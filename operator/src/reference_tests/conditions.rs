@@ -1,8 +1,8 @@
 //! Generates docs/reference/conditions.md from the doc comments of the enums that define reasons.
 
 use super::table;
-use crate::cluster::view::Kind;
 use crate::names::{EventReason, ImportPhase, Phase, Reason};
+use crate::view::Kind;
 
 const INTRODUCTION: &str = "# Conditions and events
 
@@ -58,7 +58,6 @@ const TYPES: &[(&str, &[(&str, &str)])] = &[
             ("Stalled", "The schedule is invalid."),
             ("LastBackupSucceeded", "The last finished full backup succeeded."),
             ("ContinuousBackup", "Incremental backups are up to date, and have a full backup to start from."),
-            ("Flowing", "Deprecated duplicate of `ContinuousBackup`."),
             ("Verified", "The newest backup with a verification result passed."),
             ("Pruned", "Old backups are deleted as configured."),
         ],

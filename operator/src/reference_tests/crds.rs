@@ -59,7 +59,7 @@ fn add_fields(rows: &mut Vec<Vec<String>>, parent: &str, schema: &Value) {
         let description = text(&field["description"]);
         assert!(!description.is_empty(), "{path} has no description");
         let kubernetes_type = KUBERNETES_TYPES.iter().find(|known| known.0 == path.as_str()).map(|known| known.1.to_string());
-        let is_expanded = kubernetes_type.is_none() && !description.starts_with("Deprecated:");
+        let is_expanded = kubernetes_type.is_none() && !description.starts_with("Renamed");
         let is_required = schema["required"].as_array().into_iter().flatten().any(|required| text(required) == name.as_str());
         rows.push(vec![
             format!("`{path}`"),

@@ -2,6 +2,7 @@
 //!
 //! Run these tests with `QUORATE_WRITE=1` to rewrite the pages.
 
+mod columns;
 mod conditions;
 mod crds;
 

@@ -11,14 +11,17 @@ use std::time::Duration;
 
 use kube::{Api, ResourceExt};
 
+use crate::act::preflight::{self, Preflight, PreflightResult};
+use crate::act::restore::{Located, NotLocated, locate, unaccepted_loss};
+use crate::agent::job;
 use crate::cluster::admission;
-use crate::cluster::preflight::{self, Preflight, PreflightResult};
-use crate::cluster::restore::{Located, NotLocated, locate, target_covered, unaccepted_loss};
-use crate::cluster::{Error, ReconcileContext, agent_job};
+use crate::conditions::target_covered;
 use crate::conditions::{self, LifecycleFields, PhaseUpdate, set_condition};
+use crate::context::ReconcileContext;
 use crate::crd::restore::RestoreStatus;
 use crate::crd::status::ClusterStatus;
 use crate::crd::{QuorateCluster, QuorateRestore};
+use crate::error::Error;
 use crate::names::{Phase, Reason};
 use crate::task::kept;
 use crate::{expiry, once};
@@ -79,7 +82,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
 fn told(restore: &QuorateRestore, cluster: &QuorateCluster, status: &mut RestoreStatus) -> Option<(Phase, String)> {
     let uid = restore.uid().unwrap_or_default();
     let seen = cluster.status.clone().unwrap_or_default();
-    if let Some(ended) = seen.last_task().filter(|ended| ended.uid == uid) {
+    if let Some(ended) = seen.last_task.as_ref().filter(|ended| ended.uid == uid) {
         status.kept_volumes = kept(&ended.kept);
         return Some(match ended.done {
             false => (Phase::Failed, ended.message.clone()),
@@ -89,7 +92,7 @@ fn told(restore: &QuorateRestore, cluster: &QuorateCluster, status: &mut Restore
             },
         });
     }
-    let running = seen.active_task().is_some_and(|task| task.uid == uid);
+    let running = seen.active_task.as_ref().is_some_and(|task| task.uid == uid);
     let step = || seen.operation.as_ref().map(|operation| operation.step.clone()).unwrap_or_default();
     match running {
         true => Some((Phase::Running, step())),
@@ -116,7 +119,7 @@ async fn check_source(
     status: &mut RestoreStatus,
 ) -> Result<Option<(Phase, String)>, Error> {
     // The preflight must use the image that the restore will use.
-    let cluster = match admission::resolve(context, admission::last_valid(cluster).as_ref().unwrap_or(cluster)).await {
+    let cluster = match admission::resolve(context, crate::spec::last_valid(cluster).as_ref().unwrap_or(cluster)).await {
         Ok((cluster, _)) => cluster,
         Err(Error::Invalid(why)) => return Ok(Some((Phase::Pending, format!("QuorateCluster {}: {why}", cluster.name_any())))),
         Err(error) => return Err(error),
@@ -126,7 +129,7 @@ async fn check_source(
         "controller": true, "blockOwnerDeletion": true,
     });
     let job = format!("{}-look", restore.name_any());
-    let check = Preflight { job: &job, owner, labels: agent_job::labels(), arguments: restore.spec.source.arguments() };
+    let check = Preflight { job: &job, owner, labels: job::labels(), arguments: restore.spec.source.arguments() };
     let result = preflight::run(context, &cluster, source, check).await?;
     let mut set = |kind: &str, (is_true, reason, message): (bool, Reason, String)| {
         set_condition(&mut status.conditions, kind, is_true, reason.as_str(), &message, restore.metadata.generation, crate::now());
@@ -166,7 +169,7 @@ async fn prepare(
     if cluster.spec.paused {
         return Ok((Phase::Pending, format!("cluster {} is paused", cluster.name_any())));
     }
-    if let Some(other) = seen.active_task() {
+    if let Some(other) = seen.active_task.as_ref() {
         return Ok((Phase::Pending, format!("waiting for {} {} to finish", other.kind, other.name)));
     }
     match &seen.cluster_id {
@@ -210,11 +213,11 @@ async fn prepare(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::fake::Fake;
-    use crate::cluster::requests::keeps;
     use crate::crd::cluster::{NameReference, RestoreSource};
     use crate::crd::restore::{QuorateRestoreSpec, SafetyBackup};
     use crate::crd::task::OldVolumes;
+    use crate::kubernetes::fake::Fake;
+    use crate::observe::requests::keeps;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
     use k8s_openapi::jiff::Timestamp;
     use serde_json::{Value, json};

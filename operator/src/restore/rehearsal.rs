@@ -1,12 +1,15 @@
 //! Submits, as a dry run, every object that an in-place restore creates after the members have stopped.
 
-use crate::cluster::agent_job::references;
-use crate::cluster::dry_run::{self, Replaces};
-use crate::cluster::restore::{self, Located, VolumeRestore};
-use crate::cluster::volume_snapshot::{self, SnapshotState};
-use crate::cluster::{Error, ReconcileContext, admission, volumes};
+use crate::act::restore::{self, Located, VolumeRestore};
+use crate::agent::job::references;
+use crate::cluster::admission;
+use crate::context::ReconcileContext;
 use crate::crd::{QuorateCluster, QuorateRestore};
+use crate::error::Error;
 use crate::kubernetes;
+use crate::kubernetes::dry_run::{self, Replaces};
+use crate::kubernetes::volume_snapshot::{self, SnapshotState};
+use crate::observe::volumes;
 
 /// Returns why the restore could not finish, if that can be known in advance.
 pub(super) async fn obstacle(
@@ -16,7 +19,7 @@ pub(super) async fn obstacle(
     source: &Located,
 ) -> Result<Option<String>, Error> {
     let client = &context.client;
-    let (cluster, objects) = admission::resolve(context, admission::last_valid(object).as_ref().unwrap_or(object)).await?;
+    let (cluster, objects) = admission::resolve(context, crate::spec::last_valid(object).as_ref().unwrap_or(object)).await?;
     let snapshot = match source.store.volume_snapshot {
         Some(_) => volume_snapshot::find(client, &cluster.namespace, &source.location).await?,
         None => None,

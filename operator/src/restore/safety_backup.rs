@@ -1,18 +1,19 @@
 //! The backup of a cluster that is taken before a restore replaces its data.
 
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::ObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt};
 
 use crate::backup::SAFETY_OF;
-use crate::cluster::Error;
-use crate::cluster::requests::is_fresh;
 use crate::crd::backup::QuorateBackupSpec;
 use crate::crd::cluster::NameReference;
 use crate::crd::restore::RestoreStatus;
 use crate::crd::status::ClusterStatus;
 use crate::crd::{QuorateBackup, QuorateCluster, QuorateRestore};
+use crate::error::Error;
+use crate::kubernetes::write::Write;
 use crate::names::{Phase, Reason};
+use crate::observe::requests::is_fresh;
 
 /// How long a quorum must be missing before a safety backup is given up, seconds: members that restart come back within that.
 const LOST_FOR: i64 = 60;
@@ -89,8 +90,8 @@ async fn take(
         annotations: Some([(SAFETY_OF.to_string(), restore.uid().unwrap_or_default())].into()),
         ..backup.metadata
     };
-    crate::cluster::metadata::add_to_backup(cluster, &mut backup.metadata);
-    match backups.create(&PostParams::default(), &backup).await {
+    crate::act::metadata::add_to_backup(cluster, &mut backup.metadata);
+    match backups.insert(&backup).await {
         Err(kube::Error::Api(status)) if status.is_already_exists() => (),
         Err(error) if crate::kubernetes::is_denial(&error) => {
             return Ok((Phase::Pending, format!("cannot create the safety backup {name}: {}", crate::kubernetes::message(&error))));

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use kube::{Api, ResourceExt};
 
-use crate::cluster::view::Kind;
-use crate::cluster::{Error, ReconcileContext, requests};
 use crate::conditions::{self, LifecycleFields, PhaseUpdate};
+use crate::context::ReconcileContext;
 use crate::crd::status::{ClusterStatus, OldVolume};
 use crate::crd::task::{QuorateTaskSpec, RetainedVolume, TaskStatus, TaskType};
 use crate::crd::{QuorateCluster, QuorateTask};
+use crate::error::Error;
 use crate::names::{Phase, Reason};
+use crate::observe::requests;
+use crate::view::Kind;
 use crate::{expiry, once};
 
 /// Until the next look at one that waits or runs.
@@ -49,8 +51,10 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         seen.as_ref().filter(|_| [&old, &next].iter().all(|status| Phase::of(&status.phase) == Some(Phase::Admitted)))
     {
         let first = requests::read(&context.client, (namespace, &task.spec.cluster_ref.name), seen).await?.request;
-        let blocker =
-            first.filter(|first| first.uid != uid).map(|first| first.name).or(seen.active_task().map(|task| task.name.clone()));
+        let blocker = first
+            .filter(|first| first.uid != uid)
+            .map(|first| first.name)
+            .or(seen.active_task.as_ref().map(|task| task.name.clone()));
         if let Some(blocker) = blocker {
             next.step = Some(format!("waiting for {blocker}, which runs first"));
         } else if task.spec.kind == TaskType::RecoverQuorum {
@@ -88,13 +92,13 @@ fn next(spec: &QuorateTaskSpec, uid: &str, old: &TaskStatus, cluster: Option<&Cl
         say(Phase::Pending, format!("there is no QuorateCluster {name}"));
         return status;
     };
-    if let Some(ended) = cluster.last_task().filter(|ended| ended.uid == uid) {
+    if let Some(ended) = cluster.last_task.as_ref().filter(|ended| ended.uid == uid) {
         say(if ended.done { Phase::Succeeded } else { Phase::Failed }, ended.message.clone());
         status.kept_volumes = kept(&ended.kept);
         return status;
     }
     let step = || cluster.operation.as_ref().map(|operation| operation.step.clone()).unwrap_or_default();
-    if let Some(task) = cluster.active_task().filter(|task| task.uid == uid) {
+    if let Some(task) = cluster.active_task.as_ref().filter(|task| task.uid == uid) {
         say(Phase::Running, step());
         status.survivor = Some(format!("{name}-{}", task.slot));
         status.may_be_lost = Some(task.note.clone());
@@ -159,7 +163,8 @@ mod tests {
         assert_eq!(phase(&spec("c1"), Some(&ClusterStatus::default())), "Pending");
         assert_eq!(phase(&spec("c2"), Some(&cluster)), "Failed");
         assert_eq!(phase(&spec("c1"), Some(&cluster)), "Admitted");
-        cluster.active_task = Some(TaskProgress { kind: "RecoverQuorum".into(), slot: 2, ..TaskProgress::sample("u1") });
+        cluster.active_task =
+            Some(TaskProgress { kind: "RecoverQuorum".into(), slot: 2, ..crate::kubernetes::fake::task_progress("u1") });
         let running = next(&spec("c1"), "u1", &TaskStatus::default(), Some(&cluster));
         assert_eq!((running.phase.as_deref(), running.survivor.as_deref()), (Some("Running"), Some("kv-2")));
         assert_eq!(next(&spec("c1"), "u2", &TaskStatus::default(), Some(&cluster)).phase.as_deref(), Some("Admitted"));

@@ -4,7 +4,6 @@
 //! hashes. Who may do what is decided where it is done: the state machine judges changes, this module what is read.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -20,14 +19,12 @@ use super::{
 };
 use crate::{
     auth::{AuthError, AuthTable, Identity, ROOT, TokenKind, since_1970},
-    state::{AUTH_LEVEL, ApplyError, ApplyResult, op_name},
+    state::{ApplyError, ApplyResult, op_name},
 };
 use entry::auth::Op;
 
 /// Letters in the secret part of a simple token, as in etcd: some 91 bits.
 const SECRET: usize = 16;
-/// The minimum wait for a new cluster's feature level, which rises once every member has said that it knows it.
-const YOUNG: Duration = Duration::from_secs(3);
 
 /// The service.
 pub struct Auth(pub Arc<ApiContext>);
@@ -229,7 +226,6 @@ async fn in_turn<T: Send + 'static>(hashing: impl Future<Output = T> + Send + 's
 
 /// Has a change carried out.
 async fn change(ctx: &ApiContext, caller: Caller, op: Op) -> Result<pb::ResponseHeader, Status> {
-    known_to_all(ctx).await?;
     let op = entry::command::Op::Auth(entry::Auth { op: Some(op) });
     let command = op_name(&op);
     match ctx.propose(&caller, op).await? {
@@ -239,18 +235,6 @@ async fn change(ctx: &ApiContext, caller: Caller, op: Op) -> Result<pb::Response
         }
         _ => Err(Status::internal(format!("{command} was answered with an outcome of another kind"))),
     }
-}
-
-/// Members of a program that knows no users would let everybody in: nothing is written before there are none.
-async fn known_to_all(ctx: &ApiContext) -> Result<(), ApiError> {
-    let began = Instant::now();
-    while ctx.context.shared.feature_level() < AUTH_LEVEL {
-        if began.elapsed() > YOUNG.max(3 * ctx.limits.election_timeout) {
-            return Err(ApiError::NotCapable);
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    Ok(())
 }
 
 /// Gives a token for a password. When users or roles change meanwhile, the password is checked again: it may be another.

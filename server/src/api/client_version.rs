@@ -12,6 +12,7 @@ use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 
 use super::status::ApiError;
+use crate::telemetry::Family;
 use crate::telemetry::{Counter, Metrics};
 
 /// Versions counted apart; calls with yet another are counted as `other`.
@@ -29,13 +30,13 @@ pub enum RpcKind {
     Stream,
 }
 
-type LastSeenClient = ArcSwapOption<(Vec<u8>, Arc<Counter>)>;
+type LastSeenClient = ArcSwapOption<(Vec<u8>, Counter)>;
 
 /// The counts.
 pub struct ClientVersions {
     metrics: Arc<Metrics>,
     /// By shape: calls that name no version.
-    unknown: [OnceLock<Arc<Counter>>; 2],
+    unknown: [OnceLock<Counter>; 2],
     /// By shape: the version seen last.
     last: [LastSeenClient; 2],
     known: Mutex<BTreeSet<String>>,
@@ -80,12 +81,12 @@ impl ClientVersions {
         version
     }
 
-    fn counter(&self, shape: RpcKind, version: &str) -> Arc<Counter> {
+    fn counter(&self, shape: RpcKind, version: &str) -> Counter {
         let kind = match shape {
             RpcKind::Unary => "unary",
             RpcKind::Stream => "stream",
         };
-        self.metrics.client_requests.with(&[kind, version])
+        self.metrics.client_requests.of(&[kind, version])
     }
 }
 
@@ -108,7 +109,7 @@ mod tests {
         for n in 0..1000 {
             versions.count(RpcKind::Unary, Some(format!("made up {n}").as_bytes())).unwrap();
         }
-        let of = |kind, version| metrics.client_requests.with(&[kind, version]).get();
+        let of = |kind, version| metrics.client_requests.of(&[kind, version]).get();
         assert_eq!((of("unary", "3.7"), of("stream", "3.7"), of("unary", "unknown")), (3, 1, 1));
         assert_eq!(of("unary", "other"), 1000 - (MOST as u64 - 1));
         let rows = metrics.render().lines().filter(|l| l.starts_with("etcd_server_client_requests_total{")).count();

@@ -13,6 +13,7 @@ use super::{
     context::LearnerPolicy,
     status::{ApiError, apply_status, propose_status},
 };
+use crate::telemetry::Family;
 use crate::{node::ProposeError, state::ApplyError};
 
 /// Changes of members. Each call returns when the change is applied here, with all members as they then are.
@@ -185,7 +186,7 @@ impl pb::cluster_server::Cluster for Cluster {
                 if self.0.context.node.status().is_leader {
                     match &promoted {
                         Ok(_) => self.0.context.metrics.promote_successes.inc(),
-                        Err(error) => self.0.context.metrics.promote_failures.with(&[&error.to_string()]).inc(),
+                        Err(error) => self.0.context.metrics.promote_failures.of(&[&error.to_string()]).inc(),
                     }
                 }
                 let members = promoted?;

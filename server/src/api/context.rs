@@ -33,6 +33,7 @@ use super::{
     stream::{GeneratorStream, Yielder, generate},
     trace::add_phases,
 };
+use crate::telemetry::Family;
 use crate::{
     mvcc::{RangeResult, ReadError, Store},
     node::{Phase, ProposeError},
@@ -417,7 +418,7 @@ impl ApiContext {
         let began = Instant::now();
         let result = read.await;
         let (took, metrics) = (began.elapsed(), &self.context.metrics);
-        metrics.read_times(kind, result.is_ok()).observe_seconds(took);
+        metrics.read_times(kind, result.is_ok()).observe(took.as_secs_f64());
         if took > self.limits.slow_read && kind != Read::Alarm {
             metrics.slow_apply.inc();
             tracing::warn!(?took, "expected-duration" = ?self.limits.slow_read, request = ?kind, "apply request took too long");
@@ -429,7 +430,7 @@ impl ApiContext {
     /// disconnects causes `Unknown`, which is not counted.
     pub fn refused_message(&self, api: &str, error: Status) -> Status {
         if error.code() != Code::Unknown {
-            self.context.metrics.stream_failures.with(&[api, "receive"]).inc();
+            self.context.metrics.stream_failures.of(&[api, "receive"]).inc();
         }
         error
     }
@@ -451,7 +452,7 @@ impl ApiContext {
         let small = query.range_end.is_empty() || self.context.store.live_keys() <= INLINE_KEYS;
         let began = Instant::now();
         let result = self.read(small, move |store| read(store, &query)).await;
-        self.context.metrics.range_times(result.is_ok()).observe_seconds(began.elapsed());
+        self.context.metrics.range_times(result.is_ok()).observe(began.elapsed().as_secs_f64());
         if let Some(allowed) = allowed {
             self.still_allowed(&allowed)?;
         }

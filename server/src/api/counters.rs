@@ -145,7 +145,7 @@ struct Row {
     sent: AtomicU64,
     handled: [AtomicU64; CODES],
     /// Where the time of each call goes; `None` when nobody asked for it.
-    seconds: Option<Arc<Histogram>>,
+    seconds: Option<Histogram>,
 }
 
 /// The numbers of one method at one moment.
@@ -176,7 +176,7 @@ impl Default for Counters {
 
 impl Counters {
     /// Rows that also put the time of each call into the histogram `of` gives for its method.
-    pub fn timed(of: impl Fn(Method) -> Arc<Histogram>) -> Counters {
+    pub fn timed(of: impl Fn(Method) -> Histogram) -> Counters {
         let row = |&method: &Method| Row { seconds: Some(of(method)), ..Row::default() };
         Counters { rows: Method::ALL.iter().map(row).collect() }
     }
@@ -263,7 +263,7 @@ impl Call {
             let row = self.row();
             row.handled[code as usize].fetch_add(1, Relaxed);
             if let Some(seconds) = &row.seconds {
-                seconds.observe_seconds(self.began.elapsed());
+                seconds.observe(self.began.elapsed().as_secs_f64());
             }
             if let Some(span) = self.span.take() {
                 trace::end(*span, code, message);
@@ -307,11 +307,12 @@ mod tests {
     /// Timed rows give each call's time to its method's histogram, and to no other.
     #[test]
     fn calls_are_timed() {
-        let histograms: Vec<_> = Method::ALL.iter().map(|_| Arc::new(Histogram::with_bounds(vec![60.0]))).collect();
+        let histograms: Vec<_> =
+            Method::ALL.iter().map(|_| Histogram::with_opts(prometheus::HistogramOpts::new("a", "b")).unwrap()).collect();
         let counters = Arc::new(Counters::timed(|method| histograms[method as usize].clone()));
         counters.start(Method::Txn).end(&Ok(()));
         for (method, histogram) in Method::ALL.iter().zip(&histograms) {
-            assert_eq!(histogram.count(), u64::from(*method == Method::Txn));
+            assert_eq!(histogram.get_sample_count(), u64::from(*method == Method::Txn));
         }
     }
 

@@ -57,7 +57,7 @@ impl pb::maintenance_server::Maintenance for Maintenance {
             .unary(Method::Hash, request, refuses, |_, _| async {
                 let began = Instant::now();
                 let found = hash(&self.0, 0).await?;
-                self.0.context.metrics.hash_seconds.observe_seconds(began.elapsed());
+                self.0.context.metrics.hash_seconds.observe(began.elapsed().as_secs_f64());
                 Ok(pb::HashResponse { header: Some(self.0.header(found.current_revision)), hash: found.hash })
             })
             .await
@@ -197,7 +197,7 @@ async fn hash(ctx: &ApiContext, revision: i64) -> Result<HashKv, Status> {
 /// Starts to free the space of compacted history, and waits up to [`MAX_DEFRAGMENT_WAIT`] for the result.
 async fn defragment(ctx: &ApiContext) -> Result<pb::DefragmentResponse, Status> {
     let (store, metrics, began) = (&ctx.context.store, ctx.context.metrics.clone(), Instant::now());
-    store.begin_reclaim(move |took| metrics.backend_defrag.observe_seconds(took));
+    store.begin_reclaim(move |took| metrics.backend_defrag.observe(took.as_secs_f64()));
     while store.is_reclaiming() && began.elapsed() < MAX_DEFRAGMENT_WAIT {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -211,7 +211,7 @@ async fn defragment(ctx: &ApiContext) -> Result<pb::DefragmentResponse, Status> 
 pub async fn hash_kv(ctx: &ApiContext, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Status> {
     let began = Instant::now();
     let found = hash(ctx, request.revision).await?;
-    ctx.context.metrics.hash_rev_seconds.observe_seconds(began.elapsed());
+    ctx.context.metrics.hash_rev_seconds.observe(began.elapsed().as_secs_f64());
     Ok(pb::HashKvResponse {
         header: Some(ctx.header(found.current_revision)),
         hash: found.hash,
@@ -239,7 +239,7 @@ async fn snapshot(ctx: &ApiContext, format: SnapshotFormat, mut out: CountingSen
     if remaining_bytes > 0 {
         return Err(Status::unknown(format!("snapshot ended {remaining_bytes} bytes early")));
     }
-    ctx.context.metrics.backend_snapshot.observe_seconds(began.elapsed());
+    ctx.context.metrics.backend_snapshot.observe(began.elapsed().as_secs_f64());
     let blob = Bytes::copy_from_slice(checksum.finish().as_ref());
     out.send(pb::SnapshotResponse { header: None, remaining_bytes: 0, blob, version }).await;
     Ok(())
@@ -309,18 +309,11 @@ pub async fn downgrade(ctx: &ApiContext, caller: Caller, request: pb::DowngradeR
         DowngradeAction::Cancel => ctx.context.shared.downgrade().is_some(),
     };
     if changes {
-        // Members of an older program would not know what this is.
-        if ctx.context.shared.feature_level() < DOWNGRADE_LEVEL {
-            return Err(ApiError::NotCapable.into());
-        }
         ctx.propose(&caller, entry::command::Op::Downgrade(entry::Downgrade { target })).await?;
     }
     let version = agreed.unwrap_or_else(|_| minor_version(&ctx.limits.etcd_version));
     Ok(pb::DowngradeResponse { header: Some(ctx.header_now()), version })
 }
-
-/// The feature level from which a downgrade can be written down.
-const DOWNGRADE_LEVEL: u32 = 2;
 
 /// The minor version before one, within the same major one.
 fn version_before(version: &str) -> Option<String> {

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::unsettled_writes::Proposed;
 use super::{ApiContext, Method, authz::Caller, context::LearnerPolicy, decode, quota, status::ApiError};
-use crate::state::{ApplyResult, IMPORT_LEVEL, STANDBY_LEVEL, TAKEOVER_LEVEL};
+use crate::state::{ApplyResult, STANDBY_LEVEL};
 
 /// The longest that leases are held at a time.
 const LONGEST_HOLD: i64 = 24 * 3600;
@@ -143,7 +143,6 @@ impl pb::migration_server::Migration for Migration {
                     if context.store.revision() > 1 {
                         return Err(Status::failed_precondition("this cluster already holds data"));
                     }
-                    context.imports.prepare(IMPORT_LEVEL).await?;
                     let place = folder.insert(context.imports.folder().await?);
                     receive(&first.blob, pieces, place.file()).await?;
                 }
@@ -176,7 +175,6 @@ impl Migration {
             // An older command would replay revisions without following the users.
             return if only_again { Ok(None) } else { Err(Status::failed_precondition(OUTDATED_CLIENT)) };
         }
-        imports.prepare(IMPORT_LEVEL).await?;
         Ok(Some(entry::command::Op::LeaseHold(entry::LeaseHold { seconds: seconds.clamp(0, LONGEST_HOLD) })))
     }
 
@@ -191,7 +189,6 @@ impl Migration {
         if !defect.is_empty() && !accepts_defect {
             return Err(Status::failed_precondition(quorate_proto::unverified_copy(&defect)));
         }
-        context.imports.prepare(TAKEOVER_LEVEL).await?;
         let raised = raised_revision(revision, jiff::Timestamp::now().as_millisecond());
         let revisions =
             raised.ok_or_else(|| Status::failed_precondition(format!("revision {revision} is too large to be raised")))? - revision;

@@ -6,10 +6,8 @@ use tonic::{Status, metadata::MetadataMap};
 
 /// The metadata by which a caller names a form: `etcd` or `quorate`.
 pub const FORMAT: &str = "quorate-snapshot-format";
-/// The metadata by which a caller requests a summary. Releases up to 0.2.0 ignore it.
+/// The metadata by which a caller requests a summary.
 const SUMMARY: &str = "quorate-snapshot-summary";
-/// Clients up to 0.1.0 name none, and read `quorate` alone.
-const OWN_CLIENT: &[u8] = b"quorate-client/";
 
 /// The form of a snapshot's bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,14 +21,12 @@ pub enum SnapshotFormat {
 }
 
 impl SnapshotFormat {
-    /// The form that a call asks for: etcd's, unless it names another or comes from a client of ours that names none.
+    /// The form that a call asks for: etcd's, unless it names another.
     ///
     /// # Errors
     /// When there is no such form.
     pub fn asked(metadata: &MetadataMap) -> Result<Self, Status> {
-        let own_client = || metadata.get("user-agent").is_some_and(|agent| agent.as_encoded_bytes().starts_with(OWN_CLIENT));
         match metadata.get(FORMAT).map(|format| format.as_encoded_bytes()) {
-            None if own_client() => Ok(Self::Quorate),
             None | Some(b"etcd") => Ok(Self::Etcd),
             Some(b"quorate") if metadata.contains_key(SUMMARY) => Ok(Self::QuorateWithSummary),
             Some(b"quorate") => Ok(Self::Quorate),
@@ -67,22 +63,15 @@ pub struct SnapshotError(pub String);
 mod tests {
     use super::*;
 
-    /// Programs of others, and whoever asks for it, get etcd's form; clients that know of no choice get what they always got.
     #[test]
-    fn forms_by_caller() {
-        let asked = |agent: Option<&str>, format: Option<&str>| {
+    fn format_is_etcds_unless_the_caller_names_another() {
+        let asked = |format: Option<&str>| {
             let mut metadata = MetadataMap::new();
-            for (name, value) in [("user-agent", agent), (FORMAT, format)] {
-                value.map(|value| metadata.insert(name, value.parse().unwrap()));
-            }
+            format.map(|format| metadata.insert(FORMAT, format.parse().unwrap()));
             SnapshotFormat::asked(&metadata).map_err(|status| status.code())
         };
-        let own = Some("quorate-client/0.1.0 tonic/0.14.2");
-        assert_eq!(asked(None, None), Ok(SnapshotFormat::Etcd));
-        assert_eq!(asked(Some("grpc-go/1.75.0"), None), Ok(SnapshotFormat::Etcd));
-        assert_eq!(asked(own, None), Ok(SnapshotFormat::Quorate));
-        assert_eq!(asked(own, Some("etcd")), Ok(SnapshotFormat::Etcd));
-        assert_eq!(asked(Some("grpc-go/1.75.0"), Some("quorate")), Ok(SnapshotFormat::Quorate));
-        assert_eq!(asked(own, Some("tar")), Err(tonic::Code::InvalidArgument));
+        assert_eq!([None, Some("etcd")].map(asked), [Ok(SnapshotFormat::Etcd); 2]);
+        assert_eq!(asked(Some("quorate")), Ok(SnapshotFormat::Quorate));
+        assert_eq!(asked(Some("tar")), Err(tonic::Code::InvalidArgument));
     }
 }

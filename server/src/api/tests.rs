@@ -529,9 +529,6 @@ async fn operators_calls() {
     let far = maintenance.downgrade(downgrade(0, "3.5")).await;
     refused(far, Code::InvalidArgument, "etcdserver: invalid downgrade target version");
     assert_eq!(maintenance.downgrade(downgrade(0, "3.6.0")).await.unwrap().into_inner().version, "3.7");
-    refused(maintenance.downgrade(downgrade(1, "3.6")).await, Code::FailedPrecondition, "etcdserver: not capable");
-    world.node.handle().raise_level(2);
-    agreed().await.unwrap();
     assert_eq!(maintenance.downgrade(downgrade(1, "3.6")).await.unwrap().into_inner().version, "3.7");
     let twice = maintenance.downgrade(downgrade(1, "3.6")).await;
     refused(twice, Code::FailedPrecondition, "etcdserver: cluster has a downgrade job in progress");

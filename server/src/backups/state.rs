@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use super::redact;
 use super::turns::{Announcement, Peer};
 use crate::config::BackupSettings;
+use crate::telemetry::Family;
 use crate::telemetry::Metrics;
 use crate::types::MemberId;
 
@@ -189,19 +190,19 @@ impl BackupState {
     /// Adds the backup metrics to every metrics page.
     pub fn export(self: Arc<Self>, metrics: &Metrics) {
         metrics.sample_with(move |m| {
-            m.backup_age.clear();
+            m.backup_age.reset();
             let backups = match self.status() {
                 BackupStatus::Standby => ActiveBackups::default(),
                 BackupStatus::Active(backups) => {
-                    m.backup_age.with(&[]).set(backups.age.map_or(f64::INFINITY, |age| age.as_secs_f64()));
+                    m.backup_age.of(&[]).set(backups.age.map_or(f64::INFINITY, |age| age.as_secs_f64()));
                     backups
                 }
             };
             let seconds = |time: Option<Timestamp>| time.map_or(0.0, |time| time.as_millisecond() as f64 / 1000.0);
-            m.backup_covered.with(&[]).set(seconds(backups.covered));
-            m.backup_full.with(&[]).set(seconds(backups.full_backup));
-            m.backup_failing.with(&[]).set(f64::from(backups.error.is_some()));
-            m.backup_clock_error.with(&[]).set(f64::from(backups.clock_error.is_some()));
+            m.backup_covered.of(&[]).set(seconds(backups.covered));
+            m.backup_full.of(&[]).set(seconds(backups.full_backup));
+            m.backup_failing.of(&[]).set(f64::from(backups.error.is_some()));
+            m.backup_clock_error.of(&[]).set(f64::from(backups.clock_error.is_some()));
         });
     }
 }
@@ -238,7 +239,7 @@ mod tests {
         state.clone().export(&metrics);
         state.begin_turn();
         hear(now_ms() + 60_000);
-        assert!(has("covered_timestamp_seconds 0\n") && has("age_seconds +Inf\n"));
+        assert!(has("covered_timestamp_seconds 0\n") && has("age_seconds inf\n"));
         hear(2500);
         assert!(has("covered_timestamp_seconds 2.5\n"));
         record(Report { covered_ms: 5500, ..Report::default() });

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_backup::continuous::Status;
+use quorate_cli::backoff::Backoff;
 use rustix::process::Pid;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
@@ -189,7 +190,7 @@ impl Context {
 
     /// Restarts the agent whenever it exits. After `stop`, starts at most one more, for the last upload.
     async fn keep_agent_running(&self, socket: &mut Option<ChildSocket>, stop: &CancellationToken) {
-        let mut delay = MIN_RESTART_DELAY;
+        let mut backoff = Backoff::new(MIN_RESTART_DELAY, MAX_RESTART_DELAY);
         loop {
             let (started, is_last, mut reported) = (Instant::now(), stop.is_cancelled(), None);
             let result = self.run_agent(socket, &mut reported, stop).await;
@@ -200,15 +201,15 @@ impl Context {
                 (Err(error), _) => format!("cannot run the backup agent: {error}"),
             };
             if started.elapsed() > MAX_RESTART_DELAY {
-                delay = MIN_RESTART_DELAY;
+                backoff.reset();
             }
+            let delay = backoff.pause();
             tracing::error!(error, retry_in = ?delay, "backups have stopped");
             self.state.record_error(error);
             if is_last {
                 return;
             }
             stop.run_until_cancelled(sleep(delay)).await;
-            delay = (delay * 2).min(MAX_RESTART_DELAY);
         }
     }
 

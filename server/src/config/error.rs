@@ -1,6 +1,7 @@
 //! What can go wrong while the configuration is read, as one enum: each variant says what to mend and which exit code the
 //! process ends with. In: the flag or variable at fault and its value. Out: one sentence. Nothing here prints or exits.
 
+use quorate_cli::exit_code;
 use std::fmt;
 
 /// Where a setting came from. The exit code and the wording of errors depend on it, as in etcd.
@@ -65,28 +66,29 @@ pub enum ConfigError {
 impl ConfigError {
     /// The process exit code: 2 when the command line itself cannot be read, 1 when its meaning is refused. etcd draws the
     /// line at the same place, and supervisors tell the two apart by it.
-    pub fn exit_code(&self) -> u8 {
+    pub fn exit_code(&self) -> i32 {
         match self {
             ConfigError::UnknownFlag { .. }
             | ConfigError::RemovedFlag { .. }
             | ConfigError::MissingValue { .. }
-            | ConfigError::BadSyntax { .. } => 2,
+            | ConfigError::BadSyntax { .. } => exit_code::USAGE,
             ConfigError::BadValue { origin, .. } => match origin {
-                Origin::Flag => 2,
-                Origin::Environment | Origin::File => 1,
+                Origin::Flag => exit_code::USAGE,
+                Origin::Environment | Origin::File => exit_code::FAILED,
             },
             ConfigError::StrayArgument { .. }
             | ConfigError::NearMiss { .. }
             | ConfigError::Contradiction { .. }
             | ConfigError::Refused { .. }
-            | ConfigError::File { .. } => 1,
+            | ConfigError::File { .. } => exit_code::FAILED,
         }
     }
 
-    /// Names the pasted `artifact` in the file at `path` before this error.
-    pub(super) fn caused_by(self, path: String, artifact: &str) -> Self {
-        let error = if let ConfigError::File { reason, .. } = self { reason } else { self.to_string() };
-        ConfigError::File { path, reason: super::pasted::with_artifact(Some(artifact), error) }
+    /// Names a pasted character of the file at `path` before this error, if its `text` has one.
+    pub(super) fn explained(self, path: String, text: &str) -> Self {
+        let error = if let ConfigError::File { reason, .. } = &self { reason.clone() } else { self.to_string() };
+        let reason = super::pasted::explain_yaml(text, error.clone());
+        if reason == error || self.exit_code() == exit_code::USAGE { self } else { ConfigError::File { path, reason } }
     }
 
     pub(super) fn refused(flag: &str, reason: impl Into<String>) -> Self {

@@ -202,12 +202,7 @@ pub struct Flag {
 impl Flag {
     /// The environment variable that sets this flag: `ETCD_` and the name, or `QUORATE_` for our own flags.
     pub fn env_name(&self) -> String {
-        self.variable(self.name)
-    }
-
-    /// The same for a name of before.
-    pub(super) fn variable(&self, name: &str) -> String {
         let prefix = if self.group == Group::Own { "QUORATE" } else { "ETCD" };
-        format!("{prefix}_{}", name.replace('-', "_").to_ascii_uppercase())
+        format!("{prefix}_{}", self.name.replace('-', "_").to_ascii_uppercase())
     }
 }

@@ -1,4 +1,4 @@
-//! The rows of the flag catalogue, and the flags of older releases with what to use instead. Data only; `table.rs` says
+//! The rows of the flag catalogue, and the flags of older releases with what to use instead. Data only; `flag.rs` says
 //! what a row means.
 
 use super::flag::{Effect, Flag, Group, Kind};
@@ -177,9 +177,6 @@ pub(super) static FLAGS: &[Flag] = &[
     row("test.outputdir", Group::Legacy, Kind::Ignored, "", LONG_IGNORED, "Nothing"),
 ];
 
-/// Names of before, which still work.
-pub(super) static RENAMED: &[(&str, &str)] = &[("boot-ticket", "bootstrap-config")];
-
 /// Switches of etcd 3.5, without their prefix `experimental-`, and the feature gates that they set.
 pub(super) static GATE_ALIASES: &[(&str, &str)] = &[
     ("initial-corrupt-check", "InitialCorruptCheck"),
@@ -195,6 +192,7 @@ pub(super) static GATE_ALIASES: &[(&str, &str)] = &[
 #[rustfmt::skip]
 pub(super) static REMOVED: &[(&str, &str)] = &[
     ("experimental-enable-v2v3", "use --enable-v2, which keeps its data below the v3 prefix /_v2/"),
+    ("boot-ticket", "use --bootstrap-config; with the operator, upgrade it before its clusters"),
     ("proxy", "the v2 proxy was removed"),
     ("proxy-failure-wait", "the v2 proxy was removed"),
     ("proxy-refresh-interval", "the v2 proxy was removed"),

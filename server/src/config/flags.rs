@@ -3,7 +3,7 @@
 //! Invariant (tested): names are unique, and each default can be read as its kind.
 
 use super::flag::{Flag, Group, Kind};
-use super::flag_list::{FLAGS, REMOVED, RENAMED};
+use super::flag_list::{FLAGS, REMOVED};
 
 /// Flags that ask for something else than a server; they count on the command line alone.
 pub(super) const ASKS: [&str; 2] = ["version", "check-config"];
@@ -20,9 +20,8 @@ pub fn flags() -> &'static [Flag] {
     FLAGS
 }
 
-/// A flag by its name, or by one of before.
+/// A flag by its name.
 pub(super) fn find(name: &str) -> Option<&'static Flag> {
-    let name = RENAMED.iter().find(|(old, _)| *old == name).map_or(name, |(_, new)| new);
     FLAGS.iter().find(|flag| flag.name == name)
 }
 
@@ -37,9 +36,7 @@ pub(super) fn of_variable(key: &str) -> Option<&'static Flag> {
     if key == "ETCD_ENABLE_V2" {
         return find("enable-v2");
     }
-    let renamed = RENAMED.iter().filter_map(|(old, new)| Some((*old, find(new)?)));
-    let mut names = FLAGS.iter().map(|flag| (flag.name, flag)).chain(renamed);
-    names.find(|(name, flag)| flag.variable(name) == key).map(|(_, flag)| flag)
+    FLAGS.iter().find(|flag| flag.env_name() == key)
 }
 
 /// What to say about a flag of an older release; `None` if there never was such a flag.

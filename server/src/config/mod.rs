@@ -40,7 +40,6 @@ mod yaml;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fmt::Display;
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
@@ -60,14 +59,13 @@ pub use model::{
     AllowList, AuditSettings, AuthToken, AutoCompaction, ClusterState, Config, Keepalive, LogFormat, LogLevel, LogOutput,
     LogRotation, LogSettings,
 };
-pub(crate) use pasted::{find_artifact, with_artifact};
+pub(crate) use pasted::explain;
 pub(crate) use plausibility::is_stray_character;
 pub use root_password::{PasswordSource, RootPassword};
 pub use tls::{CertPair, CipherSuite, SUITES, TlsBounds, TlsSettings, TlsVersion};
 pub use tracing::Tracing;
 pub use url::{Bind, ListenUrl, Scheme, Url};
 
-use crate::types::unmarked;
 use settings::{Action, Settings};
 
 /// What the command line asks for.
@@ -113,17 +111,16 @@ impl Config {
         let password_flag = settings.path(flags::ROOT_PASSWORD_FLAG);
         settings::check_variable_names(&env)?;
         let given_flags: Vec<_> = settings.names().collect();
-        let mut artifact = None;
+        let mut file = None;
         let read = match path.clone() {
             Some(path) => {
                 warn_ignored(&settings, &env, &path, &mut warnings);
-                let fail = |e: &dyn Display| ConfigError::File { path: path.clone(), reason: format!("cannot be read: {e}") };
-                let bytes = read_file(Path::new(&path)).and_then(unmarked).map_err(|e| fail(&e))?;
-                let text = String::from_utf8(bytes).map_err(|e| fail(&e))?;
-                artifact = find_artifact(&text, yaml::first_document).map(|artifact| (path.clone(), artifact));
+                let text = read_file(Path::new(&path)).and_then(|bytes| quorate_cli::text::decode(&bytes));
+                let text = text.map_err(|e| ConfigError::File { path: path.clone(), reason: format!("cannot be read: {e}") })?;
+                let (path, text) = file.insert((path, text));
                 settings.read_env(&own_variables(&env), &mut warnings)?;
                 let beside = std::mem::take(&mut settings);
-                yaml::read(&path, &text, &mut warnings).and_then(|read| read.with_own(beside)).map(|read| settings = read)
+                yaml::read(path, text, &mut warnings).and_then(|read| read.with_own(beside)).map(|read| settings = read)
             }
             None => settings.read_env(&env, &mut warnings),
         };
@@ -131,12 +128,9 @@ impl Config {
             settings.apply_aliases(&mut warnings);
             check::config(&settings, find_host, &mut warnings)
         });
-        let config = match (config, artifact) {
-            (Err(error), Some((path, artifact))) => return Err(error.caused_by(path, &artifact)),
-            (config, artifact) => {
-                warnings.extend(artifact.map(|(_, artifact)| Warning::warn("config-file", artifact)));
-                config?
-            }
+        let config = match file {
+            Some((path, text)) => config.map_err(|error| error.explained(path, &text))?,
+            None => config?,
         };
         plausibility::check(&settings, &mut warnings);
         let password_key = settings.path(flags::ROOT_PASSWORD_FLAG).filter(|_| path.is_some());

@@ -19,7 +19,8 @@ const STEMS: [(&str, &str); 7] = [
     ("prefixquota", "prefix-quota-file"),
 ];
 /// An unknown `QUORATE_*` variable that contains the letters on the left stands for the variable on the right.
-const WORDS: [(&str, &str); 5] = [
+const WORDS: [(&str, &str); 6] = [
+    ("BOOT", "QUORATE_BOOTSTRAP_CONFIG"),
     ("PASS", "QUORATE_ROOT_PASSWORD"),
     ("PWD", "QUORATE_ROOT_PASSWORD"),
     ("ENCRYPT", "QUORATE_BACKUP_KEYS"),
@@ -85,6 +86,14 @@ pub(super) fn check_variable(name: &str) -> Result<(), ConfigError> {
 
 /// Checks a key that the config file ignores. `path` has the keys that lead to it, joined by dots.
 pub(super) fn check_key(path: &str) -> Result<(), ConfigError> {
+    // YAML takes such an indentation for a part of the key, so a whole section would be ignored.
+    if path.contains(super::pasted::is_no_break_space) {
+        return Err(ConfigError::NearMiss {
+            name: path.to_owned(),
+            origin: Origin::File,
+            meant: path.replace(super::pasted::is_no_break_space, ""),
+        });
+    }
     let mut tails = std::iter::successors(Some(path), |path| path.split_once('.').map(|(_, tail)| tail)).map(letters);
     let Some(setting) = tails.find_map(|name| resembled_own(&name, "").or_else(|| resembled_variable(&name))) else {
         return Ok(());

@@ -203,11 +203,7 @@ impl Settings {
                 origin: Origin::Environment,
                 reason: "not valid UTF-8".to_owned(),
             })?;
-            match self.set(flag, text, Origin::Environment, key) {
-                // Version 0.2 starts with any value of this variable.
-                Err(error) if key == "ETCD_ENABLE_V2" => warnings.push(Warning::warn(key.as_str(), format!("{error}; ignored"))),
-                result => result?,
-            }
+            self.set(flag, text, Origin::Environment, key)?;
         }
         Ok(())
     }

@@ -69,7 +69,7 @@ pub(super) fn section_key(flag: &str) -> Option<String> {
 }
 
 /// Parses the first document, which is the only one that etcd reads.
-pub(super) fn first_document(text: &str) -> Result<Value, String> {
+fn first_document(text: &str) -> Result<Value, String> {
     Deserializer::from_str(text).next().map_or(Ok(Value::Null), Value::deserialize).map_err(|error| {
         // The parser leaves this position out of its message.
         let position = if error.location().is_some_and(|at| at.index() == 0) { " at line 1 column 1" } else { "" };

@@ -6,13 +6,10 @@
 //!  "recover": {"member": "kv-0", "id": "5d1e..."}}
 //! ```
 //!
-//! `form` and `slot` are deprecated names of `allowNewCluster` and `member`.
-//!
 //! `recover` is there once a cluster was lost for good: the member of that name goes on alone, once, and the others join it with
 //! empty disks. A ticket that names a recovery never lets a cluster be formed: there is one to join.
 
-use crate::config::{InitialCluster, Url, find_artifact, with_artifact};
-use crate::types::unmarked;
+use crate::config::{InitialCluster, Url, explain};
 use std::path::{Path, PathBuf};
 
 /// What the file says.
@@ -51,7 +48,7 @@ fn recovery(page: &serde_json::Value) -> Result<Option<RecoveryConfig>, String> 
     }
     let text = |key: &str| page[key].as_str().filter(|s| !s.is_empty()).map(str::to_string);
     let wrong = "\"recover\" must have \"member\", a member's name, and \"id\", both non-empty strings";
-    let (Some(slot), Some(id)) = (text("member").or_else(|| text("slot")), text("id")) else { return Err(wrong.into()) };
+    let (Some(slot), Some(id)) = (text("member"), text("id")) else { return Err(wrong.into()) };
     if id.len() > MAX_RECOVERY_ID {
         return Err(format!("\"recover\": an id of {} bytes is longer than {MAX_RECOVERY_ID}", id.len()));
     }
@@ -72,9 +69,8 @@ impl BootstrapConfig {
         if size > MAX_BYTES {
             return Err(named(format!("it has {size} bytes, the limit is {MAX_BYTES}")));
         }
-        let bytes = std::fs::read(path).and_then(unmarked).map_err(|e| named(e.to_string()))?;
-        let text = String::from_utf8(bytes).map_err(|e| named(e.to_string()))?;
-        Self::parse(&text).map_err(|error| named(with_artifact(find_artifact(&text, Self::parse).as_deref(), error)))
+        let text = std::fs::read(path).and_then(|bytes| quorate_cli::text::decode(&bytes)).map_err(|e| named(e.to_string()))?;
+        Self::parse(&text).map_err(|error| named(explain(&text, error)))
     }
 
     /// Reads the text.
@@ -84,8 +80,7 @@ impl BootstrapConfig {
     pub fn parse(text: &str) -> Result<Self, String> {
         let page: serde_json::Value = serde_json::from_str(text).map_err(|e| format!("it is not JSON: {e}"))?;
         let owner = page["cluster"].as_str().filter(|s| !s.is_empty()).ok_or("\"cluster\" must be a non-empty string")?;
-        let form = page.get("allowNewCluster").unwrap_or(&page["form"]);
-        let form = form.as_bool().ok_or("\"allowNewCluster\" must be true or false")?;
+        let form = page["allowNewCluster"].as_bool().ok_or("\"allowNewCluster\" must be true or false")?;
         let requires_all_members = page.get("requireAllMembers").map_or(Some(false), serde_json::Value::as_bool);
         let requires_all_members = requires_all_members.ok_or("\"requireAllMembers\" must be true or false")?;
         let permit = page.get("newClusterPermit").map(|path| path.as_str().map(PathBuf::from).filter(|path| path.is_absolute()));
@@ -125,7 +120,7 @@ mod tests {
     #[test]
     fn a_ticket_with_a_mark() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let text = "\u{feff}{\"cluster\":\"u1\",\"form\":true,\"members\":{\"a\":\"http://a:1\"}}";
+        let text = "\u{feff}{\"cluster\":\"u1\",\"allowNewCluster\":true,\"members\":{\"a\":\"http://a:1\"}}";
         for saved in [text.as_bytes().to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
             std::fs::write(file.path(), saved).unwrap();
             assert_eq!(BootstrapConfig::read(file.path()).unwrap().owner, "u1");
@@ -144,26 +139,26 @@ mod tests {
 
     #[test]
     fn tickets() {
-        let ticket =
-            BootstrapConfig::parse(r#"{"cluster":"u1","form":true,"members":{"kv-1":"http://b:1","kv-0":"http://a:1"}}"#).unwrap();
+        let ticket = BootstrapConfig::parse(
+            r#"{"cluster":"u1","allowNewCluster":true,"members":{"kv-1":"http://b:1","kv-0":"http://a:1"}}"#,
+        )
+        .unwrap();
         assert_eq!((ticket.owner.as_str(), ticket.form), ("u1", true));
         assert_eq!(ticket.members.keys().collect::<Vec<_>>(), ["kv-0", "kv-1"]);
         assert_eq!(ticket.recover, None);
-        let lost = r#"{"cluster":"u1","form":false,"members":{"a":"http://a:1"},"recover":{"slot":"a","id":"r1"}}"#;
+        let lost = r#"{"cluster":"u1","allowNewCluster":false,"members":{"a":"http://a:1"},"recover":{"member":"a","id":"r1"}}"#;
         assert_eq!(BootstrapConfig::parse(lost).unwrap().recover, Some(RecoveryConfig { slot: "a".into(), id: "r1".into() }));
-        let new_names = lost.replace("form", "allowNewCluster").replace("slot", "member");
-        assert_eq!(BootstrapConfig::parse(&new_names), BootstrapConfig::parse(lost));
         for (bad, why) in [
-            (r#"{"cluster":"u","form":false,"members":{"a":"http://a:1"},"recover":{"slot":"a"}}"#, "recover"),
-            (r#"{"cluster":"u","form":false,"members":{"a":"http://a:1"},"recover":"a"}"#, "recover"),
-            (r#"{"cluster":"u","form":true,"newClusterPermit":"permit","members":{"a":"http://a:1"}}"#, "absolute path"),
+            (r#"{"cluster":"u","allowNewCluster":false,"members":{"a":"http://a:1"},"recover":{"member":"a"}}"#, "recover"),
+            (r#"{"cluster":"u","allowNewCluster":false,"members":{"a":"http://a:1"},"recover":"a"}"#, "recover"),
+            (r#"{"cluster":"u","allowNewCluster":true,"newClusterPermit":"permit","members":{"a":"http://a:1"}}"#, "absolute path"),
             ("", "not JSON"),
-            (r#"{"form":true,"members":{"a":"http://a:1"}}"#, "cluster"),
+            (r#"{"allowNewCluster":true,"members":{"a":"http://a:1"}}"#, "cluster"),
             (r#"{"cluster":"u","members":{"a":"http://a:1"}}"#, "allowNewCluster"),
-            (r#"{"cluster":"u","form":false,"members":{}}"#, "members"),
-            (r#"{"cluster":"u","form":false,"members":{"a":7}}"#, "string"),
-            (r#"{"cluster":"u","form":false,"members":{"a":"a:1"}}"#, "\"a\""),
-            (r#"{"cluster":"u","form":false,"members":{"a":"http://x:1","b":"http://x:1"}}"#, "same URL"),
+            (r#"{"cluster":"u","allowNewCluster":false,"members":{}}"#, "members"),
+            (r#"{"cluster":"u","allowNewCluster":false,"members":{"a":7}}"#, "string"),
+            (r#"{"cluster":"u","allowNewCluster":false,"members":{"a":"a:1"}}"#, "\"a\""),
+            (r#"{"cluster":"u","allowNewCluster":false,"members":{"a":"http://x:1","b":"http://x:1"}}"#, "same URL"),
         ] {
             let error = BootstrapConfig::parse(bad).unwrap_err();
             assert!(error.contains(why), "{bad}: {error}");

@@ -12,8 +12,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The process's exit code when the member was removed.
-pub const EXIT_CODE: i32 = 6;
 /// Time for the answer to whoever removed us through this member, and for the others to hear the last entries.
 const LINGER: Duration = Duration::from_secs(1);
 

@@ -1,13 +1,12 @@
 //! Versions: what every member's program knows, and what the cluster therefore may use.
 //!
 //! In: what the members say of their programs, and the cluster's own version, feature level and downgrade. Out: proposals of the
-//! leader: the version clients are shown, a higher feature level, the end of a downgrade. [`steps`] is pure; [`run`] asks and proposes.
+//! leader: the version clients are shown, the end of a downgrade, a requested feature level. [`steps`] is pure; [`run`] asks and proposes.
 //! Invariants: the level rises only when every member has said that it knows the higher one; it never falls. While a downgrade of
 //! the API's version is under way nothing rises.
 
 use crate::node::{NodeHandle, ProposeError};
 use crate::peer::{Dial, MemberVersion, ask_members};
-use crate::state::COMMON_LEVEL;
 use quorate_proto::entry::{self, Command, command::Op};
 use quorate_proto::state::Member;
 use std::sync::Arc;
@@ -36,7 +35,6 @@ pub fn downgrade_target((major, minor): Minor) -> Option<Minor> {
 pub struct VersionView<'a> {
     /// The cluster's version; `None` before there is one.
     pub version: Option<Minor>,
-    pub level: u32,
     pub downgrade: Option<Minor>,
     pub own: &'a MemberVersion,
     /// What each other member says; `None` of one that does not answer.
@@ -47,7 +45,6 @@ pub struct VersionView<'a> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum VersionDecision {
     Version(Minor),
-    Level(u32),
     EndDowngrade,
 }
 
@@ -56,11 +53,6 @@ impl VersionView<'_> {
     fn oldest(&self) -> Option<Minor> {
         let own = minor(&self.own.version)?;
         Some(self.others.iter().flatten().filter_map(|s| minor(&s.version)).fold(own, Minor::min))
-    }
-
-    /// The level that the programs of all members that answered know.
-    fn known_level(&self) -> u32 {
-        self.others.iter().flatten().map(|s| s.feature_level.max(1)).fold(self.own.feature_level, u32::min)
     }
 
     fn all_answer(&self) -> bool {
@@ -81,14 +73,7 @@ pub fn steps(scene: &VersionView<'_>) -> Option<VersionDecision> {
         let done = at_target(scene.own) && scene.others.iter().all(|s| s.as_ref().is_some_and(at_target));
         return done.then_some(VersionDecision::EndDowngrade);
     }
-    if !scene.all_answer() {
-        return None;
-    }
-    if version < oldest {
-        return Some(VersionDecision::Version(oldest));
-    }
-    let least = scene.known_level().min(COMMON_LEVEL);
-    (least > scene.level).then_some(VersionDecision::Level(least))
+    (scene.all_answer() && version < oldest).then_some(VersionDecision::Version(oldest))
 }
 
 /// Pause between two looks.
@@ -125,27 +110,19 @@ async fn ask_all(node: &NodeHandle, dial: &Arc<dyn Dial>) -> Vec<Option<MemberVe
 /// True when no answer of any member could lead to a step.
 fn is_settled(node: &NodeHandle, own: &MemberVersion) -> bool {
     let shared = node.shared();
-    minor(&shared.cluster_version()) == minor(&own.version)
-        && shared.feature_level() >= COMMON_LEVEL
-        && shared.downgrade().is_none()
+    minor(&shared.cluster_version()) == minor(&own.version) && shared.downgrade().is_none()
+}
+
+fn version(version: String) -> Command {
+    Command { op: Some(Op::ClusterVersion(entry::ClusterVersion { version })) }
 }
 
 async fn carry_out(node: &NodeHandle, step: &VersionDecision) -> Result<(), ProposeError> {
-    let version = |version: String| Command { op: Some(Op::ClusterVersion(entry::ClusterVersion { version })) };
     match step {
         VersionDecision::Version(to) => {
             let (from, to) = (node.shared().cluster_version(), whole(*to));
             node.propose(version(to.clone())).await?;
             tracing::info!(from = from.as_str(), cluster_version = to, "updated cluster version");
-        }
-        VersionDecision::Level(level) => {
-            // The entry itself carries the level; what it says is what holds already.
-            node.raise_level(*level);
-            node.propose(version(node.shared().cluster_version().to_string())).await?;
-            tracing::info!(
-                feature_level = level,
-                "raised the feature level: all members support it; older versions can no longer join"
-            );
         }
         VersionDecision::EndDowngrade => {
             node.propose(Command { op: Some(Op::Downgrade(entry::Downgrade::default())) }).await?;
@@ -157,6 +134,15 @@ async fn carry_out(node: &NodeHandle, step: &VersionDecision) -> Result<(), Prop
 
 /// How often a level is written down before this is given up: the leader may change, or look after the versions at the same time.
 const TRIES: usize = 5;
+
+/// Withdraws a raised level, also if the call is cancelled. The members' versions are known only for this attempt.
+struct Raising<'a>(&'a NodeHandle);
+
+impl Drop for Raising<'_> {
+    fn drop(&mut self) {
+        self.0.raise_level(0);
+    }
+}
 
 /// Raises the cluster to a level that it does not reach by itself. Only the leader can, and only when the programs of all members know it.
 ///
@@ -171,16 +157,22 @@ pub async fn raise_to(node: &NodeHandle, dial: &Arc<dyn Dial>, own: &MemberVersi
         return Err("a downgrade of the cluster is in progress: complete or cancel it first".into());
     }
     let others = ask_all(node, dial).await;
-    let scene = VersionView { version: None, level: shared.feature_level(), downgrade: None, own, others: &others };
-    if !scene.all_answer() {
+    if others.iter().any(Option::is_none) {
         return Err("a member does not answer: all members must run, so that their versions are known".into());
     }
-    if scene.known_level() < level {
+    if others.iter().flatten().chain([own]).any(|member| member.feature_level < level) {
         return Err("a member's version is too old for this: upgrade all members first".into());
     }
     for _ in 0..TRIES {
-        carry_out(node, &VersionDecision::Level(level)).await.map_err(|e| e.to_string())?;
+        // The entry carries the level. Its command changes nothing.
+        node.raise_level(level);
+        let _raising = Raising(node);
+        node.propose(version(shared.cluster_version().to_string())).await.map_err(|e| e.to_string())?;
         if shared.feature_level() >= level {
+            tracing::info!(
+                feature_level = level,
+                "raised the feature level: all members support it; older versions can no longer join"
+            );
             return Ok(());
         }
     }
@@ -196,11 +188,8 @@ pub async fn run(node: NodeHandle, dial: Arc<dyn Dial>, own: MemberVersion, down
     loop {
         changes.mark_unchanged();
         let shared = node.shared();
-        let leads = node.status().is_leader;
-        let has_work = leads && !is_settled(&node, &own);
-        if !leads {
-            node.raise_level(0);
-        } else if has_work {
+        let has_work = node.status().is_leader && !is_settled(&node, &own);
+        if has_work {
             let version = minor(&shared.cluster_version());
             let downgrade = shared.downgrade().as_ref().as_deref().and_then(minor);
             let reached = downgrade.is_some() && downgrade == version;
@@ -208,14 +197,13 @@ pub async fn run(node: NodeHandle, dial: Arc<dyn Dial>, own: MemberVersion, down
             if due {
                 looked = Some(tokio::time::Instant::now());
                 let others = ask_all(&node, &dial).await;
-                let scene = VersionView { version, level: shared.feature_level(), downgrade, own: &own, others: &others };
-                match steps(&scene) {
-                    Some(step) => match carry_out(&node, &step).await {
+                let scene = VersionView { version, downgrade, own: &own, others: &others };
+                if let Some(step) = steps(&scene) {
+                    match carry_out(&node, &step).await {
                         Ok(()) => continue,
                         Err(ProposeError::Stopped) => return,
                         Err(e) => tracing::debug!(error = %e, "could not change the cluster version yet; retrying"),
-                    },
-                    None => node.raise_level(0),
+                    }
                 }
             }
         }
@@ -235,40 +223,31 @@ mod tests {
         MemberVersion { feature_level, version: version.into(), build: String::new() }
     }
 
-    fn next(
-        version: Option<Minor>,
-        level: u32,
-        downgrade: Option<Minor>,
-        others: &[Option<MemberVersion>],
-    ) -> Option<VersionDecision> {
-        steps(&VersionView { version, level, downgrade, own: &speaks("3.7.3", 2), others })
+    fn next(version: Option<Minor>, downgrade: Option<Minor>, others: &[Option<MemberVersion>]) -> Option<VersionDecision> {
+        steps(&VersionView { version, downgrade, own: &speaks("3.7.3", 2), others })
     }
 
-    /// The first version is the oldest anyone speaks; it rises, and so does the level, when all members are known to be further; a
-    /// silent one holds both back.
+    /// The first version is the oldest anyone speaks; it rises when all members are known to be further; a
+    /// silent one holds it back.
     #[test]
-    fn versions_and_levels_rise_with_the_last_member() {
-        let (new, old) = (Some(speaks("3.7.3", 2)), Some(speaks("", 0)));
-        assert_eq!(next(None, 1, None, &[new.clone(), None]), Some(VersionDecision::Version((3, 7))));
-        assert_eq!(next(None, 1, None, &[Some(speaks("3.6.1", 1)), None]), Some(VersionDecision::Version((3, 6))));
-        assert_eq!(next(Some((3, 6)), 1, None, &[new.clone(), None]), None);
-        assert_eq!(next(Some((3, 6)), 1, None, std::slice::from_ref(&new)), Some(VersionDecision::Version((3, 7))));
-        assert_eq!(next(Some((3, 7)), 1, None, &[new.clone(), old]), None, "the oldest counts");
-        assert_eq!(next(Some((3, 7)), 1, None, &[new.clone(), None]), None);
-        assert_eq!(next(Some((3, 7)), 1, None, &[new.clone(), new.clone()]), Some(VersionDecision::Level(2)));
-        assert_eq!(next(Some((3, 7)), 1, None, &[]), Some(VersionDecision::Level(2)), "alone");
-        assert_eq!(next(Some((3, 7)), 2, None, &[new.clone(), new]), None);
+    fn version_rises_with_the_last_member() {
+        let new = Some(speaks("3.7.3", 2));
+        assert_eq!(next(None, None, &[new.clone(), None]), Some(VersionDecision::Version((3, 7))));
+        assert_eq!(next(None, None, &[Some(speaks("3.6.1", 1)), None]), Some(VersionDecision::Version((3, 6))));
+        assert_eq!(next(Some((3, 6)), None, &[new.clone(), None]), None);
+        assert_eq!(next(Some((3, 6)), None, std::slice::from_ref(&new)), Some(VersionDecision::Version((3, 7))));
+        assert_eq!(next(Some((3, 7)), None, &[new.clone(), new]), None);
     }
 
     /// A downgrade lowers the version by one, holds everything there, and ends when every member is of that version.
     #[test]
     fn a_downgrade_goes_one_step_and_ends() {
         let (new, old) = (Some(speaks("3.7.3", 2)), Some(speaks("3.6.9", 2)));
-        assert_eq!(next(Some((3, 7)), 1, Some((3, 6)), &[None]), Some(VersionDecision::Version((3, 6))));
-        assert_eq!(next(Some((3, 7)), 1, Some((3, 5)), &[None]), None);
-        assert_eq!(next(Some((3, 6)), 1, Some((3, 6)), std::slice::from_ref(&new)), None, "it neither ends nor rises");
+        assert_eq!(next(Some((3, 7)), Some((3, 6)), &[None]), Some(VersionDecision::Version((3, 6))));
+        assert_eq!(next(Some((3, 7)), Some((3, 5)), &[None]), None);
+        assert_eq!(next(Some((3, 6)), Some((3, 6)), std::slice::from_ref(&new)), None, "it neither ends nor rises");
         let own = speaks("3.6.9", 2);
-        let scene = VersionView { version: Some((3, 6)), level: 2, downgrade: Some((3, 6)), own: &own, others: &[old] };
+        let scene = VersionView { version: Some((3, 6)), downgrade: Some((3, 6)), own: &own, others: &[old] };
         assert_eq!(steps(&scene), Some(VersionDecision::EndDowngrade));
         assert_eq!(minor("3.7.0-rc.1"), Some((3, 7)));
         assert_eq!(minor(""), None);

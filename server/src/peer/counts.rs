@@ -1,6 +1,6 @@
 //! Counts: traffic with each peer, as plain numbers for the metrics page.
 
-use crate::telemetry::{self, Histogram};
+use crate::telemetry::{Family, Histogram, PEER_TIMES};
 use crate::types::MemberId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ pub struct PeerCount {
     received_bytes: AtomicU64,
     sent_failures: AtomicU64,
     received_failures: AtomicU64,
-    round_trips: Arc<Histogram>,
+    round_trips: Histogram,
     disconnects: AtomicU64,
     /// Reads that continued an incomplete message.
     pub(super) partial_reads: Arc<AtomicU64>,
@@ -31,26 +31,18 @@ pub struct Transfers {
     under_way: AtomicU64,
     came: AtomicU64,
     failed: AtomicU64,
-    times: Arc<Histogram>,
-}
-
-impl Default for Transfers {
-    fn default() -> Self {
-        let times = Arc::new(telemetry::snapshot_time());
-        Self { under_way: AtomicU64::default(), came: AtomicU64::default(), failed: AtomicU64::default(), times }
-    }
+    times: Histogram,
 }
 
 impl Transfers {
+    fn new(times: Histogram) -> Self {
+        Self { under_way: AtomicU64::default(), came: AtomicU64::default(), failed: AtomicU64::default(), times }
+    }
+
     /// How many are under way, came through, and failed.
     pub fn read(&self) -> (u64, u64, u64) {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         (read(&self.under_way), read(&self.came), read(&self.failed))
-    }
-
-    /// How long those took that came through, in seconds.
-    pub fn times(&self) -> &Arc<Histogram> {
-        &self.times
     }
 
     /// Counts one until what it returns is dropped.
@@ -73,23 +65,24 @@ impl Drop for Transfer<'_> {
         let count = if self.came { &self.of.came } else { &self.of.failed };
         count.fetch_add(1, Ordering::Relaxed);
         if self.came {
-            self.of.times.observe_seconds(self.began.elapsed());
+            self.of.times.observe(self.began.elapsed().as_secs_f64());
         }
     }
 }
 
-impl Default for PeerCount {
-    fn default() -> Self {
+impl PeerCount {
+    fn new(peer: MemberId) -> Self {
+        let id = format!("{peer:x}");
         Self {
             sent_bytes: AtomicU64::default(),
             received_bytes: AtomicU64::default(),
             sent_failures: AtomicU64::default(),
             received_failures: AtomicU64::default(),
-            round_trips: Arc::new(telemetry::round_trip()),
+            round_trips: PEER_TIMES.peer_round_trip.of(&[&id]),
             disconnects: AtomicU64::default(),
             partial_reads: Arc::default(),
-            snapshots_sent: Transfers::default(),
-            snapshots_received: Transfers::default(),
+            snapshots_sent: Transfers::new(PEER_TIMES.snapshot_send_seconds.of(&[&id])),
+            snapshots_received: Transfers::new(PEER_TIMES.snapshot_receive_seconds.of(&[&id])),
         }
     }
 }
@@ -113,11 +106,6 @@ impl PeerCount {
     /// Messages from the peer that were refused or could not be read.
     pub fn received_failures(&self) -> u64 {
         self.received_failures.load(Ordering::Relaxed)
-    }
-
-    /// Times to the peer and back on the control channel, in seconds.
-    pub fn round_trips(&self) -> &Arc<Histogram> {
-        &self.round_trips
     }
 
     /// How often the control channel to it was lost.
@@ -146,7 +134,7 @@ impl PeerCount {
     }
 
     pub(super) fn round_trip_took(&self, time: Duration) {
-        self.round_trips.observe_seconds(time);
+        self.round_trips.observe(time.as_secs_f64());
     }
 }
 
@@ -164,7 +152,7 @@ impl PeerCounts {
 
     /// The numbers of one peer, made on first use.
     pub(super) fn of(&self, peer: MemberId) -> Arc<PeerCount> {
-        self.peers.lock().entry(peer).or_default().clone()
+        self.peers.lock().entry(peer).or_insert_with(|| Arc::new(PeerCount::new(peer))).clone()
     }
 
     pub(super) fn forget(&self, peer: MemberId) {
@@ -179,13 +167,13 @@ mod tests {
     /// A snapshot counts as under way until it ends; one that is given up without a word has failed, and tells no time.
     #[test]
     fn snapshots_are_counted_to_their_end() {
-        let transfers = Transfers::default();
+        let transfers = PeerCount::new(u64::MAX).snapshots_sent;
         let (mut first, second) = (transfers.begin(), transfers.begin());
         assert_eq!(transfers.read(), (2, 0, 0));
         first.came = true;
         drop(first);
         assert_eq!(transfers.read(), (1, 1, 0));
         drop(second);
-        assert_eq!((transfers.read(), transfers.times().count()), ((0, 1, 1), 1));
+        assert_eq!((transfers.read(), transfers.times.get_sample_count()), ((0, 1, 1), 1));
     }
 }

@@ -61,3 +61,25 @@ fn check_field_count(messages: &[Bytes], weight: impl Fn(u32, usize) -> usize) -
     }
     Ok(())
 }
+
+/// Works like [`decode_raft_messages`], but refuses the messages of a release before 0.4.0, which have no history stamp.
+pub(super) fn decode_supported(messages: Vec<Bytes>) -> io::Result<Vec<Message>> {
+    let messages = decode_raft_messages(messages)?;
+    if messages.iter().any(|message| message.history.is_empty()) {
+        return Err(io::Error::other("the peer runs 0.3.0 or earlier: run 0.4.0 on all members, and then upgrade to this release"));
+    }
+    Ok(messages)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn message_without_a_stamp_is_refused_with_the_upgrade_path() {
+        let decode = |history: &'static str| {
+            decode_supported(vec![prost::Message::encode_to_vec(&Message { history: history.into(), ..Message::default() }).into()])
+        };
+        assert!(decode("stamp").is_ok() && decode("").unwrap_err().to_string().contains("run 0.4.0 on all members"));
+    }
+}

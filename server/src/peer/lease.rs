@@ -6,7 +6,6 @@ use crate::lease::LeaseTable;
 use crate::node::{LeaderLeaseState, NodeHandle, ProposeError, Renewal};
 use crate::types::LeaseId;
 use bytes::Bytes;
-use futures::future::try_join_all;
 use quorate_proto::peer::peer_client::PeerClient;
 use quorate_proto::peer::{LeaseRenewRequest, LeaseTimeToLiveRequest};
 use std::sync::Arc;
@@ -19,8 +18,6 @@ use tonic::transport::Channel;
 const PAUSE: Duration = Duration::from_millis(50);
 /// The TTL in a `LeaseRenewResponse` that stands for [`Renewal::Pending`].
 const PENDING_TTL: i64 = -1;
-/// The interval at which the leader retries pending renewals for a member that cannot retry them.
-const PENDING_RETRY: Duration = Duration::from_millis(5);
 
 /// Asks the leader, wherever it is. Cheap to clone, usable from any thread with a runtime.
 #[derive(Clone)]
@@ -45,17 +42,8 @@ pub(super) async fn keys_of(node: &NodeHandle, id: LeaseId) -> Result<Vec<Bytes>
 }
 
 /// Renews the leases of a forwarded `request` on the leader and returns the TTLs for the response.
-///
-/// An older member sends `ids` instead of `batch`. Its request waits until no renewal is pending,
-/// or until that member cancels it.
 pub(super) async fn serve_renewals(node: &NodeHandle, request: &LeaseRenewRequest) -> Result<Vec<i64>, ProposeError> {
-    let is_batch = !request.batch.is_empty();
-    let ids = if is_batch { &request.batch } else { &request.ids };
-    let mut renewals = node.renew(ids).await?;
-    while !is_batch && renewals.contains(&Renewal::Pending) {
-        tokio::time::sleep(PENDING_RETRY).await;
-        renewals = node.renew(ids).await?;
-    }
+    let renewals = node.renew(&request.batch).await?;
     let ttl = |renewal| match renewal {
         Renewal::Full(ttl) => ttl,
         Renewal::Gone => 0,
@@ -134,21 +122,12 @@ impl LeaseForwarder {
     }
 
     async fn renew_at(&self, leader: Leader<'_>, ids: &[LeaseId]) -> Result<Vec<Renewal>, ProposeError> {
-        let client = match leader {
+        let mut client = match leader {
             Leader::Local(node) => return node.renew(ids).await,
             Leader::Remote(client) => client,
         };
-        let send = |ids, batch| {
-            let request = LeaseRenewRequest { cluster: self.inner.cluster_id, from: self.inner.member_id, ids, batch };
-            let mut client = client.clone();
-            async move { Ok::<_, ProposeError>(client.lease_renew(request).await.map_err(refused)?.into_inner().ttls) }
-        };
-        let mut ttls = send(Vec::new(), ids.to_vec()).await?;
-        if ttls.is_empty() {
-            // An older leader renews the leases of a request one by one and can wait a raft tick for
-            // each. Concurrent requests share that wait.
-            ttls = try_join_all(ids.iter().map(|id| send(vec![*id], Vec::new()))).await?.concat();
-        }
+        let request = LeaseRenewRequest { cluster: self.inner.cluster_id, from: self.inner.member_id, batch: ids.to_vec() };
+        let ttls = client.lease_renew(request).await.map_err(refused)?.into_inner().ttls;
         let renewal = |at| match ttls.get(at) {
             Some(&ttl @ 1..) => Renewal::Full(ttl),
             Some(0) => Renewal::Gone,

@@ -299,7 +299,7 @@ impl PeerSink for Transport {
         self.inner.links.load().get(&peer).map(|link| link.state()).unwrap_or_default()
     }
 
-    fn forward(&self, leader: MemberId, id: Option<BatchId>, proposals: Vec<Bytes>) {
+    fn forward(&self, leader: MemberId, id: BatchId, proposals: Vec<Bytes>) {
         match self.inner.links.load().get(&leader) {
             Some(link) => link.forward(id, proposals),
             None => {

@@ -1,7 +1,6 @@
 //! Refusals that another member acts on, by name: gRPC's codes are too coarse, and the words are for people.
 //!
-//! In: who refuses and why. Out: a status with the name among its metadata, or an [`Ack`] that ends a line. Members of version 0.1.0 send no
-//! names and look at the words: [`REMOVED`], [`LEFT_BEHIND`] and [`NOT_LEADER`] stay as they are while there may be any.
+//! In: who refuses and why. Out: a status with the name among its metadata, or an [`Ack`] that ends a line.
 
 use quorate_proto::peer::Ack;
 use tonic::{Code, Status};
@@ -10,10 +9,6 @@ use tonic::{Code, Status};
 pub const REMOVED: &str = "the member has been permanently removed from the cluster";
 /// What a member of a lost cluster is told by the cluster that a recovery made of it; the recovery's name follows.
 pub(super) const LEFT_BEHIND: &str = "the cluster was lost and recovered without this member";
-/// What a member says that is asked as the leader and is none.
-const NOT_LEADER: &str = "this member does not lead";
-/// Releases up to 0.3.0 send this refusal without a name.
-const OTHER_CLUSTER: &str = "this member belongs to cluster";
 
 /// The metadata that holds the name.
 const NAME: &str = "quorate-refusal";
@@ -54,26 +49,19 @@ impl Refusal {
 
     /// Refuses who takes this member for the leader.
     pub fn not_leader() -> Status {
-        Self::NotLeader.status(Code::FailedPrecondition, NOT_LEADER)
+        Self::NotLeader.status(Code::FailedPrecondition, "this member does not lead")
     }
 
     /// Refuses a member of the cluster `theirs`.
     pub fn other_cluster(own: u64, theirs: u64) -> Status {
-        Self::OtherCluster.status(Code::FailedPrecondition, format!("{OTHER_CLUSTER} {own:016x}, not to cluster {theirs:016x}"))
+        Self::OtherCluster
+            .status(Code::FailedPrecondition, format!("this member belongs to cluster {own:016x}, not to cluster {theirs:016x}"))
     }
 
     /// What another member's refusal asks for, if anything.
     pub fn of(status: &Status) -> Option<Self> {
-        let all = [Self::Removed, Self::NotLeader, Self::OtherCluster, Self::TooManyKeys];
-        if let Some(name) = status.metadata().get(NAME) {
-            return all.into_iter().find(|known| name == known.name());
-        }
-        match (status.code(), status.message()) {
-            (Code::PermissionDenied, text) if text == REMOVED || text.starts_with(LEFT_BEHIND) => Some(Self::Removed),
-            (Code::FailedPrecondition, NOT_LEADER) => Some(Self::NotLeader),
-            (Code::FailedPrecondition, text) if text.starts_with(OTHER_CLUSTER) => Some(Self::OtherCluster),
-            _ => None,
-        }
+        let name = status.metadata().get(NAME)?;
+        [Self::Removed, Self::NotLeader, Self::OtherCluster, Self::TooManyKeys].into_iter().find(|known| name == known.name())
     }
 }
 
@@ -119,19 +107,14 @@ pub(super) fn text_of(status: &Status) -> String {
 mod tests {
     use super::*;
 
-    /// A name counts whatever the words are, on a call and on a line; without one the words of version 0.1.0 do.
+    /// A name counts whatever the words are, on a call and on a line.
     #[test]
     fn names_count_more_than_words() {
         for (status, wanted) in [
             (Refusal::removed("in other words"), Some(Refusal::Removed)),
             (Refusal::not_leader(), Some(Refusal::NotLeader)),
-            (Status::permission_denied(REMOVED), Some(Refusal::Removed)),
-            (Status::permission_denied(format!("{LEFT_BEHIND} (recovery r, cluster 1)")), Some(Refusal::Removed)),
-            (Status::failed_precondition(NOT_LEADER), Some(Refusal::NotLeader)),
             (Refusal::other_cluster(1, 2), Some(Refusal::OtherCluster)),
-            (Status::failed_precondition(Refusal::other_cluster(1, 2).message()), Some(Refusal::OtherCluster)),
-            (Status::permission_denied("for another reason"), None),
-            (Status::unavailable(REMOVED), None),
+            (Status::permission_denied(REMOVED), None),
         ] {
             assert_eq!(Refusal::of(&status), wanted, "{status:?}");
             assert_eq!(Refusal::of(&status_of(ack_of(&status))), wanted, "{status:?}, on a line");
@@ -139,19 +122,5 @@ mod tests {
         let mut newer = Status::permission_denied(REMOVED);
         newer.metadata_mut().insert(NAME, "something-newer".parse().unwrap());
         assert_eq!(Refusal::of(&newer), None);
-    }
-
-    /// Members of version 0.1.0 understand what is sent: they look for a code and a text.
-    #[test]
-    fn older_members_understand() {
-        let status = Refusal::removed(REMOVED);
-        assert_eq!(
-            (status.code(), status.message()),
-            (Code::PermissionDenied, "the member has been permanently removed from the cluster")
-        );
-        let ack = ack_of(&Refusal::removed(REMOVED));
-        assert_eq!((ack.code, ack.refusal.as_str()), (7, "the member has been permanently removed from the cluster"));
-        let status = Refusal::not_leader();
-        assert_eq!((status.code(), status.message()), (Code::FailedPrecondition, "this member does not lead"));
     }
 }

@@ -17,6 +17,7 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
+use quorate_cli::backoff::Backoff;
 use quorate_proto::peer::{Ack, BatchId, Envelope};
 use raft::eraftpb::{Message, MessageType};
 use std::collections::VecDeque;
@@ -73,7 +74,6 @@ type Batch = (Option<BatchId>, Vec<Bytes>);
 struct Proposals {
     /// Set once the peer has accepted the append lane's connection.
     session: Option<u64>,
-    accepts_batch_ids: bool,
     max_forwarded_bytes: Option<u64>,
     queue: VecDeque<Batch>,
     bytes: usize,
@@ -311,14 +311,13 @@ impl RemotePeer {
         };
         match tokio::time::timeout(self.inner.election * 3, greeting).await {
             Ok(Ok(Some(ack))) if ack.code == 0 => {
-                let compresses = ack.accepts_zstd && self.inner.compresses_entries && kind == ChannelKind::Append;
+                let compresses = self.inner.compresses_entries && kind == ChannelKind::Append;
                 if compresses && let Err(e) = line.compress() {
                     return causes(&e);
                 }
                 if kind == ChannelKind::Append {
-                    let Ack { accepts_batch_ids, max_forwarded_bytes, .. } = ack;
-                    *self.proposals.lock() =
-                        Proposals { session: Some(session), accepts_batch_ids, max_forwarded_bytes, ..Proposals::default() };
+                    let max_forwarded_bytes = ack.max_forwarded_bytes;
+                    *self.proposals.lock() = Proposals { session: Some(session), max_forwarded_bytes, ..Proposals::default() };
                 }
             }
             Ok(Ok(Some(ack))) => {
@@ -371,9 +370,6 @@ impl RemotePeer {
                     asked = false;
                     if kind == ChannelKind::Control {
                         self.came_back(ack.received);
-                    }
-                    if !ack.returned.is_empty() {
-                        self.give_back_later(ack.returned);
                     }
                 }
                 _ = look.tick() => {
@@ -434,20 +430,20 @@ impl RemotePeer {
     // === proposals ===
 
     pub fn state(&self) -> PeerLink {
-        let Proposals { session, accepts_batch_ids, max_forwarded_bytes, bytes: queued_bytes, .. } = *self.proposals.lock();
+        let Proposals { session, max_forwarded_bytes, bytes: queued_bytes, .. } = *self.proposals.lock();
         let (is_refused, partial_reads) =
             (self.is_refused.load(Ordering::Relaxed), self.count.partial_reads.load(Ordering::Relaxed));
-        PeerLink { session, accepts_batch_ids, max_forwarded_bytes, queued_bytes, is_refused, partial_reads }
+        PeerLink { session, max_forwarded_bytes, queued_bytes, is_refused, partial_reads }
     }
 
     /// Queues one envelope of proposals for the current session. The caller bounds the queue by [`PeerLink::queued_bytes`].
-    pub fn forward(&self, id: Option<BatchId>, proposals: Vec<Bytes>) {
+    pub fn forward(&self, id: BatchId, proposals: Vec<Bytes>) {
         let mut queue = self.proposals.lock();
-        if queue.session.is_none() || (id.is_some() && !queue.accepts_batch_ids) {
+        if queue.session.is_none() {
             return self.count.failed_send(proposals.len());
         }
         queue.bytes += proposals.iter().map(Bytes::len).sum::<usize>();
-        queue.queue.push_back((id, proposals));
+        queue.queue.push_back((Some(id), proposals));
         let waker = queue.waker.take();
         drop(queue);
         waker.into_iter().for_each(Waker::wake);
@@ -460,27 +456,13 @@ impl RemotePeer {
         queue.waker = batch.1.is_empty().then(|| cx.waker().clone());
         batch
     }
-
-    /// None was taken, so none can happen twice: the node finds the new leader, who may not be known yet.
-    fn give_back_later(self: &Arc<Self>, proposals: Vec<Bytes>) {
-        let link = self.clone();
-        self.inner.home.spawn(async move {
-            tokio::time::sleep(FIRST_PAUSE).await;
-            link.give_back(proposals);
-        });
-    }
-
-    fn give_back(&self, proposals: Vec<Bytes>) {
-        if let Some(node) = self.inner.node.get() {
-            let _ = node.proposals_again(proposals);
-        }
-    }
 }
 
 /// Which of a peer's addresses is tried next, how long after the one before, and which reasons people have been told since it last held.
 struct ReconnectBackoff {
     attempt: usize,
     pause: Duration,
+    backoff: Backoff,
     told: Vec<String>,
 }
 
@@ -489,7 +471,8 @@ const MAX_TOLD: usize = 8;
 
 impl ReconnectBackoff {
     fn first() -> Self {
-        Self { attempt: 0, pause: FIRST_PAUSE, told: Vec::new() }
+        let mut backoff = Backoff::new(FIRST_PAUSE, LAST_PAUSE);
+        Self { attempt: 0, pause: backoff.pause(), backoff, told: Vec::new() }
     }
 
     fn address<'a>(&self, urls: &'a [String]) -> Option<&'a String> {
@@ -516,7 +499,10 @@ impl ReconnectBackoff {
     /// The pause is over; `showed` says that the peer ended it by calling us.
     fn next(&mut self, showed: bool) {
         self.attempt += 1;
-        self.pause = if showed { FIRST_PAUSE } else { (self.pause * 2).min(LAST_PAUSE) };
+        if showed {
+            self.backoff.reset();
+        }
+        self.pause = self.backoff.pause();
     }
 }
 

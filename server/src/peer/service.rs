@@ -4,7 +4,7 @@
 //! the order of their stream. A caller of another cluster, or one that means another member, is refused with the reason.
 
 use super::counts::PeerCount;
-use super::decode::decode_raft_messages;
+use super::decode::decode_supported;
 use super::framed_stream::ChannelKind;
 use super::framed_stream::FramedStream;
 use super::refusal::{LEFT_BEHIND, REMOVED, Refusal, ack_of};
@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use quorate_http2::ConnectionAccount;
 use quorate_proto::peer::peer_server::Peer;
 use quorate_proto::peer::{
-    Ack, BackupsResponse, BatchId, ChangeRequest, ChangeResponse, Envelope, HashRequest, HashResponse, LeaseRenewRequest,
+    Ack, BackupsResponse, ChangeRequest, ChangeResponse, Envelope, HashRequest, HashResponse, LeaseRenewRequest,
     LeaseRenewResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, MembersRequest, MembersResponse, SnapshotChunk,
     SnapshotReceipt,
 };
@@ -196,6 +196,7 @@ impl Reader {
     async fn run(self, mut line: FramedStream) -> io::Result<()> {
         line.partial_reads = self.count.partial_reads.clone();
         let max_forwarded_bytes = Some(self.node.memory().entries as u64);
+        // Release 0.4.0 reads the two flags.
         line.send(&Ack { received: 1, accepts_zstd: true, accepts_batch_ids: true, max_forwarded_bytes, ..Default::default() })
             .await?;
         let (mut received, mut told) = (1, None::<Instant>);
@@ -207,33 +208,26 @@ impl Reader {
             if !envelope.messages.is_empty() && !self.deliver(envelope.messages).await {
                 return Ok(());
             }
-            let returned = self.forwarded(envelope.batch, envelope.proposals).map_err(io::Error::other)?;
-            if asks || !returned.is_empty() || told.is_none_or(|at| at.elapsed() >= ACK_PAUSE) {
+            if let Some(id) = envelope.batch {
+                // An error must end the connection, so that the sender repeats the batch.
+                self.node.forwarded(self.from, id, envelope.proposals).map_err(io::Error::other)?;
+            }
+            if asks || told.is_none_or(|at| at.elapsed() >= ACK_PAUSE) {
                 told = Some(Instant::now());
-                line.send(&Ack { received, returned, ..Default::default() }).await?;
+                line.send(&Ack { received, ..Default::default() }).await?;
             }
         }
         Ok(())
     }
 
-    /// Takes the proposals of the sender's clients, and gives back what another leader should have.
-    /// An error must end the connection, so that the sender repeats the batch.
-    fn forwarded(&self, id: Option<BatchId>, proposals: Vec<Bytes>) -> Result<Vec<Bytes>, ProposeError> {
-        if proposals.is_empty() {
-            return Ok(proposals);
-        }
-        let returnable = id.is_none().then(|| proposals.clone());
-        self.node.forwarded(self.from, id, proposals).map(|()| Vec::new()).or_else(|error| returnable.ok_or(error))
-    }
-
     /// Hands messages to the node; false when this line is over. The check and the hand-over are one step, so that nothing of an
     /// older line comes after a newer one's first message.
     async fn deliver(&self, messages: Vec<Bytes>) -> bool {
-        let mut decoded = match decode_raft_messages(messages) {
+        let mut decoded = match decode_supported(messages) {
             Ok(decoded) => decoded,
             Err(e) => {
                 self.count.failed_receive();
-                tracing::warn!(peer = format!("{:016x}", self.from), error = %e, "cannot decode a message of a peer");
+                tracing::warn!(peer = format!("{:016x}", self.from), error = %e, "refused a message of a peer");
                 return false;
             }
         };
@@ -274,7 +268,7 @@ impl Peer for Service {
         self.check_caller(offer.cluster, offer.from)?;
         self.check_to(offer.to)?;
         let unreadable = |e| Status::invalid_argument(format!("cannot decode the announcing message: {e}"));
-        let message = decode_raft_messages(vec![offer.message]).map_err(unreadable)?.remove(0);
+        let message = decode_supported(vec![offer.message]).map_err(unreadable)?.remove(0);
         if message.from != offer.from || message.get_msg_type() != MessageType::MsgSnapshot {
             return Err(Status::invalid_argument("the announcing message names another sender"));
         }
@@ -294,7 +288,7 @@ impl Peer for Service {
     async fn lease_renew(&self, request: Request<LeaseRenewRequest>) -> Result<Response<LeaseRenewResponse>, Status> {
         let request = request.into_inner();
         self.check_caller(request.cluster, request.from)?;
-        if request.ids.len() + request.batch.len() > MAX_LEASE_IDS {
+        if request.batch.len() > MAX_LEASE_IDS {
             return Err(Status::invalid_argument(format!("more than {MAX_LEASE_IDS} leases in one request")));
         }
         let ttls = super::lease::serve_renewals(self.node()?, &request).await.map_err(Self::lease_refusal)?;

@@ -118,10 +118,8 @@ impl SnapshotTarget {
                 end.rows += chunk.count;
                 end.crc32c = crc32c::crc32c_append(end.crc32c, &chunk.rows);
                 let crc32c = crc32c::crc32c(&chunk.rows);
-                let (rows, decompressed_bytes) = match place.accepts_zstd {
-                    true => tokio::task::spawn_blocking(|| compress_chunk(chunk.rows)).await.map_err(|e| e.to_string())?,
-                    false => (chunk.rows, 0),
-                };
+                let compressed = tokio::task::spawn_blocking(|| compress_chunk(chunk.rows)).await;
+                let (rows, decompressed_bytes) = compressed.map_err(|e| e.to_string())?;
                 self.count.sent(rows.len());
                 if let Some(pace) = &mut pace {
                     tokio::time::sleep_until(pace.due()).await;

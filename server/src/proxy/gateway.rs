@@ -14,7 +14,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
 use super::{connections, discovery};
-use crate::startup::{ExitError, notify_ready};
+use crate::exit::ExitError;
+use crate::startup::notify_ready;
+use quorate_cli::exit_code;
 
 pub const FLAGS: &[Flag] = &[
     flag("endpoints", Kind::List, "Client endpoints of the members, comma-separated").or("127.0.0.1:2379"),
@@ -66,7 +68,10 @@ struct Gateway {
 fn host_and_port(endpoint: &str) -> Result<(String, u16), ExitError> {
     let bare = endpoint.split_once("://").map_or(endpoint, |(_, rest)| rest).split('/').next().unwrap_or_default();
     let parts = bare.rsplit_once(':').and_then(|(host, port)| Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?)));
-    parts.ok_or_else(|| ExitError { text: format!("error parsing endpoint {endpoint:?}: expected host:port"), code: 1 })
+    parts.ok_or_else(|| ExitError {
+        text: format!("error parsing endpoint {endpoint:?}: expected host:port"),
+        code: exit_code::FAILED,
+    })
 }
 
 fn addresses(host: &str, port: u16, what: &str) -> Result<Vec<IpAddr>, ExitError> {
@@ -74,7 +79,7 @@ fn addresses(host: &str, port: u16, what: &str) -> Result<Vec<IpAddr>, ExitError
         return Ok(vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]);
     }
     let found = (host, port).to_socket_addrs().map(|found| found.map(|address| address.ip()).collect());
-    found.map_err(|e| ExitError { text: format!("failed to resolve {what} host: {host}: {e}"), code: 1 })
+    found.map_err(|e| ExitError { text: format!("failed to resolve {what} host: {host}: {e}"), code: exit_code::FAILED })
 }
 
 /// Refuses members that are this gateway itself.
@@ -87,22 +92,23 @@ fn members(endpoints: &[String], listen: &str) -> Result<Vec<String>, ExitError>
         let found = addresses(&host, member_port, "endpoint")?;
         if port != 0 && member_port == port && found.iter().any(|address| own.contains(address)) {
             let text = format!("endpoint {endpoint} should not resolve to the gateway listen addr ({listen})");
-            return Err(ExitError { text, code: 1 });
+            return Err(ExitError { text, code: exit_code::FAILED });
         }
         members.push(if host.contains(':') { format!("[{host}]:{member_port}") } else { format!("{host}:{member_port}") });
     }
     if members.is_empty() {
-        return Err(ExitError { text: "no endpoints found: name the members with --endpoints".into(), code: 1 });
+        return Err(ExitError { text: "no endpoints found: name the members with --endpoints".into(), code: exit_code::FAILED });
     }
     Ok(members)
 }
 
 /// Serves until the process ends.
 pub async fn run(flags: &Parsed) -> Result<(), ExitError> {
-    let endpoints = discovery::endpoints(flags, "trusted-ca-file").await.map_err(|text| ExitError { text, code: 1 })?;
+    let endpoints =
+        discovery::endpoints(flags, "trusted-ca-file").await.map_err(|text| ExitError { text, code: exit_code::FAILED })?;
     let listen = flags.text("listen-addr");
     let members = members(&endpoints, listen)?;
-    let cannot = |e: io::Error| ExitError { text: format!("cannot listen on {listen}: {e}"), code: 1 };
+    let cannot = |e: io::Error| ExitError { text: format!("cannot listen on {listen}: {e}"), code: exit_code::FAILED };
     let (host, port) = host_and_port(listen)?;
     let listener =
         crate::net::bind_tcp(&host, port, false).and_then(|(listener, _)| TcpListener::from_std(listener)).map_err(cannot)?;

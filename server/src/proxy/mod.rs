@@ -11,8 +11,10 @@ use std::ffi::OsString;
 use quorate_cli::flags::{Flag, Parsed};
 use rustix::process::{Resource, getrlimit};
 
-use crate::startup::{ExitError, connection_limits};
+use crate::exit::ExitError;
+use crate::startup::connection_limits;
 use crate::telemetry::log::{Format, Output, install};
+use quorate_cli::exit_code;
 
 /// Files that are no connections of clients.
 const RESERVED: u64 = 150;
@@ -58,7 +60,7 @@ pub fn run(args: Vec<OsString>) -> Option<Result<String, ExitError>> {
 
 fn start(command: &Command, args: impl Iterator<Item = OsString>) -> Result<String, ExitError> {
     let usage = format!("{} start", command.name);
-    let wrong = |why: String| ExitError { text: format!("{why}\nquorate {usage} --help lists the flags"), code: 1 };
+    let wrong = |why: String| ExitError { text: format!("{why}\nquorate {usage} --help lists the flags"), code: exit_code::FAILED };
     let flags = read_flags(command.flags, args).map_err(wrong)?;
     match &*String::from_utf8_lossy(&flags.words.join(&b' ')) {
         "start" if !flags.help => {}
@@ -67,7 +69,7 @@ fn start(command: &Command, args: impl Iterator<Item = OsString>) -> Result<Stri
     }
     let debug = command.name == GRPC_PROXY.name && flags.bool("debug");
     let level = if debug { tracing::Level::DEBUG } else { tracing::Level::INFO };
-    let failed = |text: String| ExitError { text, code: 1 };
+    let failed = |text: String| ExitError { text, code: exit_code::FAILED };
     install(level, Format::Json, &[Output::Stderr]).map_err(failed)?;
     connection_limits::raise_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("proxy").build();

@@ -8,8 +8,7 @@ use std::path::Path;
 use bytes::Bytes;
 use quorate_cli::scalar::parse_bytes;
 
-use crate::config::{find_artifact, is_stray_character, with_artifact};
-use crate::types::unmarked;
+use crate::config::{explain, is_stray_character};
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
@@ -25,38 +24,24 @@ pub fn read(path: &Path) -> Result<(Rules, Vec<String>), String> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(failed(&"the file is larger than 1 MiB"));
     }
-    let text = unmarked(bytes).map_err(|error| failed(&error))?;
-    parse(&text).map_err(|error| {
-        let artifact = find_artifact(&String::from_utf8_lossy(&text), |text| parse(text.as_bytes()).err());
-        failed(&with_artifact(artifact.as_deref(), error))
-    })
+    let text = quorate_cli::text::decode(&bytes).map_err(|error| failed(&error))?;
+    parse(&text).map_err(|error| failed(&explain(&text, error)))
 }
 
-fn parse(text: &[u8]) -> Result<(Rules, Vec<String>), String> {
-    let (mut rules, mut warnings, mut optional) = (Rules::new(), Vec::new(), Vec::new());
-    let mut add = |number: usize, line: &str| {
-        let (prefix, limit) = parse_rule(line).map_err(|error| format!("line {number}: {error}"))?;
+fn parse(text: &str) -> Result<(Rules, Vec<String>), String> {
+    let (mut rules, mut warnings) = (Rules::new(), Vec::new());
+    for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
+        // Concatenated files have a byte order mark at each joint.
+        let rule = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        if rule.is_empty() || rule.starts_with('#') {
+            continue;
+        }
+        let (prefix, limit) = parse_rule(rule).map_err(|error| format!("line {number}: {error}"))?;
         let Entry::Vacant(entry) = rules.entry(prefix.clone().into()) else {
             return Err(format!("line {number}: an earlier line has the same prefix"));
         };
         entry.insert(limit);
-        Ok(find_mistake(&prefix, limit).map(|mistake| format!("line {number}: the rule for {prefix:?} {mistake}")))
-    };
-    for (number, line) in (1..).zip(text.split(|byte| *byte == b'\n')) {
-        let line = std::str::from_utf8(line).map_err(|_| format!("line {number}: the line is not UTF-8"))?;
-        for part in line.split('\r') {
-            match part.trim().trim_start_matches('\u{feff}').trim() {
-                rule if rule.is_empty() || rule.starts_with('#') => {}
-                // Version 0.2 reads such a line as one comment or rule, and starts. An error in it is therefore only a warning.
-                rule if rule != line.trim() && (line.trim().starts_with('#') || parse_rule(line.trim()).is_ok()) => {
-                    optional.push((number, rule))
-                }
-                rule => warnings.extend(add(number, rule)?),
-            }
-        }
-    }
-    for (number, rule) in optional {
-        warnings.extend(add(number, rule).unwrap_or_else(|error| Some(format!("{error}; ignoring {rule:?}"))));
+        warnings.extend(find_mistake(&prefix, limit).map(|mistake| format!("line {number}: the rule for {prefix:?} {mistake}")));
     }
     Ok((rules, warnings))
 }
@@ -102,7 +87,7 @@ mod tests {
 
     #[test]
     fn comments_quotes_units_and_crlf_are_accepted() {
-        let (rules, _) = parse(b"# quotas\r\n\r\n/a/ 1Mi # one\r\n\t\"/b #:\"\t2 kib\r\n/c#/ 0").unwrap();
+        let (rules, _) = parse("# quotas\r\n\r\n/a/ 1Mi # one\r\n\t\"/b #:\"\t2 kib\r\n/c#/ 0").unwrap();
         assert_eq!(rules, Rules::from([("/a/".into(), 1 << 20), ("/b #:".into(), 2048), ("/c#/".into(), 0)]));
     }
 
@@ -110,16 +95,14 @@ mod tests {
     fn joined_files_and_cr_line_ends_load_their_rules() {
         let expected = Rules::from([("/a/".into(), 1536), ("/b/".into(), 2000)]);
         for text in ["/a/ 1.5Ki\n\u{feff}/b/ 2kB", "# quotas\r/a/ 1.5KiB # one\r/b/ 2k\r"] {
-            assert_eq!(parse(text.as_bytes()), Ok((expected.clone(), vec![])));
+            assert_eq!(parse(text), Ok((expected.clone(), vec![])));
         }
     }
 
     #[test]
     fn doubtful_rule_gets_a_warning_with_its_line() {
-        for rule in
-            ["/registry/*/shop/ 1Ki", "“/registry/” 1Ki", "registry/ 1Ki", "\"/b/*\" 1Ki", "/b/ 100", "\u{feff}/a/ 2Ki", "#\r/b/"]
-        {
-            let (rules, warnings) = parse(format!("/a/ 1Ki\n{rule}").as_bytes()).unwrap();
+        for rule in ["/registry/*/shop/ 1Ki", "“/registry/” 1Ki", "registry/ 1Ki", "\"/b/*\" 1Ki", "/b/ 100"] {
+            let (rules, warnings) = parse(&format!("/a/ 1Ki\n{rule}")).unwrap();
             assert!(
                 rules[&b"/a/"[..]] == 1024 && warnings.len() == 1 && warnings[0].starts_with("line 2: "),
                 "{rule}: {warnings:?}"
@@ -137,22 +120,11 @@ mod tests {
 
     #[test]
     fn malformed_rule_is_reported_with_its_line() {
-        for rule in [
-            "/b/",
-            "/b/ ten",
-            "/c/ 1\r/b/ ten",
-            "/b/ -1",
-            "/b/ 1Gbit",
-            "/b/: 1Mi",
-            "/b/* 1Mi",
-            "\"/b/ 1",
-            "\"\" 1",
-            "/a/ 2",
-            "/b/ 99999999999Ti",
-        ] {
-            let error = parse(format!("/a/ 1\n\n{rule}\n").as_bytes()).unwrap_err();
+        for rule in
+            ["/b/", "/b/ ten", "/b/ -1", "/b/ 1Gbit", "/b/: 1Mi", "/b/* 1Mi", "\"/b/ 1", "\"\" 1", "/a/ 2", "/b/ 99999999999Ti"]
+        {
+            let error = parse(&format!("/a/ 1\n\n{rule}\n")).unwrap_err();
             assert!(error.starts_with("line 3: "), "{rule}: {error}");
         }
-        assert!(parse(b"\n\xff 1").unwrap_err().starts_with("line 2: "));
     }
 }

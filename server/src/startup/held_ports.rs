@@ -9,10 +9,12 @@ use axum::{Json, Router};
 
 use super::join::{self, Answers, ClientListeners};
 use super::sockets::Sockets;
-use super::{ExitError, connection_limits, listeners};
+use super::{connection_limits, listeners};
 use crate::config::Config;
+use crate::exit::ExitError;
 use crate::gateway::form_fields;
 use crate::net::{ListenerConfig, ListenerSet, NetThreads};
+use quorate_cli::exit_code;
 
 pub struct HeldPorts {
     clients: ListenerSet,
@@ -26,7 +28,7 @@ impl HeldPorts {
     /// Fails if a port is in use, or the certificates cannot be read.
     pub fn open(config: &Config, reason: &'static str, peer_routes: Router) -> Result<Self, ExitError> {
         let (sockets, places) = (Sockets::open(config)?, connection_limits::places(config));
-        let net = Arc::new(NetThreads::start("held", 1).map_err(|e| ExitError::new(5, e))?);
+        let net = Arc::new(NetThreads::start("held", 1).map_err(|e| ExitError::new(exit_code::DISK, e))?);
         let peer = ListenerConfig::new("peer", places.peers.clone(), places.peer_memory.clone());
         let peers = ListenerSet::new(net.clone());
         listeners::open(&peers, sockets.peer, &ListenerConfig { tls: sockets.peer_tls, http: Some(peer_routes), ..peer })?;

@@ -3,11 +3,12 @@
 //! In: the member, open and not running, and the way to its peers. Out: nothing, or the reason for which it must not serve. A peer
 //! that cannot answer, or stands elsewhere, is told of in the log and proves nothing.
 
-use super::ExitError;
 use crate::data_dir::ancestry_of;
+use crate::exit::ExitError;
 use crate::node::NodeBuilder;
 use crate::peer::Dial;
 use crate::peer::ask_hash;
+use quorate_cli::exit_code;
 use quorate_proto::peer::HashRefusal;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +26,10 @@ pub async fn compare(opened: &NodeBuilder, dial: &Arc<dyn Dial>, timeout: Durati
         return Ok(());
     }
     tracing::info!(local_member_id = own, "starting initial corruption check");
-    let mine = opened.store().hash_kv(0).map_err(|e| ExitError::new(4, format!("{own} cannot hash its history: {e}")))?;
+    let mine = opened
+        .store()
+        .hash_kv(0)
+        .map_err(|e| ExitError::new(exit_code::WRONG_DATA, format!("{own} cannot hash its history: {e}")))?;
     let (mut differ, origin) = (0, ancestry_of(opened.machine(), identity.cluster).origin);
     for member in shared.members().iter().filter(|m| m.id != identity.member) {
         let peer = format!("{:x}", member.id);
@@ -75,7 +79,7 @@ pub async fn compare(opened: &NodeBuilder, dial: &Arc<dyn Dial>, timeout: Durati
         }
     }
     if differ > 0 {
-        return Err(ExitError::new(4, format!("{own} found data inconsistency with peers")));
+        return Err(ExitError::new(exit_code::WRONG_DATA, format!("{own} found data inconsistency with peers")));
     }
     tracing::info!(local_member_id = own, "initial corruption checking passed; no corruption");
     Ok(())

@@ -1,14 +1,15 @@
 //! The founding of a member whose data directory is empty: what the flags or the ticket say, held at the gate until it is clear what
 //! this member becomes. Meanwhile its ports answer that it waits.
 
+use super::announce;
 use super::connection_limits::ConnectionLimits;
-use super::{ExitError, announce};
 use crate::config::{self, Config, Discovery};
 use crate::data_dir::{
     BootstrapPlan, DiskSettings, Membership, RecoveryOptions, VolumeOwner, read_stamped, recover, refuse_foreign,
 };
 use crate::discovery;
 use crate::env::files::RealFiles;
+use crate::exit::ExitError;
 use crate::gateway::{self, StatusSources, Versions};
 use crate::membership::bootstrap::{self, BootstrapMembers};
 use crate::membership::bootstrap_config::BootstrapConfig;
@@ -18,6 +19,7 @@ use axum::http::StatusCode;
 use axum::routing::{any_service, get};
 use axum::{Json, Router};
 use parking_lot::Mutex;
+use quorate_cli::exit_code;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,9 +59,6 @@ pub(super) const SILENT: Duration = Duration::from_secs(2);
 
 /// How long calls that are under way may take when the gate closes.
 const DRAIN: Duration = Duration::from_millis(50);
-
-/// Code of a start that would go against what is on disk, or was.
-const WRONG_DATA: i32 = 4;
 
 /// The founding for an empty data directory, once it is clear; `None` when a member lives there, which must then be the one meant.
 pub(super) async fn founding(
@@ -114,7 +113,7 @@ pub(super) async fn founding(
             }
             objection
         };
-        bootstrap::pass(plan, objection, dial, boot).await.map_err(|e| ExitError::new(WRONG_DATA, e))
+        bootstrap::pass(plan, objection, dial, boot).await.map_err(|e| ExitError::new(exit_code::WRONG_DATA, e))
     };
     tokio::pin!(passed);
     let (clients, passed) = tokio::select! {
@@ -148,7 +147,7 @@ pub(super) fn revoke_permit(config: &Config) -> Result<(), ExitError> {
         std::fs::remove_file(&permit)?;
         permit.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())
     };
-    delete().map_err(|error| ExitError::new(5, format!("cannot delete the permit {}: {error}", permit.display())))
+    delete().map_err(|error| ExitError::new(exit_code::DISK, format!("cannot delete the permit {}: {error}", permit.display())))
 }
 
 /// Says what an empty disk is to become; asked again while a member waits.
@@ -166,7 +165,7 @@ fn known_plan(config: &Config) -> Result<Plan, ExitError> {
 
 /// The plan for members that find each other, once they have.
 async fn discovered_plan(config: &Config, discovery: &Discovery) -> Result<Plan, ExitError> {
-    let found = discovery::find(config, discovery).await.map_err(|e| ExitError::new(1, e))?;
+    let found = discovery::find(config, discovery).await.map_err(|e| ExitError::new(exit_code::FAILED, e))?;
     let plan = bootstrap::plan_of_list(found, config);
     Ok(Box::new(move || Ok(plan.clone())))
 }
@@ -242,8 +241,8 @@ pub(super) fn open_clients(clients: &ClientListeners<'_>, answers: Answers) -> R
 
 fn share(set: &ListenerSet, listeners: &[Listener], settings: &ListenerConfig) -> Result<(), ExitError> {
     for listener in listeners {
-        let shared = listener.share().map_err(|e| ExitError::new(1, e))?;
-        set.open(shared, settings.clone()).map_err(|e| ExitError::new(1, e))?;
+        let shared = listener.share().map_err(|e| ExitError::new(exit_code::FAILED, e))?;
+        set.open(shared, settings.clone()).map_err(|e| ExitError::new(exit_code::FAILED, e))?;
     }
     Ok(())
 }
@@ -257,7 +256,7 @@ pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), Ex
             "the data directory {dir} belongs to {what} {is:?}, but this member was started for {what} {asked:?}: attach the right volume, \
                 or name another data directory"
         );
-        Err(ExitError::new(WRONG_DATA, text))
+        Err(ExitError::new(exit_code::WRONG_DATA, text))
     };
     if let Some(name) = stamp.name.as_ref().filter(|name| **name != config.name) {
         return refuse("member", name, &config.name);
@@ -292,7 +291,7 @@ fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner) 
     if asked.slot != config.name {
         let dir = config.data_dir.display();
         return Err(ExitError::new(
-            WRONG_DATA,
+            exit_code::WRONG_DATA,
             format!(
                 "the cluster was lost and recovered without this member: its data (data directory {dir}, cluster {cluster:016x}) is older \
                     than recovery {:?} from member {:?}; keep this volume, which may hold writes that the recovery lost, and join again with a new one",

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::node::NodeHandle;
-use crate::types::unmarked;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_FILE_BYTES: u64 = 256;
@@ -18,8 +17,8 @@ pub(super) fn read(path: &Path) -> Result<Option<i32>, String> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         result => result.map_err(|error| failed(&error))?,
     };
-    let bytes = unmarked(bytes).map_err(|error| failed(&error))?;
-    String::from_utf8_lossy(&bytes).trim().parse().map(Some).map_err(|_| failed(&"expected one 32-bit integer"))
+    let text = quorate_cli::text::decode(&bytes).map_err(|error| failed(&error))?;
+    text.trim().parse().map(Some).map_err(|_| failed(&"expected one 32-bit integer"))
 }
 
 /// Keeps the member's priority current until the task is aborted. `default` applies without the file.

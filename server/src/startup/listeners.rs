@@ -3,10 +3,12 @@
 use super::connection_limits::ConnectionLimits;
 use super::member::Member;
 use super::services::Services;
-use super::{ExitError, status_pages};
+use super::status_pages;
+use crate::exit::ExitError;
 use crate::gateway;
 use crate::net::{ConnectionLimit, Listener, ListenerConfig, ListenerSet, ServerTls};
 use crate::telemetry::Metrics;
+use quorate_cli::exit_code;
 use std::sync::Arc;
 use tonic::service::Routes;
 
@@ -16,7 +18,7 @@ const MAX_BACKUP_AGENT_CONNECTIONS: usize = 16;
 pub(super) fn open(set: &ListenerSet, listeners: Vec<Listener>, settings: &ListenerConfig) -> Result<(), ExitError> {
     for listener in listeners {
         let address = listener.address().to_string();
-        set.open(listener, settings.clone()).map_err(|e| ExitError::new(1, e))?;
+        set.open(listener, settings.clone()).map_err(|e| ExitError::new(exit_code::FAILED, e))?;
         tracing::info!(address, "serving {} traffic", settings.name);
     }
     Ok(())

@@ -1,19 +1,21 @@
 //! Member: the node in the data directory, opened or made, and what speaks for it to the other members.
 
+use super::initial_corruption_check;
 use super::join::{self, ClientListeners, JoinResult};
 use super::memory_budget::MemoryBudget;
 use super::node_settings::node_settings;
 use super::sockets::Sockets;
-use super::{ExitError, initial_corruption_check};
 use crate::config::{self, Config};
 use crate::data_dir::stand_alone;
 use crate::env::files::RealFiles;
+use crate::exit::ExitError;
 use crate::membership::{MembershipService, MembershipSettings, removal};
 use crate::net::NetThreads;
 use crate::node::{Node, NodeBuilder, PeerSink};
 use crate::peer::{Dial, MemberVersion, PeerSettings, Transport};
 use crate::telemetry::Metrics;
 use crate::watch::{HubOptions, WatchHub};
+use quorate_cli::exit_code;
 use std::sync::Arc;
 
 /// A node that runs.
@@ -53,7 +55,7 @@ pub(super) async fn open(
     let mut opened = NodeBuilder::open(settings, joined.as_ref().map(|joined| &joined.founding), RealFiles::shared())?;
     join::revoke_permit(config)?;
     if opened.machine().shared().is_removed(opened.identity().member) {
-        return Err(ExitError::new(removal::EXIT_CODE, removal::notice(&config.data_dir)));
+        return Err(ExitError::new(exit_code::REMOVED, removal::notice(&config.data_dir)));
     }
     if config.features.initial_corrupt_check && joined.is_none() && !skips_initial_check {
         initial_corruption_check::compare(&opened, &sockets.dial, config.request_timeout()).await?;
@@ -72,7 +74,7 @@ pub(super) fn run(config: &Config, opened: NodeBuilder, dial: &Arc<dyn Dial>, ne
         queue_bytes: MemoryBudget::of(config).watch_queue,
         ..Default::default()
     };
-    let hub = Arc::new(WatchHub::start(opened.store().clone(), hub_options).map_err(|e| ExitError::new(5, e))?);
+    let hub = Arc::new(WatchHub::start(opened.store().clone(), hub_options).map_err(|e| ExitError::new(exit_code::DISK, e))?);
     let version = MemberVersion {
         feature_level: crate::state::FEATURE_LEVEL,
         version: config::ETCD_VERSION.into(),
@@ -81,7 +83,7 @@ pub(super) fn run(config: &Config, opened: NodeBuilder, dial: &Arc<dyn Dial>, ne
     // On a small machine a member alone lives beside its clients: what they ask and are told then changes no threads.
     let beside = net.first().filter(|_| opened.machine().shared().members().len() == 1);
     let is_beside = beside.is_some();
-    let thread = beside.map_or_else(|| NetThreads::start("node", 1), Ok).map_err(|e| ExitError::new(5, e))?;
+    let thread = beside.map_or_else(|| NetThreads::start("node", 1), Ok).map_err(|e| ExitError::new(exit_code::DISK, e))?;
     let thread = Arc::new(thread);
     let peers = Transport::new(PeerSettings {
         cluster_id: identity.cluster,

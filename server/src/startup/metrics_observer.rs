@@ -1,6 +1,7 @@
 //! The node's observer: what its threads tell becomes metrics, and a line in the log when a command took too long.
 
 use crate::node::NodeObserver;
+use crate::telemetry::Family;
 use crate::telemetry::{Histogram, Metrics};
 use crate::types::LeaseId;
 use parking_lot::RwLock;
@@ -18,16 +19,16 @@ pub(crate) struct MetricsObserver {
 
 /// Histograms by operation and success, found without the family's lock. There are few, so a list is as good as a map.
 #[derive(Default)]
-struct OpHistograms(RwLock<Vec<(&'static str, bool, Arc<Histogram>)>>);
+struct OpHistograms(RwLock<Vec<(&'static str, bool, Histogram)>>);
 
 impl OpHistograms {
-    fn observe(&self, op: &'static str, well: bool, took: Duration, make: impl Fn(&str) -> Arc<Histogram>) {
-        let found = |list: &[(&'static str, bool, Arc<Histogram>)]| {
-            list.iter().find(|m| m.1 == well && std::ptr::eq(m.0, op)).map(|m| m.2.observe_seconds(took)).is_some()
+    fn observe(&self, op: &'static str, well: bool, took: Duration, make: impl Fn(&str) -> Histogram) {
+        let found = |list: &[(&'static str, bool, Histogram)]| {
+            list.iter().find(|m| m.1 == well && std::ptr::eq(m.0, op)).map(|m| m.2.observe(took.as_secs_f64())).is_some()
         };
         if !found(&self.0.read()) {
             let histogram = make(if well { "true" } else { "false" });
-            histogram.observe_seconds(took);
+            histogram.observe(took.as_secs_f64());
             self.0.write().push((op, well, histogram));
         }
     }
@@ -46,27 +47,27 @@ fn millis(took: Duration) -> f64 {
 impl NodeObserver for MetricsObserver {
     fn log_written(&self, bytes: u64, wrote: Duration, synced: Option<Duration>) {
         self.metrics.wal_bytes.add(bytes as f64);
-        self.metrics.wal_write.observe_seconds(wrote);
+        self.metrics.wal_write.observe(wrote.as_secs_f64());
         if let Some(took) = synced {
-            self.metrics.wal_fsync.observe_seconds(took);
+            self.metrics.wal_fsync.observe(took.as_secs_f64());
         }
     }
 
     fn committed(&self, took: Duration) {
-        self.metrics.backend_commit.observe_seconds(took);
+        self.metrics.backend_commit.observe(took.as_secs_f64());
     }
 
     fn checkpoint(&self, took: Duration) {
-        self.metrics.checkpoint.observe_seconds(took);
+        self.metrics.checkpoint.observe(took.as_secs_f64());
     }
 
     fn snapshot_saved(&self, took: Duration, synced: Duration) {
-        self.metrics.snap_db_save.observe_seconds(took);
-        self.metrics.snap_db_fsync.observe_seconds(synced);
+        self.metrics.snap_db_save.observe(took.as_secs_f64());
+        self.metrics.snap_db_fsync.observe(synced.as_secs_f64());
     }
 
     fn applied(&self, op: &'static str, well: bool, took: Duration) {
-        self.applied.observe(op, well, took, |success| self.metrics.apply_seconds.with(&["v3", op, success]));
+        self.applied.observe(op, well, took, |success| self.metrics.apply_seconds.of(&["v3", op, success]));
         if took > self.slow {
             self.metrics.slow_apply.inc();
             tracing::warn!(took = ?took, "expected-duration" = ?self.slow, request = op, "apply request took too long");
@@ -74,7 +75,7 @@ impl NodeObserver for MetricsObserver {
     }
 
     fn requested(&self, op: &'static str, well: bool, took: Duration) {
-        self.requested.observe(op, well, took, |success| self.metrics.request_seconds.with(&[op, success]));
+        self.requested.observe(op, well, took, |success| self.metrics.request_seconds.of(&[op, success]));
     }
 
     fn lease_granted(&self, _: LeaseId, ttl: i64) {
@@ -140,9 +141,9 @@ mod tests {
         listener.lease_expired();
         let page = metrics.render();
         for line in [
-            "etcd_server_apply_duration_seconds_count{version=\"v3\",op=\"Put\",success=\"true\"} 2",
-            "etcd_server_apply_duration_seconds_count{version=\"v3\",op=\"Put\",success=\"false\"} 1",
-            "etcd_server_request_duration_seconds_count{type=\"Txn\",success=\"true\"} 1",
+            "etcd_server_apply_duration_seconds_count{op=\"Put\",success=\"true\",version=\"v3\"} 2",
+            "etcd_server_apply_duration_seconds_count{op=\"Put\",success=\"false\",version=\"v3\"} 1",
+            "etcd_server_request_duration_seconds_count{success=\"true\",type=\"Txn\"} 1",
             "etcd_server_slow_apply_total 1",
             "etcd_disk_wal_write_bytes_total 512",
             "etcd_disk_wal_write_duration_seconds_count 1",

@@ -2,19 +2,22 @@
 
 use std::sync::Arc;
 
-use super::ExitError;
 use crate::config::Config;
+use crate::exit::ExitError;
 use crate::space::{Space, quota_file};
 use crate::telemetry::Metrics;
 use crate::telemetry::audit_log::AuditLog;
 use crate::telemetry::rotate::Rotation;
+use quorate_cli::exit_code;
 
 pub(super) fn open_audit_log(config: &Config, metrics: &Arc<Metrics>) -> Result<Option<Arc<AuditLog>>, ExitError> {
     let Some(audit) = &config.audit else { return Ok(None) };
     let rotation =
         Rotation { max_bytes: audit.max_bytes, max_age: None, max_backups: audit.max_backups, local_time: false, compress: false };
     let log = AuditLog::open(&audit.path, rotation, audit.excluded_users.clone(), metrics.clone());
-    log.map(Some).map_err(|error| ExitError::new(1, format!("--audit-log-path: cannot open {}: {error}", audit.path.display())))
+    log.map(Some).map_err(|error| {
+        ExitError::new(exit_code::FAILED, format!("--audit-log-path: cannot open {}: {error}", audit.path.display()))
+    })
 }
 
 /// Returns the measurements with the rules of `--prefix-quota-file` in force.
@@ -26,5 +29,5 @@ pub(super) fn open_space(config: &Config) -> Result<Arc<Space>, ExitError> {
 
 pub(super) fn read_quota_file(config: &Config) -> Result<(quota_file::Rules, Vec<String>), ExitError> {
     let read = config.prefix_quota_file.as_deref().map(quota_file::read).transpose();
-    read.map(Option::unwrap_or_default).map_err(|error| ExitError::new(1, format!("--prefix-quota-file: {error}")))
+    read.map(Option::unwrap_or_default).map_err(|error| ExitError::new(exit_code::FAILED, format!("--prefix-quota-file: {error}")))
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use crate::config::Config;
 use crate::node::NodeHandle;
 use crate::space::{Forecast, QuotaUsage, Space};
+use crate::telemetry::Family;
 use crate::telemetry::Metrics;
+use crate::telemetry::Total;
 
 /// The space measurements as pages without authentication may show them.
 #[derive(Clone)]
@@ -58,19 +60,19 @@ impl PublicSpace {
             m.quota_protection.set(f64::from(state.is_protected));
             m.store_full.set(f64::from(state.is_full));
             m.reclaim_failing.set(f64::from(state.reclaim_error.is_some()));
-            [&m.prefix_quota, &m.prefix_usage, &m.fastest_growth, &m.quota_exhaustion].iter().for_each(|family| family.clear());
-            m.prefix_quota_rejections.clear();
+            [&m.prefix_quota, &m.prefix_usage, &m.fastest_growth, &m.quota_exhaustion].iter().for_each(|family| family.reset());
+            m.prefix_quota_rejections.reset();
             for (quota, rejections) in self.quotas() {
                 let prefix = label(&String::from_utf8_lossy(&quota.prefix));
-                m.prefix_quota.with(&[&prefix]).set(quota.limit as f64);
-                m.prefix_usage.with(&[&prefix]).set(quota.usage as f64);
-                m.prefix_quota_rejections.with(&[&prefix]).set(rejections);
+                m.prefix_quota.of(&[&prefix]).set(quota.limit as f64);
+                m.prefix_usage.of(&[&prefix]).set(quota.usage as f64);
+                m.prefix_quota_rejections.of(&[&prefix]).set(rejections);
             }
             m.prefix_quota_file_broken.set(f64::from(self.space.file_error.lock().is_some()));
             if let Some(forecast) = self.forecast() {
                 let resource = label(&forecast.resource);
-                m.fastest_growth.with(&[&resource]).set(forecast.resource_bytes_per_second.round());
-                forecast.until_full.inspect(|time| m.quota_exhaustion.with(&[&resource]).set(time.as_secs() as f64));
+                m.fastest_growth.of(&[&resource]).set(forecast.resource_bytes_per_second.round());
+                forecast.until_full.inspect(|time| m.quota_exhaustion.of(&[&resource]).set(time.as_secs() as f64));
             }
         });
     }

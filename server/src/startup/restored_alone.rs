@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use super::ExitError;
 use crate::config::{Config, cluster::parse_initial_cluster};
 use crate::data_dir::RESTORED_ALONE;
+use crate::exit::ExitError;
+use quorate_cli::exit_code;
 
 fn mark(config: &Config) -> PathBuf {
     config.data_dir.join("member").join(RESTORED_ALONE)
@@ -26,7 +27,8 @@ pub(super) fn check(config: &Config) -> Result<(), ExitError> {
     if config.bootstrap_config.is_some() || !mark.exists() {
         return Ok(());
     }
-    let restored = std::fs::read_to_string(&mark).map_err(|error| ExitError::new(5, format!("{}: {error}", mark.display())))?;
+    let restored =
+        std::fs::read_to_string(&mark).map_err(|error| ExitError::new(exit_code::DISK, format!("{}: {error}", mark.display())))?;
     let advertised = config.advertise_peer_urls.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let (setting, remedy): (String, String) = if config.discovery.is_some() {
         ("discovery is configured".into(), "start it once without discovery".into())
@@ -46,7 +48,7 @@ pub(super) fn check(config: &Config) -> Result<(), ExitError> {
          --initial-cluster. To grow the cluster from this member, {remedy}, and run `quoratectl member add` for each other member",
         config.data_dir.display()
     );
-    Err(ExitError::new(1, text))
+    Err(ExitError::new(exit_code::FAILED, text))
 }
 
 /// Removes the mark before a start that [`check`] accepts.
@@ -56,5 +58,5 @@ pub(super) fn admit(config: &Config) -> Result<(), ExitError> {
     if !mark.exists() {
         return Ok(());
     }
-    std::fs::remove_file(&mark).map_err(|error| ExitError::new(5, format!("{}: {error}", mark.display())))
+    std::fs::remove_file(&mark).map_err(|error| ExitError::new(exit_code::DISK, format!("{}: {error}", mark.display())))
 }

@@ -16,13 +16,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_proto::entry::{self, Command, auth, command::Op};
 
-use super::ExitError;
 use crate::auth::{AuthTable, MAX_PASSWORD_BYTES, ROOT, SignIn};
 use crate::config::{Config, PasswordSource};
 use crate::data_dir::{StoredState, is_new_cluster};
+use crate::exit::ExitError;
 use crate::node::{NodeHandle, ProposeError};
-use crate::state::AUTH_LEVEL;
-use crate::types::unmarked;
+use quorate_cli::exit_code;
 
 /// Bounds the read of a file that was named by mistake, such as a device.
 const MAX_FILE_BYTES: u64 = 4096;
@@ -44,7 +43,7 @@ pub(super) type PasswordSetting = Option<Password>;
 /// # Errors
 /// Fails if the password is unreadable or invalid. The error never contains it.
 pub(super) fn read(config: &Config) -> Result<PasswordSetting, ExitError> {
-    load(config).map_err(|problem| ExitError::new(1, problem))
+    load(config).map_err(|problem| ExitError::new(exit_code::FAILED, problem))
 }
 
 fn load(config: &Config) -> Result<PasswordSetting, String> {
@@ -64,12 +63,16 @@ fn load(config: &Config) -> Result<PasswordSetting, String> {
     Ok(Some(Password { setting, text }))
 }
 
-/// Removes a byte-order mark and trailing line breaks. The error completes a sentence about the password.
+/// Removes a byte-order mark and trailing blank lines. The error completes a sentence about the password.
 fn parse(bytes: Vec<u8>) -> Result<String, String> {
-    let text = unmarked(bytes).ok().and_then(|bytes| String::from_utf8(bytes).ok()).ok_or(NOT_UTF8)?;
-    match text.trim_end_matches(['\r', '\n']) {
+    let text = quorate_cli::text::decode(&bytes).map_err(|_| NOT_UTF8)?;
+    let (line, rest) = text.split_once(['\r', '\n']).unwrap_or((&text, ""));
+    match line {
+        _ if !rest.trim().is_empty() => Err("has more than one line".into()),
         "" => Err("is empty; set one, or remove the setting to start without authentication".into()),
-        text if text.contains(['\r', '\n']) => Err("has more than one line".into()),
+        text if text.ends_with(char::is_whitespace) => {
+            Err("ends with a space, which is easily missed at sign-in: remove it".into())
+        }
         text if text.len() > MAX_PASSWORD_BYTES => Err(format!("is longer than bcrypt's limit of {MAX_PASSWORD_BYTES} bytes")),
         text => Ok(text.to_owned()),
     }
@@ -97,7 +100,7 @@ pub(super) fn check_stored(config: &Config, stored: &StoredState) -> Result<(), 
          fail if the user root has another password. If that is not intended, remove the setting",
         password.setting
     );
-    Err(ExitError::new(1, text))
+    Err(ExitError::new(exit_code::FAILED, text))
 }
 
 impl Password {
@@ -111,7 +114,9 @@ impl Password {
     async fn advance(&self, node: &NodeHandle, sign_in: &SignIn, hash: &Bytes) -> Result<bool, ExitError> {
         let (shared, setting) = (node.shared(), self.setting);
         let table = Arc::clone(&shared.auth().table());
-        let refusal = |reason: &str| ExitError::new(1, format!("{setting} is set, but authentication is disabled and {reason}"));
+        let refusal = |reason: &str| {
+            ExitError::new(exit_code::FAILED, format!("{setting} is set, but authentication is disabled and {reason}"))
+        };
         let Some(op) = next_command(&table, hash) else { return Ok(true) };
         if shared.is_importing() || shared.is_standby() {
             return Err(refusal(
@@ -125,10 +130,6 @@ impl Password {
                 "the user root has another password, or none. The setting never changes a password. Set it to root's password, \
                  or start without it and run `quoratectl auth enable`, after `quoratectl user passwd root` if needed",
             ));
-        }
-        // Every release supports this level, so a member that starts late need not confirm it.
-        if node.status().is_leader {
-            node.raise_level(AUTH_LEVEL);
         }
         let proposed = node.propose(Command { op: Some(Op::Auth(entry::Auth { op: Some(op) })) }).await;
         let is_applied = proposed.is_ok_and(|response| response.result.is_ok());
@@ -145,10 +146,10 @@ impl Password {
 /// # Errors
 /// Fails if the password cannot be applied, or the member stops.
 pub(super) async fn prepare_cluster(node: &NodeHandle, password: &PasswordSetting, sign_in: &SignIn) -> Result<(), ExitError> {
-    let (shared, mut hash, mut has_warned) = (node.shared(), None, false);
+    let (shared, mut hash) = (node.shared(), None);
     loop {
         let has_caught_up = match node.read_barrier().await {
-            Err(ProposeError::Stopped) => return Err(ExitError::new(5, "the member stopped while it was starting")),
+            Err(ProposeError::Stopped) => return Err(ExitError::new(exit_code::DISK, "the member stopped while it was starting")),
             result => result.is_ok(),
         };
         let is_leader = node.status().is_leader;
@@ -156,17 +157,15 @@ pub(super) async fn prepare_cluster(node: &NodeHandle, password: &PasswordSettin
             let Some(password) = password.as_ref().filter(|_| !shared.auth().is_on()) else { return Ok(()) };
             let Some(hash) = &hash else {
                 let hashed = sign_in.hash(password.text.clone()).await;
-                hash = Some(hashed.map_err(|_| ExitError::new(1, format!("{}: cannot hash the password", password.setting)))?);
+                hash =
+                    Some(hashed.map_err(|_| {
+                        ExitError::new(exit_code::FAILED, format!("{}: cannot hash the password", password.setting))
+                    })?);
                 // Hashing is slow, so the cluster may have changed.
                 continue;
             };
-            if is_leader || shared.feature_level() >= AUTH_LEVEL {
-                if password.advance(node, sign_in, hash).await? {
-                    continue;
-                }
-            } else if !std::mem::replace(&mut has_warned, true) {
-                let setting = password.setting;
-                tracing::warn!(setting, "waiting to enable authentication: start all members, or give the leader the password too");
+            if password.advance(node, sign_in, hash).await? {
+                continue;
             }
         }
         tokio::time::sleep(RETRY_PAUSE).await;
@@ -195,9 +194,9 @@ mod tests {
 
     #[test]
     fn line_breaks_and_byte_order_marks_are_not_part_of_the_password() {
-        let utf16: Vec<u8> = "\u{feff} p\u{e4}ss \r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for bytes in [" p\u{e4}ss ".into(), " p\u{e4}ss \n\n".into(), "\u{feff} p\u{e4}ss \r\n".into(), utf16] {
-            assert_eq!(parse(bytes).as_deref(), Ok(" p\u{e4}ss "));
+        let utf16: Vec<u8> = "\u{feff} p\u{e4}ss\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [" p\u{e4}ss".into(), " p\u{e4}ss\n  \n".into(), "\u{feff} p\u{e4}ss\r\n".into(), utf16] {
+            assert_eq!(parse(bytes).as_deref(), Ok(" p\u{e4}ss"));
         }
         assert!(parse([&[b'x'; MAX_PASSWORD_BYTES][..], b"\r\n"].concat()).is_ok());
     }
@@ -209,6 +208,7 @@ mod tests {
             (&b""[..], "empty"),
             (b"\r\n", "empty"),
             (b"hunter2\nb", "one line"),
+            (b"hunter2 \r\n", "space"),
             (b"hunter2\xff", "UTF-8"),
             (long.as_bytes(), "72"),
         ] {

@@ -6,6 +6,7 @@ use super::leases::LeaseRpcAdapter;
 use super::member::Member;
 use super::memory_budget::MemoryBudget;
 use super::node_settings::disk_settings;
+use super::samplers;
 use super::{snapshots, status_pages};
 use crate::api;
 use crate::auth::SignIn;
@@ -62,7 +63,7 @@ impl Services {
             node.hide_outages();
         }
         let (serving, is_serving) = tokio::sync::watch::channel(true);
-        let counters = Arc::new(status_pages::counters(config, metrics));
+        let counters = Arc::new(samplers::counters(config, metrics));
         let led = Arc::new(AtomicBool::new(false));
         let context = api::Context {
             node: node.clone(),
@@ -89,8 +90,8 @@ impl Services {
         context.store.set_max_selection_bytes(budget.selection);
         let (routes, kv) = api::routes(context, limits(config, &budget));
         let grpc = routes.into_axum_router();
-        status_pages::observe(config, metrics, node, &member.hub, &counters, &member.peers);
-        status_pages::observe_certificates(metrics, certificates.clone());
+        samplers::observe(config, metrics, node, &member.hub, &counters, &member.peers);
+        samplers::observe_certificates(metrics, certificates.clone());
         let space = super::public_space::PublicSpace::new(config, node, space);
         space.clone().export(metrics);
         let backups = config.backup.as_ref().map(|settings| Arc::new(BackupState::new(settings, budget.backup_agent)));

@@ -1,8 +1,9 @@
 //! How users sign in, from flags: key files are read here, once.
 
-use super::ExitError;
 use crate::auth::{Jwt, SignIn, TokenKind};
 use crate::config::{AuthToken, Config};
+use crate::exit::ExitError;
+use quorate_cli::exit_code;
 use std::path::PathBuf;
 
 /// Reads the settings of signing in.
@@ -12,7 +13,8 @@ use std::path::PathBuf;
 pub(super) fn sign_in(config: &Config) -> Result<SignIn, ExitError> {
     let read = |path: &Option<PathBuf>| {
         let file = |path: &PathBuf| {
-            std::fs::read(path).map_err(|e| ExitError::new(1, format!("--auth-token: cannot read {}: {e}", path.display())))
+            std::fs::read(path)
+                .map_err(|e| ExitError::new(exit_code::FAILED, format!("--auth-token: cannot read {}: {e}", path.display())))
         };
         path.as_ref().map(file).transpose()
     };
@@ -22,7 +24,7 @@ pub(super) fn sign_in(config: &Config) -> Result<SignIn, ExitError> {
         AuthToken::Jwt { method, public_key, private_key, ttl } => {
             let (public, private) = (read(public_key)?, read(private_key)?);
             let jwt = Jwt::new(*method, public.as_deref(), private.as_deref(), *ttl);
-            TokenKind::Signed(Box::new(jwt.map_err(|e| ExitError::new(1, format!("--auth-token: {e}")))?))
+            TokenKind::Signed(Box::new(jwt.map_err(|e| ExitError::new(exit_code::FAILED, format!("--auth-token: {e}")))?))
         }
     };
     let mut sign_in = SignIn::new(tokens, config.client_tls.cert_auth, config.bcrypt_cost);

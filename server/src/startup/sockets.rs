@@ -1,10 +1,12 @@
 //! Sockets: the ports that the settings name, and the TLS that is spoken there and to other members. They are taken before anything of the
 //! data directory is read: a second server on the same addresses must not touch it.
 
-use super::{ExitError, tls};
+use super::tls;
 use crate::config::{self, Config};
+use crate::exit::ExitError;
 use crate::net::{Address, ClientTls, Listener, ServerTls};
 use crate::peer::Dial;
+use quorate_cli::exit_code;
 use std::sync::Arc;
 
 /// Listeners that accept nobody yet.
@@ -41,11 +43,14 @@ pub fn peer_dial(config: &Config) -> Result<Arc<dyn Dial>, ExitError> {
 }
 
 fn dial_with(config: &Config, server: Option<&ServerTls>) -> Result<Arc<dyn Dial>, ExitError> {
-    let tls = server.map(|server| ClientTls::load(server.settings().clone())).transpose().map_err(|e| ExitError::new(1, e))?;
+    let tls = server
+        .map(|server| ClientTls::load(server.settings().clone()))
+        .transpose()
+        .map_err(|e| ExitError::new(exit_code::FAILED, e))?;
     Ok(Arc::new(tls::PeerDial { tls, from: tls::local_address(config), election_timeout: config.election_timeout }))
 }
 
 fn bind(urls: &[config::ListenUrl], shared: bool) -> Result<Vec<Listener>, ExitError> {
     let parsed: Result<Vec<Address>, _> = urls.iter().map(|url| Address::parse(&url.url().to_string())).collect();
-    parsed.and_then(|addresses| Address::bind_all(&addresses, shared)).map_err(|e| ExitError::new(1, e))
+    parsed.and_then(|addresses| Address::bind_all(&addresses, shared)).map_err(|e| ExitError::new(exit_code::FAILED, e))
 }

@@ -1,9 +1,10 @@
 //! TLS of the client and peer sides, from settings to those of the listeners.
 
-use super::ExitError;
 use crate::config::{self, Config};
+use crate::exit::ExitError;
 use crate::net::{Address, ClientTls, ServerTls, TlsDialer, tls};
 use crate::peer::{Dial, PeerStream};
+use quorate_cli::exit_code;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ pub(super) fn server_tls(
         return Ok(None);
     }
     let settings = tls_settings(config, side, hosts, name)?;
-    ServerTls::load(settings).map(Some).map_err(|e| ExitError::new(1, e))
+    ServerTls::load(settings).map(Some).map_err(|e| ExitError::new(exit_code::FAILED, e))
 }
 
 pub(super) fn tls_settings(
@@ -56,7 +57,8 @@ pub(super) fn tls_settings(
             let mut names: Vec<String> = hosts.iter().filter_map(|u| u.url().host_port().map(|(h, _)| h.to_string())).collect();
             names.dedup();
             let dir = config.data_dir.join("fixtures").join(name);
-            let made = tls::self_signed(&dir, &names, config.tls.self_signed_years).map_err(|e| ExitError::new(1, e))?;
+            let made =
+                tls::self_signed(&dir, &names, config.tls.self_signed_years).map_err(|e| ExitError::new(exit_code::FAILED, e))?;
             (out.cert, out.key, out.self_signed) = (made.cert, made.key, true);
         }
     }

@@ -1,9 +1,10 @@
 //! Traces: the exporter as the flags want it.
 
-use super::ExitError;
 use crate::config::Config;
+use crate::exit::ExitError;
 use crate::telemetry::Metrics;
 use crate::telemetry::trace::{self, Exporter, Settings, Tracer};
+use quorate_cli::exit_code;
 use std::sync::Arc;
 
 /// Starts it when traces are wanted. A collector that is away stops nothing.
@@ -16,5 +17,7 @@ pub(super) fn start(config: &Config, metrics: &Arc<Metrics>) -> Result<Option<(A
         samples_per_million: wanted.samples_per_million,
     };
     let started = trace::start(&settings, metrics);
-    started.map(Some).map_err(|e| ExitError::new(1, format!("--distributed-tracing-address={}: {e}", wanted.address)))
+    started
+        .map(Some)
+        .map_err(|e| ExitError::new(exit_code::FAILED, format!("--distributed-tracing-address={}: {e}", wanted.address)))
 }

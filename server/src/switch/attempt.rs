@@ -14,10 +14,12 @@ use super::{POLL_INTERVAL, blocking, kept, program_of, readiness};
 use crate::config::Config;
 use crate::data_dir::{self, StoppedMember, Switch};
 use crate::env::failpoint::{self, Failpoint};
+use crate::exit::ExitError;
 use crate::peer::etcd::is_etcd;
 use crate::snapshot::{EtcdCluster, EtcdMember, RestoreOptions};
-use crate::startup::{ExitError, HeldPorts, disk_settings};
+use crate::startup::{HeldPorts, disk_settings};
 use crate::tools::conversion_options;
+use quorate_cli::exit_code;
 
 /// The new log starts after the next multiples of these. Members whose logs differ by a few rejected
 /// writes thus agree, and no entry or token of the old log is ahead of the new one.
@@ -37,7 +39,7 @@ fn convert(
     program: Program,
     (options, quota): (RestoreOptions, Option<u64>),
 ) -> Result<Plan, ExitError> {
-    let refuse = |text: &str| Err(ExitError { text: text.into(), code: 4 });
+    let refuse = |text: &str| Err(ExitError { text: text.into(), code: exit_code::WRONG_DATA });
     if member.alarms.iter().any(|id| Fence::of(*id).is_none()) {
         return refuse("the store has a CORRUPT alarm");
     }
@@ -137,9 +139,12 @@ pub async fn run(
             Action::InstallConverted(_) if !has_voted => {}
             // The restart removed the staged member. This one may be the last copy, so it never starts empty.
             Action::InstallConverted(plan) => {
-                let member = member.as_ref().map_err(|text| ExitError { text: text.clone(), code: 4 })?;
+                let member = member.as_ref().map_err(|text| ExitError { text: text.clone(), code: exit_code::WRONG_DATA })?;
                 if convert(&mut switch, member, attempt, to, options)? != plan {
-                    return Err(ExitError { text: "this member's data has changed since it voted for the switch".into(), code: 4 });
+                    return Err(ExitError {
+                        text: "this member's data has changed since it voted for the switch".into(),
+                        code: exit_code::WRONG_DATA,
+                    });
                 }
             }
             Action::InstallEmpty(Plan { program, term, index, members, .. }) => {

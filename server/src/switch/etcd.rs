@@ -15,8 +15,10 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{self, SignalKind};
 
 use crate::config::{Config, ListenUrl, ROOT_PASSWORD_VARIABLES};
+use crate::exit::ExitError;
 use crate::net::{Address, BindError::InUse};
-use crate::startup::{ExitError, notify_ready};
+use crate::startup::notify_ready;
+use quorate_cli::exit_code;
 
 /// The signals that are relayed to etcd.
 pub struct Signals(Vec<(Signal, unix::Signal)>);
@@ -25,7 +27,8 @@ impl Signals {
     pub fn install() -> Result<Self, ExitError> {
         let listen = |signal: Signal| Ok((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
         let all: io::Result<_> = [Signal::TERM, Signal::INT, Signal::HUP, Signal::QUIT].into_iter().map(listen).collect();
-        all.map(Self).map_err(|error| ExitError { text: format!("cannot install signal handlers: {error}"), code: 1 })
+        all.map(Self)
+            .map_err(|error| ExitError { text: format!("cannot install signal handlers: {error}"), code: exit_code::FAILED })
     }
 
     pub async fn next(&mut self) -> Signal {
@@ -108,7 +111,7 @@ impl Etcd {
         };
         spawn().map_err(|error| ExitError {
             text: format!("cannot run {} (QUORATE_ETCD_PROGRAM): {error}", program.display()),
-            code: 1,
+            code: exit_code::FAILED,
         })
     }
 

@@ -30,11 +30,13 @@ use self::record::{Record, Vote};
 use self::watch::Watcher;
 use crate::config::{Config, Url};
 use crate::data_dir::{self, holds_etcd_data};
+use crate::exit::ExitError;
 use crate::membership::bootstrap;
 use crate::peer::etcd::is_etcd;
 use crate::peer::{PlainDial, ask_members};
 use crate::snapshot::{EtcdAlarms, EtcdCluster, read_etcd_cluster};
-use crate::startup::{self, ExitError, Extensions, disk_settings};
+use crate::startup::{self, Extensions, disk_settings};
+use quorate_cli::exit_code;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Carries the vote across the restart by which Quorate stops serving.
@@ -72,7 +74,7 @@ fn check_root_password(config: &Config) -> Result<(), ExitError> {
          this setting until the switch, and protect etcd with `etcdctl auth enable`",
         password.setting
     );
-    Err(ExitError { text, code: 1 })
+    Err(ExitError { text, code: exit_code::FAILED })
 }
 
 /// Runs etcd, and takes part in attempts, until Quorate is to serve. Exits the process if etcd exits.
@@ -223,7 +225,7 @@ impl<'a> Supervisor<'a> {
             // A new image of the process keeps the PID and ends all threads at once. The WAL has every acknowledged write.
             let (mut args, mut command) = (std::env::args_os(), std::process::Command::new("/proc/self/exe"));
             let error = command.arg0(args.next().unwrap_or_default()).args(args).env(VOTE_VARIABLE, vote).exec();
-            ExitError { text: format!("cannot restart for the switch: {error}"), code: 1 }
+            ExitError { text: format!("cannot restart for the switch: {error}"), code: exit_code::FAILED }
         };
         (extensions, watch)
     }
@@ -261,7 +263,7 @@ async fn program_to_run(config: &Config, gossip: &Gossip) -> Result<Program, Exi
         // etcd would fail too, but would leave a database behind, and then run even if the cluster is Quorate's.
         Err(ExitError {
             text: format!("cannot join the cluster: none of {} responds as etcd or Quorate", urls.join(", ")),
-            code: 1,
+            code: exit_code::FAILED,
         })
     } else {
         Ok(Program::Etcd)

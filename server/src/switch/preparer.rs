@@ -11,8 +11,10 @@ use super::etcd::EtcdProcess;
 use crate::data_dir::{DiskSettings, Preparation, StartError};
 use crate::env::failpoint::{self, Failpoint};
 use crate::env::{memory, scheduling};
+use crate::exit::ExitError;
 use crate::snapshot::ImportProgress;
-use crate::startup::{ExitError, limit_or_available};
+use crate::startup::limit_or_available;
+use quorate_cli::exit_code;
 
 /// The copy is removed this long after the last request, in case the command has died.
 const LIFETIME: Duration = Duration::from_secs(60);
@@ -45,7 +47,8 @@ impl Preparer {
             }
             None
         });
-        let thread = thread.map_err(|error| ExitError { text: format!("cannot start a thread: {error}"), code: 1 })?;
+        let thread =
+            thread.map_err(|error| ExitError { text: format!("cannot start a thread: {error}"), code: exit_code::FAILED })?;
         Ok((sender, Self(thread)))
     }
 

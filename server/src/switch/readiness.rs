@@ -19,11 +19,13 @@ use super::record::Record;
 use super::{blocking, etcd, kept};
 use crate::config::Config;
 use crate::data_dir::{self, DiskSettings, StoppedMember, Switch};
+use crate::exit::ExitError;
 use crate::net::tls::trust_store;
 use crate::node::NodeHandle;
 use crate::snapshot::EtcdCluster;
-use crate::startup::{self, ExitError};
+use crate::startup;
 use crate::tools::conversion_options;
+use quorate_cli::exit_code;
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_WAITING_CHECKS: usize = 4096;
@@ -174,7 +176,7 @@ pub fn rehearse(config: &Config, record: &mut Record) -> Result<(), ExitError> {
     record.is_rehearsing = !record.is_rehearsing;
     record.store(&config.data_dir)?;
     if !record.is_rehearsing {
-        return Err(ExitError { text: "the rehearsal of the conversion was interrupted".into(), code: 1 });
+        return Err(ExitError { text: "the rehearsal of the conversion was interrupted".into(), code: exit_code::FAILED });
     }
     tracing::info!("rehearsing the conversion to Quorate before etcd starts");
     let began = Instant::now();
@@ -215,7 +217,7 @@ async fn check_etcd(program: &Path, file: Option<&Path>) -> Result<(), Box<dyn s
         command.env_remove(format!("ETCD_{}", name.replace('-', "_").to_uppercase())).arg(format!("--{name}={value}"));
     }
     if let Some(path) = file {
-        let mut settings: Mapping = serde_yaml_ng::from_slice(&crate::types::unmarked(std::fs::read(path)?)?)?;
+        let mut settings: Mapping = serde_yaml_ng::from_str(&quorate_cli::text::decode(&std::fs::read(path)?)?)?;
         PROBE_SETTINGS.iter().for_each(|(name, _)| drop(settings.remove(name)));
         settings.insert(PROBE_SETTINGS[0].0.into(), INVALID.into());
         let copy = File::from(memfd_create("etcd.yaml", MemfdFlags::CLOEXEC)?);

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use quorate_cli::switch::{Program, Rehearsal};
 use serde::{Deserialize, Serialize};
 
+use crate::exit::ExitError;
 use crate::snapshot::EtcdMember;
-use crate::startup::ExitError;
+use quorate_cli::exit_code;
 
 const FORMAT: u32 = 1;
 
@@ -127,7 +128,7 @@ impl Record {
                 _ => Err("a newer version of Quorate wrote it".into()),
             }
         };
-        read().map_err(|error| ExitError { text: format!("cannot read {}: {error}", path.display()), code: 4 })
+        read().map_err(|error| ExitError { text: format!("cannot read {}: {error}", path.display()), code: exit_code::WRONG_DATA })
     }
 
     /// Replaces the record atomically. It is durable on return.
@@ -140,7 +141,7 @@ impl Record {
             fs::rename(&temporary, &path)?;
             File::open(data_dir.join("member"))?.sync_all()
         };
-        write().map_err(|error| ExitError { text: format!("cannot write {}: {error}", path.display()), code: 5 })
+        write().map_err(|error| ExitError { text: format!("cannot write {}: {error}", path.display()), code: exit_code::DISK })
     }
 }
 

@@ -109,7 +109,7 @@ impl AuditLog {
                 if unmarked == 0 {
                     tracing::error!(%error, "cannot write the audit log; dropping records until a write succeeds");
                 }
-                self.metrics.audit_dropped.add(records());
+                self.metrics.audit_dropped.inc_by(records());
                 unmarked += records() + dropped;
             } else {
                 unmarked = 0;

@@ -9,6 +9,6 @@ pub mod rotate;
 mod slow_calls;
 pub mod trace;
 
-pub use instrument::{Counter, Family, Gauge, Histogram};
-pub use metrics::{Metrics, Read, round_trip, snapshot_time};
+pub use instrument::{Counter, Family, Gauge, Histogram, Total};
+pub use metrics::{Metrics, PEER_TIMES, Read};
 pub use slow_calls::{SlowCall, SlowCalls};

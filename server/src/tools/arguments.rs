@@ -6,13 +6,12 @@ use std::path::PathBuf;
 
 use quorate_cli::flags::Parsed;
 
-use crate::startup::ExitError;
-
-pub(super) const USAGE_ERROR: i32 = 2;
+use crate::exit::ExitError;
+use quorate_cli::exit_code;
 
 /// Returns the error for a wrong command line.
 pub(super) fn usage(why: &str) -> ExitError {
-    ExitError { text: why.to_owned(), code: USAGE_ERROR }
+    ExitError { text: why.to_owned(), code: exit_code::USAGE }
 }
 
 /// Returns the path that is the command's only argument.

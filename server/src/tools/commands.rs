@@ -8,10 +8,11 @@ use quorate_cli::command::{Command, find};
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_cli::help;
 
-use super::arguments::{USAGE_ERROR, usage};
+use super::arguments::usage;
 use super::{backups, convert, export, recover, restore, salvage, status};
 use crate::config;
-use crate::startup::ExitError;
+use crate::exit::ExitError;
+use quorate_cli::exit_code;
 
 const PROGRAM: &str = "quorate";
 
@@ -104,7 +105,7 @@ fn dispatch(args: Vec<OsString>) -> Result<String, ExitError> {
     }
     let path: Vec<&str> = found.path[1..].iter().map(|command| command.name).collect();
     let with_hint = |error: ExitError| match error.code {
-        USAGE_ERROR => usage(&format!("{}\nRun '{PROGRAM} {} --help' for usage.", error.text, path.join(" "))),
+        exit_code::USAGE => usage(&format!("{}\nRun '{PROGRAM} {} --help' for usage.", error.text, path.join(" "))),
         _ => error,
     };
     let parsed = Parsed::read(&rest, &known).map_err(|why| with_hint(usage(&why)))?;

@@ -10,8 +10,9 @@ use super::arguments::usage;
 use super::{progress, recover};
 use crate::config::Config;
 use crate::data_dir::{self, Converted};
+use crate::exit::ExitError;
 use crate::snapshot::{self, RestoreOptions};
-use crate::startup::{ExitError, disk_settings};
+use crate::startup::disk_settings;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -9,8 +9,9 @@ use super::input::Input;
 use super::{progress, recover, source};
 use crate::data_dir::{StartError, is_member, load_snapshot, open_still, require_etcd_data, verify_snapshot};
 use crate::env::files::RealFiles;
+use crate::exit::ExitError;
 use crate::snapshot::{ReplayTarget, SnapshotError, is_pipe, save_for_etcd};
-use crate::startup::ExitError;
+use quorate_cli::exit_code;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_cli::private;
 use std::ffi::OsString;
@@ -28,7 +29,6 @@ pub(super) const FLAGS: &[Flag] = &[
     source::SKIP_HASH,
     source::WITHOUT_AUTH,
     source::INCREMENTAL,
-    source::DELTA,
     source::TO_REVISION,
     source::TO_TIME,
     source::ACCEPT_LOSS,
@@ -63,8 +63,10 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
         "" => Err(usage("snapshot export needs --out")),
         _ if !is_stdout && !is_pipe(out) => Ok(summary(export(parsed, &name, out)?)),
         _ => {
-            let fail =
-                |e: std::io::Error| ExitError { text: format!("cannot write to {} through TMPDIR: {e}", out.display()), code: 5 };
+            let fail = |e: std::io::Error| ExitError {
+                text: format!("cannot write to {} through TMPDIR: {e}", out.display()),
+                code: exit_code::DISK,
+            };
             let scratch = private::temp_dir().map_err(fail)?;
             let file = scratch.path().join("snapshot");
             let revision = export(parsed, &name, &file)?;
@@ -92,7 +94,7 @@ fn export(parsed: &Parsed, name: &Path, out: &Path) -> Result<i64, ExitError> {
     let rows = PathBuf::from([out.as_os_str(), ".rows".as_ref()].into_iter().collect::<OsString>());
     for path in [out, &rows] {
         if path.exists() {
-            return Err(ExitError { text: format!("{} already exists", path.display()), code: 5 });
+            return Err(ExitError { text: format!("{} already exists", path.display()), code: exit_code::DISK });
         }
     }
     require_etcd_data(name)?;

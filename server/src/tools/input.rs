@@ -6,8 +6,9 @@ use std::io::{self, Cursor, Read, Seek};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
+use crate::exit::ExitError;
 use crate::snapshot;
-use crate::startup::ExitError;
+use quorate_cli::exit_code;
 
 /// Enough for the first header of a tar archive.
 const HEAD_BYTES: u64 = 512;
@@ -79,9 +80,9 @@ impl Input {
         let descriptor = prepare(path, may_stream).map_err(|error| match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::ReadOnlyFilesystem => ExitError {
                 text: format!("cannot unpack {name}: {error}; set TMPDIR to a directory with space for the snapshot"),
-                code: 5,
+                code: exit_code::DISK,
             },
-            _ => ExitError { text: format!("cannot unpack {name}: {error}"), code: 4 },
+            _ => ExitError { text: format!("cannot unpack {name}: {error}"), code: exit_code::WRONG_DATA },
         })?;
         let path = descriptor.as_ref().map_or_else(|| path.to_path_buf(), |fd| format!("/proc/self/fd/{}", fd.as_raw_fd()).into());
         Ok(Self { name, path, _descriptor: descriptor })

@@ -7,9 +7,11 @@ use super::arguments::usage;
 use crate::config::{self, Config};
 use crate::data_dir::{self, BootstrapPlan, DiskSettings, RestoreSource, StartError};
 use crate::env::files::{Files, RealFiles};
+use crate::exit::ExitError;
 use crate::membership::bootstrap;
 use crate::snapshot::{ReplayResult, RestoreOptions, USE_ANOTHER_DIRECTORY};
-use crate::startup::{self, ExitError};
+use crate::startup;
+use quorate_cli::exit_code;
 
 /// The identity and the location of a member whose data directory is free.
 pub(super) struct NewMember {
@@ -24,22 +26,32 @@ impl NewMember {
         let config = match Config::from_env_and_args(args, std::iter::empty(), |path| std::fs::read(path), || None) {
             Ok(config::Parsed::Run(config, _)) => config,
             Ok(_) => return Err(usage("--version and --check-config do not apply to a restore")),
-            Err(error) => return Err(ExitError { text: error.to_string(), code: i32::from(error.exit_code()) }),
+            Err(error) => return Err(ExitError { text: error.to_string(), code: error.exit_code() }),
         };
-        let plan = bootstrap::plan_of_flags(&config).map_err(|error| ExitError { text: error.to_string(), code: 1 })?;
+        let plan =
+            bootstrap::plan_of_flags(&config).map_err(|error| ExitError { text: error.to_string(), code: exit_code::FAILED })?;
         let founding = plan.form.ok_or_else(|| usage("a restored member forms a new cluster: use --initial-cluster-state=new"))?;
         let dir = config.data_dir.display();
         if data_dir::holds_etcd_data(&config.data_dir) {
-            return Err(ExitError { text: format!("{dir} holds etcd's data; {USE_ANOTHER_DIRECTORY}"), code: 4 });
+            return Err(ExitError {
+                text: format!("{dir} holds etcd's data; {USE_ANOTHER_DIRECTORY}"),
+                code: exit_code::WRONG_DATA,
+            });
         }
         if data_dir::read_identity(&config.data_dir)?.is_some() {
-            return Err(ExitError { text: format!("{dir} already holds a member; {USE_ANOTHER_DIRECTORY}"), code: 5 });
+            return Err(ExitError {
+                text: format!("{dir} already holds a member; {USE_ANOTHER_DIRECTORY}"),
+                code: exit_code::DISK,
+            });
         }
         let settings = startup::disk_settings(&config);
         let neighbours = data_dir::refuse_foreign(&settings)?;
         if !neighbours.is_empty() {
             let files = neighbours.join(", ");
-            return Err(ExitError { text: format!("the data directory {dir} holds {files}; {USE_ANOTHER_DIRECTORY}"), code: 4 });
+            return Err(ExitError {
+                text: format!("the data directory {dir} holds {files}; {USE_ANOTHER_DIRECTORY}"),
+                code: exit_code::WRONG_DATA,
+            });
         }
         Ok(Self { settings, founding })
     }

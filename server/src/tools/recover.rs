@@ -11,9 +11,11 @@ use super::recovery_report::{as_json, as_table, judge};
 use crate::config::{self, Config, Url};
 use crate::data_dir::{DiskSettings, RecoveryOptions, holds_etcd_data, no_data, recover, recovered_cluster, survey};
 use crate::env::files::RealFiles;
+use crate::exit::ExitError;
 use crate::membership::bootstrap_config::MAX_RECOVERY_ID;
 use crate::membership::removal;
-use crate::startup::{self, ExitError};
+use crate::startup;
+use quorate_cli::exit_code;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -29,10 +31,6 @@ pub(super) const FLAGS: &[Flag] = &[
     flag("force", Kind::Bool, "recover even if other members seem to be running"),
     super::source::KEEP_REVISION,
 ];
-/// Code of a directory in use, or of a cluster that seems to be at work.
-const IN_USE: i32 = 3;
-/// Code of a directory whose data cannot be used.
-const WRONG_DATA: i32 = 4;
 
 #[derive(Default)]
 struct RecoverArgs {
@@ -108,16 +106,16 @@ fn read(dir: &(PathBuf, Option<PathBuf>)) -> Result<MemberDir, ExitError> {
     let place = dir.0.display().to_string();
     let hint = "; nothing was changed. To recover without it, leave it out";
     if !dir.0.join("member").exists() {
-        return Err(ExitError { text: format!("{place} is not a member's data directory{hint}"), code: WRONG_DATA });
+        return Err(ExitError { text: format!("{place} is not a member's data directory{hint}"), code: exit_code::WRONG_DATA });
     }
     if removal::is_marked(&dir.0) {
         let text = format!("{place}: {}{hint}", removal::notice(&dir.0));
-        return Err(ExitError { text, code: removal::EXIT_CODE });
+        return Err(ExitError { text, code: exit_code::REMOVED });
     }
     let settings = settings_of(dir)?;
     let survey = survey(&settings, &RealFiles::shared()).map_err(|e| {
         let mut text = format!("{place}: {e}{hint}");
-        if e.exit_code() != IN_USE && !holds_etcd_data(&dir.0) {
+        if e.exit_code() != exit_code::IN_USE && !holds_etcd_data(&dir.0) {
             text += ". If it is the only copy, export its readable data with `quorate snapshot salvage DATA_DIR --out FILE`";
         }
         ExitError { text, code: e.exit_code() }
@@ -138,7 +136,7 @@ fn refuse_mixture(found: &[MemberDir]) -> Result<(), ExitError> {
         format!("{} belongs to cluster {cluster:016x}{since}", f.dir.display())
     };
     let text = format!("the directories belong to different clusters: {}, {}; nothing was changed", says(first), says(other));
-    Err(ExitError { text, code: WRONG_DATA })
+    Err(ExitError { text, code: exit_code::WRONG_DATA })
 }
 
 /// The one that has the most, and is a member.
@@ -154,7 +152,10 @@ fn choose(found: &[MemberDir]) -> Result<usize, ExitError> {
             false => no_data(&member.dir).to_string(),
         };
         let reasons: Vec<_> = found.iter().map(why).collect();
-        ExitError { text: format!("none of the directories holds data of a member: {}", reasons.join("\n")), code: WRONG_DATA }
+        ExitError {
+            text: format!("none of the directories holds data of a member: {}", reasons.join("\n")),
+            code: exit_code::WRONG_DATA,
+        }
     })
 }
 
@@ -185,20 +186,20 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
             "{}\nnothing was changed: run again with --yes to recover, or with --dry-run for this report only",
             report(None, &found)
         );
-        return Err(ExitError { text, code: 2 });
+        return Err(ExitError { text, code: exit_code::USAGE });
     }
     if verdict.at_work && !asked.force {
         let text = format!(
             "{}\nnothing was changed: stop the other members first, or use --force if other programs listen there",
             report(None, &found)
         );
-        return Err(ExitError { text, code: IN_USE });
+        return Err(ExitError { text, code: exit_code::IN_USE });
     }
     let begun = found[chosen].survey.begun.clone();
     let id = begun.or(asked.id.clone()).unwrap_or_else(|| format!("{:016x}", rand::random::<u64>()));
     if found[chosen].survey.stamp.recovered.contains(&id) {
         let text = format!("recovery {id} of {} is already complete: nothing was changed", found[chosen].dir.display());
-        return Err(ExitError { text, code: WRONG_DATA });
+        return Err(ExitError { text, code: exit_code::WRONG_DATA });
     }
     let cluster = recovered_cluster(found[chosen].survey.identity.cluster, &id);
     let mut said = report(Some((cluster, &id)), &found);

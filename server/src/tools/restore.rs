@@ -6,7 +6,7 @@ use super::arguments::only_path;
 use super::input::Input;
 use super::new_member::NewMember;
 use super::{progress, source};
-use crate::startup::ExitError;
+use crate::exit::ExitError;
 use crate::{config, data_dir};
 
 pub(super) const FLAGS: &[Flag] = &[
@@ -28,7 +28,6 @@ pub(super) const FLAGS: &[Flag] = &[
     source::SKIP_HASH,
     source::WITHOUT_AUTH,
     source::INCREMENTAL,
-    source::DELTA,
     source::TO_REVISION,
     source::TO_TIME,
     source::ACCEPT_LOSS,

@@ -3,8 +3,9 @@
 use super::arguments::{only_path, usage};
 use super::{progress, recover, source};
 use crate::data_dir::{SalvagedMember, StartError, open_snapshot, raise_revision, salvage_member};
+use crate::exit::ExitError;
 use crate::snapshot::{RestoreOptions, save_for_etcd};
-use crate::startup::ExitError;
+use quorate_cli::exit_code;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
 use quorate_cli::private;
 use std::fs::File;
@@ -30,9 +31,10 @@ pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
         return Err(usage("--wal-dir is not a directory: correct it, or omit it if the WAL is lost"));
     }
     if out.exists() {
-        return Err(ExitError { text: format!("{} already exists", out.display()), code: 5 });
+        return Err(ExitError { text: format!("{} already exists", out.display()), code: exit_code::DISK });
     }
-    let cannot_write = |e: std::io::Error| ExitError { text: format!("cannot write {}: {e}", out.display()), code: 5 };
+    let cannot_write =
+        |e: std::io::Error| ExitError { text: format!("cannot write {}: {e}", out.display()), code: exit_code::DISK };
     let cannot_salvage = |e: StartError| ExitError { text: format!("cannot salvage {}: {e}", dir.display()), code: e.exit_code() };
     let wal_dir = parsed.given("wal-dir").then(|| parsed.text("wal-dir").into());
     let settings = recover::settings_of(&(dir.clone(), wal_dir))?;

@@ -7,8 +7,9 @@ use quorate_cli::point_in_time;
 use quorate_cli::scalar::{parse_uint, parse_uint_or_bytes};
 
 use super::arguments::usage;
+use crate::exit::ExitError;
 use crate::snapshot::{ReplayResult, ReplayTarget, RestoreOptions};
-use crate::startup::ExitError;
+use quorate_cli::exit_code;
 
 pub(super) const SKIP_HASH: Flag =
     flag("skip-hash-check", Kind::Bool, "accept a file without a SHA-256 checksum, such as a copy of member/snap/db");
@@ -18,7 +19,6 @@ pub(super) const INCREMENTAL: Flag = flag(
     Kind::Text,
     "incremental backup file to apply after the snapshot, or a directory of such files; repeatable",
 );
-pub(super) const DELTA: Flag = flag("delta", Kind::Text, "the former name of --incremental");
 pub(super) const TO_REVISION: Flag = flag("to-revision", Kind::Text, "last revision to apply from the incremental backups");
 pub(super) const TO_TIME: Flag =
     flag("to-time", Kind::Text, "last point in time to apply from the incremental backups, such as 2026-11-21T10:15:00Z");
@@ -46,8 +46,9 @@ pub(super) fn options(parsed: &Parsed) -> Result<RestoreOptions, ExitError> {
     for (name, value) in &parsed.occurrences {
         let not_a_number = || usage(&format!("--{name}: {value:?} is not a number"));
         match *name {
-            "incremental" | "delta" => {
-                let files = files_of(Path::new(value)).map_err(|e| ExitError { text: format!("{value}: {e}"), code: 4 })?;
+            "incremental" => {
+                let files = files_of(Path::new(value))
+                    .map_err(|e| ExitError { text: format!("{value}: {e}"), code: exit_code::WRONG_DATA })?;
                 options.deltas.files.extend(files);
             }
             "to-revision" | "to-time" if options.deltas.until != ReplayTarget::Newest => {
@@ -102,13 +103,13 @@ mod tests {
         let read = |line: &str| options(&parse(&line.split(' ').collect::<Vec<_>>(), FLAGS).unwrap()).unwrap();
         let options = read("--skip-hash-check=F --mark-compacted=1 --bump-revision 0x10");
         assert_eq!((options.skip_hash, options.mark_compacted, options.bump_revision), (false, true, 16));
-        assert_eq!(read("--incremental a,b --delta=c").deltas.files, ["a,b", "c"].map(PathBuf::from));
+        assert_eq!(read("--incremental a,b --incremental=c").deltas.files, ["a,b", "c"].map(PathBuf::from));
         for (line, raises) in [
             ("--skip-hash-check", false),
             ("--bump-revision=5 --mark-compacted", false),
             ("--raise-revision", true),
             ("--incremental=a", true),
-            ("--delta=a --bump-revision=5 --mark-compacted", true),
+            ("--incremental=a --bump-revision=5 --mark-compacted", true),
             ("--incremental=a --keep-revision", false),
         ] {
             assert_eq!(read(line).raises_revision, raises, "{line}");

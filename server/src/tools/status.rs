@@ -3,8 +3,9 @@
 
 use super::arguments::{only_path, usage};
 use super::input::Input;
+use crate::exit::ExitError;
 use crate::snapshot::{self, FileStatus};
-use crate::startup::ExitError;
+use quorate_cli::exit_code;
 use quorate_cli::flags::Parsed;
 use quorate_cli::go_format::size;
 
@@ -70,7 +71,10 @@ fn frame(cells: &[(&str, String)]) -> String {
 pub(super) fn run(parsed: &Parsed) -> Result<String, ExitError> {
     let form = Form::named(parsed.text("write-out"))?;
     let input = Input::open(&only_path(parsed)?)?;
-    Ok(form.print(&snapshot::status(input.path()).map_err(|e| ExitError { text: input.renamed(&e.to_string()), code: 4 })?))
+    Ok(form.print(
+        &snapshot::status(input.path())
+            .map_err(|e| ExitError { text: input.renamed(&e.to_string()), code: exit_code::WRONG_DATA })?,
+    ))
 }
 
 #[cfg(test)]

@@ -1,12 +1,10 @@
 //! Leases among real members: who is told what, and what is left of them when leaders change.
 
-use crate::harness::{CLUSTER, Cluster, Tuning, eventually, must, put};
+use crate::harness::{Cluster, Tuning, eventually, must, put};
 use prost::Message;
 use quorate::engine::schema::sys;
 use quorate::node::{LeaderLeaseState, ProposeError, Renewal};
-use quorate::state::IMPORT_LEVEL;
 use quorate_proto::entry::{self, Command, command::Op, import};
-use quorate_proto::peer::{LeaseRenewRequest, peer_client::PeerClient};
 use quorate_proto::state::LeaseRow;
 use std::time::{Duration, Instant};
 
@@ -107,10 +105,6 @@ async fn renewals_continue_while_the_leader_cannot_apply() {
     must(cluster.handle(follower), put("key", b"its event blocks the leader")).await;
     propose(Op::LeaseRevoke(entry::LeaseRevoke { ids: vec![revoked] })).await;
     propose(Op::LeaseGrant(entry::LeaseGrant { id: granted, ttl: 600 })).await;
-    // An older member does not accept a pending result, so its request must wait.
-    let leader_url = cluster.handle(leader).shared().members()[leader].peer_urls[0].clone();
-    let request = LeaseRenewRequest { cluster: CLUSTER, from: cluster.slots[follower].id, ids: vec![granted], batch: vec![] };
-    let older = tokio::spawn(async { PeerClient::connect(leader_url).await.unwrap().lease_renew(request).await });
     let start = Instant::now();
     while start.elapsed().as_secs() <= TTL as u64 {
         for at in [leader, follower] {
@@ -120,12 +114,10 @@ async fn renewals_continue_while_the_leader_cannot_apply() {
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert!(!older.is_finished());
 
     drop(blocked);
     assert_eq!(renew(&cluster, follower, live).await, Renewal::Full(TTL));
     assert_eq!(renew(&cluster, follower, revoked).await, Renewal::Gone);
-    assert_eq!(older.await.unwrap().unwrap().into_inner().ttls, [600]);
 }
 
 /// The lease already exists on a follower, so the leader must not report it as expired.
@@ -134,8 +126,6 @@ async fn renewals_continue_while_the_leader_cannot_apply() {
 async fn renewal_waits_until_the_leader_has_applied_an_import() {
     let cluster = Cluster::start(3, Tuning::default());
     let (leader, follower) = (cluster.leader(), cluster.follower());
-    cluster.handle(leader).raise_level(IMPORT_LEVEL);
-    eventually("imports are allowed", || cluster.handle(leader).shared().feature_level() >= IMPORT_LEVEL);
     let propose = |op| must(cluster.handle(follower), Command { op: Some(op) });
     let blocked = cluster.running(leader).told.lock().unwrap();
     // An import needs an empty store, so a compaction blocks the leader instead of a put.
@@ -180,7 +170,8 @@ async fn overdue_lease_survives_a_slow_release_of_a_migration_hold() {
     // The large put keeps the log busy, so the next two proposals are appended together.
     let commands = [put("large", &[0; 1 << 20]), hold(0), txn(vec![entry::op::Op::DeleteRange(delete)])];
     let encode = |command| entry::Proposal { command: Some(command), ..Default::default() }.encode_to_vec().into();
-    handle.proposals_again(commands.map(encode).to_vec()).unwrap();
+    let id = quorate_proto::peer::BatchId { term: handle.status().term, number: 1, ..Default::default() };
+    handle.forwarded(2, id, commands.map(encode).to_vec()).unwrap();
     must(handle, put("after", b"the release")).await;
     assert_eq!(renew(&cluster, 0, 7).await, Renewal::Full(TTL));
 }

@@ -23,7 +23,9 @@ async fn writes_and_reads_on_every_member() {
     let leader = &cluster.running(cluster.leader()).peers;
     assert_eq!(leader.connected().len(), 2);
     let counts = leader.counts();
-    assert!(counts.iter().all(|(_, c)| c.sent_bytes() > 0 && c.received_bytes() > 0 && c.round_trips().count() > 0), "{counts:?}");
+    let round_trips =
+        |id: u64| quorate::telemetry::PEER_TIMES.peer_round_trip.with_label_values(&[format!("{id:x}")]).get_sample_count();
+    assert!(counts.iter().all(|(id, c)| c.sent_bytes() > 0 && c.received_bytes() > 0 && round_trips(*id) > 0), "{counts:?}");
 }
 
 /// Members that have nothing to say to each other, as two followers, stay connected: they ask whether the other is there.

@@ -85,7 +85,7 @@ fn the_file_is_read_however_it_was_saved() {
             other => panic!("{file:x?}: {other:?}"),
         }
     }
-    for (file, text) in [(&b"\xff\xfen"[..], "save it as UTF-8"), (b"name: \xfc\n", "invalid utf-8")] {
+    for (file, text) in [(&b"\xff\xfen"[..], "save the file as UTF-8"), (b"name: \xfc\n", "line 1 is not UTF-8")] {
         let error = parse_saved(&["--config-file=f"], &[], Some(file)).expect_err(text);
         assert!(error.exit_code() == 1 && error.to_string().contains(text), "{error}");
     }
@@ -172,6 +172,7 @@ fn pasted_file_is_rejected_with_the_cause_and_its_line() {
         ("name: a\t# harmless\nsocket-options:\n\treuse-port: true\n", "line 3 has a tab"),
         ("```yaml\nname: a\n```\n", "line 1 has a Markdown code fence"),
         ("name: a\n```", "line 2 has a Markdown code fence"),
+        ("name: a\nsocket-options:\n\u{a0}\u{a0}reuse-port: true\n", "line 3 has a no-break space"),
         ("~~~\nname: a\n~~~\n", "line 1 has a Markdown code fence"),
     ] {
         let error = parse(&["--config-file", "f"], &[], Some(file)).expect_err(file);
@@ -186,12 +187,4 @@ fn harmless_pasted_character_is_not_blamed_for_another_mistake() {
         let error = parse(&["--config-file", "f"], &[], Some(file)).expect_err(file).to_string();
         assert!(!error.contains("replace it"), "{file:?}: {error}");
     }
-}
-
-/// Such a file is valid YAML with unknown keys, so earlier releases and etcd start with it.
-#[test]
-fn section_indented_with_no_break_spaces_gets_a_warning_with_its_line() {
-    let file = "name: a\nsocket-options:\n\u{a0}\u{a0}reuse-port: true\n";
-    let Ok(Parsed::Run(_, warnings)) = parse(&["--config-file", "f"], &[], Some(file)) else { panic!("the file is rejected") };
-    assert!(warnings.iter().any(|warning| warning.message.starts_with("line 3 has a no-break space")), "{warnings:?}");
 }

@@ -11,7 +11,7 @@ fn members_find_each_other_in_one_way() {
     for (more, text) in [
         (&["--discovery-srv=a.test", "--initial-cluster=a=http://a:1"][..], "multiple discovery or bootstrap flags are set"),
         (&["--discovery-srv=a.test", service[0], service[1]], "multiple discovery"),
-        (&["--boot-ticket=f", service[0], service[1]], "multiple discovery"),
+        (&["--bootstrap-config=f", service[0], service[1]], "multiple discovery"),
         (&service[..1], "both --discovery-token and --discovery-endpoints must be set"),
         (&service[1..], "both --discovery-token and --discovery-endpoints must be set"),
         (&[service[0], "--discovery-endpoints=a:1,,b:1"], "must not contain empty endpoints"),

@@ -50,7 +50,7 @@ enum Expect<'a> {
     /// A warning about this setting holds this text.
     Warns(&'a str, &'a str),
     /// Exit code, and a text in the error.
-    Fails(u8, &'a str),
+    Fails(i32, &'a str),
 }
 
 use Expect::{Fails, Holds, Warns};
@@ -373,11 +373,10 @@ fn timing_and_limits_are_bounded() {
     check(&["--compaction-batch-limit=-5"], &[], Fails(1, "must not be negative"));
     check(&["--memory-limit=1MiB"], &[], Fails(1, "64MiB"));
     let reads: fn(&Config) -> bool = |c| c.bootstrap_config.as_deref() == Some(Path::new("/t"));
-    for (flag, variable) in [("--bootstrap-config=/t", "QUORATE_BOOTSTRAP_CONFIG"), ("--boot-ticket=/t", "QUORATE_BOOT_TICKET")] {
-        check(&[flag], &[], Holds(reads));
-        check(&[], &[(variable, "/t")], Holds(reads));
-    }
-    check(&[], &[("QUORATE_BOOT_TICKET", "/old"), ("QUORATE_BOOTSTRAP_CONFIG", "/t")], Holds(reads));
+    check(&["--bootstrap-config=/t"], &[], Holds(reads));
+    check(&[], &[("QUORATE_BOOTSTRAP_CONFIG", "/t")], Holds(reads));
+    check(&["--boot-ticket=/t"], &[], Fails(2, "use --bootstrap-config"));
+    check(&[], &[("QUORATE_BOOT_TICKET", "/t")], Fails(1, "QUORATE_BOOTSTRAP_CONFIG"));
     check(&["--snapshot-rate=100MiB"], &[], Holds(|c| c.snapshot_rate_bytes_per_second == Some(100 << 20)));
     check(&["--bcrypt-cost=3"], &[], Warns("bcrypt-cost", "using 10"));
     check(&["--feature-gates=LeaseCheckpointPersist=true"], &[], Fails(1, "requires the gate LeaseCheckpoint"));

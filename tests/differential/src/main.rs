@@ -167,8 +167,8 @@ async fn all(args: Arc<Args>) -> ExitCode {
 }
 
 async fn one(args: &Args, case: Case) -> bool {
-    let program = |label, binary: &PathBuf| Program { label, binary: binary.clone(), fsync: args.fsync };
-    let (etcd, quorate) = (program("the reference", &args.etcd), program("the candidate", &args.quorate));
+    let program = |binary: &PathBuf| Program { binary: binary.clone(), fsync: args.fsync };
+    let (etcd, quorate) = (program(&args.etcd), program(&args.quorate));
     let members = usize::from(args.members);
     let began = Instant::now();
     match run::run(&case.script, &etcd, &quorate, members).await {

@@ -7,7 +7,7 @@
 
 use crate::generate::STREAMS;
 use crate::script::{Known, Op, Watch};
-use crate::server::Program;
+use crate::server::{Program, Server};
 use crate::side::{OPERATION_PATIENCE, Side};
 use quorate_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest, watch_request::RequestUnion};
 use std::collections::{BTreeMap, BTreeSet};

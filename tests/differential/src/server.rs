@@ -7,8 +7,10 @@
 //! Invariant: the process ends when this value is dropped, however that comes about.
 
 use crate::generate::MAX_TXN_OPS;
+use harness::Cluster;
 use harness::Member;
 use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient};
+use std::path::Path;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};
@@ -19,53 +21,58 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How servers are run.
 #[derive(Clone, Debug)]
 pub struct Program {
-    pub label: &'static str,
     pub binary: PathBuf,
     /// Whether writes wait for the disk.
     pub fsync: bool,
 }
 
-pub struct Server {
-    label: &'static str,
-    member: Member,
+impl Program {
+    /// Starts a cluster in `dir`, which is empty.
+    pub fn start(&self, dir: &Path, members: usize) -> Result<Cluster, String> {
+        std::fs::create_dir_all(dir).map_err(|e| format!("{}: {e}", dir.display()))?;
+        let mut cluster = Cluster::new(&self.binary, members);
+        for (index, member) in cluster.iter_mut().enumerate() {
+            (member.dir, member.log_file) = (dir.join(format!("data-{index}")), dir.join(format!("log-{index}")));
+            member.working_dir = Some(dir.into());
+            member.peer = format!("unix://m{index}.peer:1");
+            member.client_advertised = Some(format!("http://127.0.0.1:{}", 2379 + 10 * index));
+            member.args(["--initial-cluster-token=differential", "--heartbeat-interval=50", "--election-timeout=500"]);
+            member.args([format!("--quota-backend-bytes={}", 8_u64 << 30), format!("--max-txn-ops={MAX_TXN_OPS}")]);
+            member.args((!self.fsync).then_some("--unsafe-no-fsync"));
+        }
+        cluster.start_all();
+        Ok(cluster)
+    }
 }
 
-impl Server {
-    /// Starts the member with this number of a cluster whose folder is empty at first.
-    pub async fn start(program: &Program, dir: PathBuf, index: usize, members: usize) -> Result<Self, String> {
-        std::fs::create_dir_all(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
-        let peer = |n: usize| format!("unix://m{n}.peer:1");
-        let mut member = Member::new(&program.binary, &format!("m{index}"));
-        member.dir = dir.join(format!("data-{index}"));
-        member.log_file = dir.join(format!("log-{index}"));
-        member.working_dir = Some(dir);
-        member.peer = peer(index);
-        member.client_advertised = Some(format!("http://127.0.0.1:{}", 2379 + 10 * index));
-        member.initial_cluster = Some((0..members).map(|n| format!("m{n}={}", peer(n))).collect::<Vec<_>>().join(","));
-        member.args(["--initial-cluster-token=differential", "--heartbeat-interval=50", "--election-timeout=500"]);
-        member.args([format!("--quota-backend-bytes={}", 8_u64 << 30), format!("--max-txn-ops={MAX_TXN_OPS}")]);
-        member.args((!program.fsync).then_some("--unsafe-no-fsync"));
-        member.try_start().map_err(|e| e.to_string())?;
-        Ok(Self { label: program.label, member })
-    }
-
+/// The waits for a member, which are asynchronous so that both clusters proceed at the same time.
+pub trait Server {
     /// The last lines the server wrote, or those from its last panic on, for a report.
-    pub fn log_tail(&self) -> String {
-        let text = self.member.full_log();
+    fn log_tail(&self) -> String;
+    /// Waits for the first linearizable answer; the channel that gave it.
+    async fn ready(&mut self) -> Result<Channel, String>;
+    /// How the process ended, if it has.
+    fn exited(&mut self) -> Option<String>;
+    /// Ends the process, by SIGKILL or SIGTERM, and waits for it.
+    async fn end(&mut self, kill: bool) -> Result<(), String>;
+}
+
+impl Server for Member {
+    fn log_tail(&self) -> String {
+        let text = self.full_log();
         let lines: Vec<&str> = text.lines().collect();
         let panic = lines.iter().rposition(|l| l.contains("panic"));
         let from = panic.unwrap_or(lines.len().saturating_sub(15));
         lines[from..lines.len().min(from + 15)].join("\n")
     }
 
-    /// Waits for the first linearizable answer; the channel that gave it.
-    pub async fn ready(&mut self) -> Result<Channel, String> {
-        let endpoint = Endpoint::from_shared(self.member.client.clone()).map_err(|e| e.to_string())?;
+    async fn ready(&mut self) -> Result<Channel, String> {
+        let endpoint = Endpoint::from_shared(self.client.clone()).map_err(|e| e.to_string())?;
         let endpoint = endpoint.initial_stream_window_size(8 << 20).initial_connection_window_size(16 << 20).tcp_nodelay(true);
         let deadline = Instant::now() + PATIENCE;
         loop {
             if let Some(status) = self.exited() {
-                return Err(format!("{} ended at its start: {status}\n{}", self.label, self.log_tail()));
+                return Err(format!("{} ended at its start: {status}\n{}", self.program.display(), self.log_tail()));
             }
             if let Ok(channel) = endpoint.connect().await {
                 let probe = pb::RangeRequest { key: "probe".into(), ..Default::default() };
@@ -74,36 +81,29 @@ impl Server {
                 }
             }
             if Instant::now() > deadline {
-                return Err(format!("{} did not answer within {PATIENCE:?}\n{}", self.label, self.log_tail()));
+                return Err(format!("{} did not answer within {PATIENCE:?}\n{}", self.program.display(), self.log_tail()));
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 
-    /// How the process ended, if it has.
-    pub fn exited(&mut self) -> Option<String> {
-        self.member.exit_status().map(|status| status.to_string())
+    fn exited(&mut self) -> Option<String> {
+        self.exit_status().map(|status| status.to_string())
     }
 
-    /// Ends the process, by SIGKILL or SIGTERM, and waits for it.
-    pub async fn stop(&mut self, kill: bool) -> Result<(), String> {
+    async fn end(&mut self, kill: bool) -> Result<(), String> {
         if kill {
-            self.member.kill();
+            self.kill();
         }
         // The wait is asynchronous so that both clusters can stop at the same time.
-        self.member.process().stop(Duration::ZERO);
+        self.process().stop(Duration::ZERO);
         let deadline = Instant::now() + PATIENCE;
         while self.exited().is_none() {
             if Instant::now() > deadline {
-                return Err(format!("{} did not end within {PATIENCE:?} of SIGTERM\n{}", self.label, self.log_tail()));
+                return Err(format!("{} did not end within {PATIENCE:?} of SIGTERM\n{}", self.program.display(), self.log_tail()));
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         Ok(())
-    }
-
-    /// Starts the stopped process again on its data.
-    pub fn restart(&mut self) -> Result<(), String> {
-        self.member.try_start().map_err(|e| e.to_string())
     }
 }

@@ -23,7 +23,7 @@ pub const OPERATION_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Streams that a side has open: those of the script, and one more that sees everything.
 pub struct Side {
-    servers: Vec<Server>,
+    servers: harness::Cluster,
     channel: Channel,
     pub streams: Vec<Stream>,
     pub everything: Stream,
@@ -49,10 +49,7 @@ pub struct Answer {
 
 impl Side {
     pub async fn start(program: &Program, dir: PathBuf, members: usize, streams: usize) -> Result<Self, String> {
-        let mut servers = Vec::new();
-        for index in 0..members {
-            servers.push(Server::start(program, dir.clone(), index, members).await?);
-        }
+        let mut servers = program.start(&dir, members)?;
         let channel = servers[0].ready().await?;
         let everything = Stream::open(channel.clone(), true);
         let mut side = Self { servers, channel, streams: Vec::new(), everything, member: 0, restarts: 0, asked: 0 };
@@ -62,7 +59,7 @@ impl Side {
     }
 
     /// The member that clients talk to.
-    pub fn seat(&mut self) -> &mut Server {
+    pub fn seat(&mut self) -> &mut harness::Member {
         &mut self.servers[0]
     }
 
@@ -73,13 +70,13 @@ impl Side {
         // etcd waits seconds for open streams when it is asked to end.
         self.streams.clear();
         self.everything.close();
-        self.servers[0].stop(kill).await?;
+        self.servers[0].end(kill).await?;
         if let Some(other) = self.servers.get_mut(1) {
             // It answers once there is a leader again.
             other.ready().await?;
         }
-        self.servers[0].restart()?;
-        self.channel = self.servers[0].ready().await?;
+        self.servers[0].start();
+        self.channel = self.servers.members[0].ready().await?;
         self.restarts += 1;
         self.settle_leader().await?;
         self.open_streams(streams).await
@@ -87,8 +84,8 @@ impl Side {
 
     /// Ends all members at once.
     pub async fn stop(&mut self) {
-        for server in &mut self.servers {
-            let _ = server.stop(true).await;
+        for server in &mut self.servers.members {
+            server.kill();
         }
     }
 
@@ -104,7 +101,7 @@ impl Side {
         }
         let deadline = Instant::now() + OPERATION_PATIENCE;
         let mut channels = Vec::new();
-        for server in &mut self.servers {
+        for server in &mut self.servers.members {
             channels.push(server.ready().await?);
         }
         loop {
@@ -135,7 +132,7 @@ impl Side {
     pub async fn hashes(&mut self, revision: i64) -> Result<Vec<u32>, String> {
         let deadline = Instant::now() + OPERATION_PATIENCE;
         let mut hashes = Vec::new();
-        for server in &mut self.servers {
+        for server in &mut self.servers.members {
             let channel = server.ready().await?;
             hashes.push(loop {
                 let asked = pb::HashKvRequest { revision };

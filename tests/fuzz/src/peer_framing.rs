@@ -112,7 +112,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let hello = Envelope { cluster: 5, from: 1, to: 2, boot: 7, urls: vec!["http://peer".into()], ..Default::default() };
     let messages = messages.iter().map(|message| message.encode_to_vec().into()).collect();
     let batch = Envelope { messages, proposals: vec!["proposal".into()], ..Default::default() };
-    let ack = Ack { received: 1, code: 9, refusal: "removed".into(), returned: vec!["proposal".into()], ..Default::default() };
+    let ack = Ack { received: 1, code: 9, refusal: "removed".into(), ..Default::default() };
     let frame = |body: Vec<u8>| [&(body.len() as u32).to_le_bytes()[..], &body].concat();
     vec![
         [&[0, 6], UPGRADE_RESPONSE, &frame(hello.encode_to_vec()), &frame(batch.encode_to_vec()), &frame(Vec::new())].concat(),

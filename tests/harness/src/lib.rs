@@ -1,9 +1,10 @@
 //! Starts Quorate and etcd members for tests.
 //!
-//! Rust tests use [`Member`]. Shell, Python and Go tests use the `member` binary, which builds the
+//! Rust tests use [`Cluster`] and [`Member`]. Shell, Python and Go tests use the `member` binary, which builds the
 //! server's flags with the same code.
 
 mod certificates;
+mod cluster;
 mod member;
 mod ports;
 mod process;
@@ -13,6 +14,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub use certificates::Authority;
+pub use cluster::{Cluster, until};
 pub use member::{Member, initial_cluster};
 pub use ports::Port;
 pub use process::Process;

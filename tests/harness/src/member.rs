@@ -73,18 +73,6 @@ impl Member {
         Self { program: program.into(), name: name.into(), dir, client, peer, log_file, ..Self::default() }
     }
 
-    /// Starts a cluster of `count` members, named `m0` and so on. Does not wait for them.
-    #[must_use]
-    pub fn start_cluster(program: impl AsRef<Path>, count: usize, flags: &[&str]) -> Vec<Self> {
-        let mut members: Vec<Self> = (0..count).map(|index| Self::new(program.as_ref(), &format!("m{index}"))).collect();
-        let cluster = initial_cluster(&members);
-        for member in &mut members {
-            member.initial_cluster = Some(cluster.clone());
-            member.args(flags).start();
-        }
-        members
-    }
-
     /// Returns the temporary directory of a member that [`Member::new`] created.
     #[must_use]
     pub fn scratch_dir(&self) -> &Path {

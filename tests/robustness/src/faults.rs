@@ -33,7 +33,6 @@ pub enum Fault {
     TwoUpgraded,
     WayBack,
     AllUpgraded,
-    TooOld,
 }
 
 impl Fault {
@@ -90,7 +89,6 @@ impl Fault {
             Fault::TwoUpgraded => "two members run the newer build",
             Fault::WayBack => "all members back on the older build",
             Fault::AllUpgraded => "all members run the newer build, and use what it brings",
-            Fault::TooOld => "a member started with the older build, which must refuse",
         };
         name.into()
     }
@@ -98,7 +96,7 @@ impl Fault {
 
 /// A rolling upgrade: up by one and by two members, with a snapshot and a change of leader between builds each way, back down while
 /// the level was not raised, and up for good.
-pub const UPGRADE: [Fault; 11] = [
+pub const UPGRADE: [Fault; 10] = [
     Fault::OneUpgraded,
     Fault::Snapshot,
     Fault::LeaderMoved,
@@ -108,7 +106,6 @@ pub const UPGRADE: [Fault; 11] = [
     Fault::WayBack,
     Fault::TwoUpgraded,
     Fault::AllUpgraded,
-    Fault::TooOld,
     Fault::KillAll,
 ];
 

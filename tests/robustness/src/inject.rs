@@ -12,7 +12,6 @@ use quorate_client::{Code, Error};
 use quorate_proto::entry::command::Op;
 use quorate_proto::entry::{Compact, Put};
 use quorate_proto::etcdserverpb as pb;
-use quorate_proto::migration::HoldRequest;
 use sim::rng::Rng;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -26,9 +25,6 @@ const AWAY: Duration = Duration::from_secs(180);
 const REST: Duration = Duration::from_secs(5);
 /// Longest that a change of members may take: it waits until the leader has been connected to everyone for five seconds, as etcd's do.
 const CHANGES: Duration = Duration::from_secs(60);
-
-/// Longest that it may take until the feature level follows the last member's upgrade.
-const RAISED: Duration = Duration::from_secs(30);
 
 fn seconds(chance: &mut Rng, low: u64, high: u64) -> Duration {
     Duration::from_millis(chance.between(low * 1000, high * 1000))
@@ -133,11 +129,7 @@ impl Cluster {
             Fault::OneUpgraded => self.bring_to(1).await,
             Fault::TwoUpgraded => self.bring_to(2).await,
             Fault::WayBack => self.bring_to(0).await,
-            Fault::AllUpgraded => {
-                self.bring_to(self.shared.members).await?;
-                self.level_raised().await
-            }
-            Fault::TooOld => self.too_old(self.follower(chance).await).await,
+            Fault::AllUpgraded => self.bring_to(self.shared.members).await,
         }
     }
 
@@ -157,62 +149,6 @@ impl Cluster {
             self.restart(at).await?;
         }
         Ok(())
-    }
-
-    /// Has the cluster use something that older builds do not know, for which its leader raises the level; an election may come in between.
-    async fn level_raised(&self) -> Result<(), String> {
-        let began = Instant::now();
-        loop {
-            let asked = match self.all().only(&endpoint(self.leading().await)) {
-                Some(leader) => leader.migration_hold(HoldRequest::default()).await.map(drop).map_err(|error| error.to_string()),
-                None => Err("there is no leader".to_string()),
-            };
-            match asked {
-                Ok(()) => return Ok(()),
-                Err(why) if began.elapsed() > RAISED => {
-                    return Err(format!("the feature level was not raised although every member knows it: {why}"));
-                }
-                Err(_) => sleep(Duration::from_millis(100)).await,
-            }
-        }
-    }
-
-    /// Returns true if the running members support the migration hold, which `level_raised` uses to
-    /// raise the feature level. Such a build has no reason to refuse the data afterwards.
-    pub async fn supports_migration_hold(&self) -> Result<bool, String> {
-        let deadline = Instant::now() + RAISED;
-        loop {
-            let leader = self.all().only(&endpoint(self.leading().await)).ok_or("the leader has no endpoint")?;
-            // With `only_again`, the request changes nothing.
-            match leader.migration_hold(HoldRequest { only_again: true, ..HoldRequest::default() }).await {
-                Ok(_) => return Ok(true),
-                Err(error) if error.code() == Some(Code::Unimplemented) => return Ok(false),
-                Err(error) if Instant::now() > deadline => return Err(format!("cannot query the older build's features: {error}")),
-                Err(_) => sleep(Duration::from_millis(100)).await,
-            }
-        }
-    }
-
-    /// A member's older build must not take up what it does not know: it ends, and says that a newer one is needed.
-    async fn too_old(&mut self, at: usize) -> Result<(), String> {
-        let (older, newer) = (self.older()?, self.builds.newer.clone());
-        self.members.signal(at, Signal::TERM)?;
-        self.members.wait(at)?;
-        let from = std::fs::metadata(self.members.log(at)).map_or(0, |m| m.len() as usize);
-        self.members.set_program(at, &older);
-        self.members.start(&self.ground, at, true)?;
-        let end = self.members.wait(at);
-        self.members.set_program(at, &newer);
-        self.members.start(&self.ground, at, true)?;
-        let said = self.members.said(at, from);
-        match end? {
-            end if end.success() => Err(format!("the older build of member {} ended as if nothing was wrong", at + 1)),
-            // The builds up to 0.1.0 say the first.
-            _ if !["this build knows", "this version knows"].iter().any(|words| said.contains(words)) => {
-                Err(format!("the older build of member {} does not say why it ended: {said}", at + 1))
-            }
-            _ => Ok(()),
-        }
     }
 
     async fn killed(&mut self, at: usize, down: Duration) -> Result<(), String> {

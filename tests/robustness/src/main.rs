@@ -178,8 +178,8 @@ fn users(arguments: &Arguments, shared: &Arc<Shared>) -> Users {
         let number = arguments.plain + n;
         tokio::spawn(Kube::new(number, chance(number)).run(shared.clone()))
     });
-    // etcd and older builds renew the leases of a stream one at a time, so they can starve a renewal.
-    let keeper = LeaseKeeper::new(shared.clone(), arguments.older.is_none() && arguments.etcd.is_none());
+    // etcd renews the leases of a stream one at a time, so it can starve a renewal.
+    let keeper = LeaseKeeper::new(shared.clone(), arguments.etcd.is_none());
     Users {
         clients: plain.chain(kube).chain([tokio::spawn(keeper.clone().grant_leases())]).collect(),
         renewer: tokio::spawn(keeper.renew_leases(chance(700))),
@@ -223,7 +223,6 @@ async fn run(arguments: &Arguments) -> Result<bool, String> {
 async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, String> {
     let shared = cluster.shared.clone();
     cluster.settle().await?;
-    let skips_refusal = arguments.older.is_some() && cluster.supports_migration_hold().await?;
     let mut users = users(arguments, &shared);
     if arguments.older.is_none() {
         users.start_group_clients(arguments, &shared);
@@ -235,10 +234,6 @@ async fn drive(arguments: &Arguments, cluster: &mut Cluster) -> Result<bool, Str
     let (mut count, mut passed) = (0, 0);
     let mut windows = Vec::new();
     for fault in UPGRADE.into_iter().filter(|_| arguments.older.is_some()) {
-        if fault == Fault::TooOld && skips_refusal {
-            println!("skipped, because the older build supports the cluster's feature level: {}", fault.name());
-            continue;
-        }
         let from = shared.book.now();
         let good = one(cluster, fault, &mut chance, &mut table).await;
         windows.push((fault, from, shared.book.now()));

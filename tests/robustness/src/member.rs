@@ -1,5 +1,6 @@
 //! The members' processes: started, stopped, killed and paused by number, and what each says of itself.
 
+use harness::Cluster;
 use harness::sandbox::{Ground, address, wrapper};
 use harness::{Member, Signal};
 use quorate_client::{Client, Config};
@@ -14,13 +15,10 @@ const KEPT: &str = "100";
 const STOPS: Duration = Duration::from_secs(30);
 
 pub struct Members {
-    /// Each member's program.
-    programs: Vec<PathBuf>,
+    cluster: Cluster,
+    /// Whether each member was started, and has not been seen to end.
+    is_up: Vec<bool>,
     logs: PathBuf,
-    memory_limit_mib: u64,
-    running: Vec<Option<Member>>,
-    /// The etcd program that the members supervise.
-    etcd: Option<PathBuf>,
     next_failpoint: Option<String>,
 }
 
@@ -44,9 +42,23 @@ pub fn client(members: usize, limit: Duration) -> Result<Client, String> {
 
 impl Members {
     pub fn new(count: usize, program: &Path, etcd: Option<PathBuf>, logs: &Path, memory_limit_mib: u64) -> Self {
-        let programs = vec![program.to_path_buf(); count];
-        let running = (0..count).map(|_| None).collect();
-        Self { programs, logs: logs.to_path_buf(), memory_limit_mib, running, etcd, next_failpoint: None }
+        let member = |at: usize| {
+            let mut member = Member::with_urls(program, &format!("m{}", at + 1), PathBuf::new(), endpoint(at), peer(at));
+            (member.log_file, member.wrapper, member.inherits_environment) =
+                (logs.join(format!("m{}.log", at + 1)), wrapper(at), true);
+            etcd.as_ref().map(|etcd| member.supervise(etcd));
+            member
+        };
+        let mut cluster: Cluster = (0..count).map(member).collect();
+        cluster.list_all();
+        cluster.flags = vec!["--initial-cluster-token", "robustness", "--max-request-bytes", "1572864"];
+        // etcd rejects a flag that it does not know, but ignores such a variable.
+        cluster.environment = vec![
+            ("QUORATE_MEMORY_LIMIT", (memory_limit_mib << 20).to_string()),
+            ("ETCD_SNAPSHOT_CATCHUP_ENTRIES", KEPT.into()),
+            ("ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", "1s".into()),
+        ];
+        Self { cluster, is_up: vec![false; count], logs: logs.to_path_buf(), next_failpoint: None }
     }
 
     /// Makes the next member that starts kill itself at the fail point `name`.
@@ -55,7 +67,7 @@ impl Members {
     }
 
     pub fn has_etcd_child(&self, at: usize) -> bool {
-        self.running[at].as_ref().and_then(Member::etcd_child).is_some()
+        self.is_up[at] && self.cluster[at].etcd_child().is_some()
     }
 
     /// Returns the file with the output of every `quoratectl switch`.
@@ -65,55 +77,32 @@ impl Members {
 
     /// What a member runs from its next start on.
     pub fn set_program(&mut self, at: usize, program: &Path) {
-        self.programs[at] = program.to_path_buf();
+        self.cluster[at].program = program.to_path_buf();
     }
 
     pub fn runs(&self, at: usize, program: &Path) -> bool {
-        self.programs[at] == program
-    }
-
-    /// What a member said after the first `from` bytes of its log.
-    pub fn said(&self, at: usize, from: usize) -> String {
-        let text = std::fs::read(self.log(at)).unwrap_or_default();
-        String::from_utf8_lossy(text.get(from..).unwrap_or_default()).into_owned()
+        self.cluster[at].program == program
     }
 
     pub fn log(&self, at: usize) -> PathBuf {
-        self.logs.join(format!("m{}.log", at + 1))
+        self.cluster[at].log_file.clone()
     }
 
     /// Starts a member: of a cluster that is to be formed, or of one that exists and lists `members`.
     pub fn start(&mut self, ground: &Ground, at: usize, existing: bool) -> Result<(), String> {
-        let all: Vec<_> = (0..self.running.len()).map(|m| format!("m{}={}", m + 1, peer(m))).collect();
-        let data_dir = ground.disk(at).join("data");
-        let mut member = Member::with_urls(&self.programs[at], &format!("m{}", at + 1), data_dir, endpoint(at), peer(at));
-        member.initial_cluster = Some(all.join(","));
-        member.log_file = self.log(at);
-        member.wrapper = wrapper(at);
-        member.inherits_environment = true;
-        if let Some(etcd) = &self.etcd {
-            member.supervise(etcd);
-        }
-        if let Some(failpoint) = self.next_failpoint.take() {
-            member.env("QUORATE_FAILPOINT", failpoint);
-        }
-        // etcd rejects a flag that it does not know, but ignores such a variable.
-        member
-            .env("QUORATE_MEMORY_LIMIT", (self.memory_limit_mib << 20).to_string())
-            .env("ETCD_SNAPSHOT_CATCHUP_ENTRIES", KEPT)
-            .env("ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", "1s")
-            .args(["--initial-cluster-token", "robustness", "--initial-cluster-state", if existing { "existing" } else { "new" }])
-            .args(["--max-request-bytes", "1572864"])
-            .try_start()
-            .map_err(|e| e.to_string())?;
-        self.running[at] = Some(member);
+        self.cluster[at].dir = ground.disk(at).join("data");
+        let state = if existing { "existing" } else { "new" };
+        self.cluster.spawn(at, &["--initial-cluster-state", state], self.next_failpoint.take().as_deref());
+        self.is_up[at] = true;
         Ok(())
     }
 
+    fn running(&self, at: usize) -> Result<&Member, String> {
+        self.is_up[at].then(|| &self.cluster[at]).ok_or_else(|| format!("member {} does not run", at + 1))
+    }
+
     pub fn signal(&self, at: usize, signal: Signal) -> Result<(), String> {
-        let Some(member) = &self.running[at] else { return Err(format!("member {} does not run", at + 1)) };
-        member.signal(signal);
-        Ok(())
+        self.running(at).map(|member| member.signal(signal))
     }
 
     /// Kills a member at once and waits until it is gone.
@@ -124,20 +113,22 @@ impl Members {
 
     /// Waits until a member has ended by itself, or by a signal it was sent.
     pub fn wait(&mut self, at: usize) -> Result<ExitStatus, String> {
-        let Some(mut member) = self.running[at].take() else { return Err(format!("member {} does not run", at + 1)) };
-        member.process().wait(STOPS).ok_or_else(|| format!("member {} did not stop within {} s", at + 1, STOPS.as_secs()))
+        self.running(at)?;
+        self.is_up[at] = false;
+        let status = self.cluster[at].process().wait(STOPS);
+        self.cluster.kill(at);
+        status.ok_or_else(|| format!("member {} did not stop within {} s", at + 1, STOPS.as_secs()))
     }
 
     /// How a member ended that nobody stopped; `None` while it runs.
     pub fn ended(&mut self, at: usize) -> Option<ExitStatus> {
-        let status = self.running[at].as_mut()?.exit_status()?;
-        self.running[at] = None;
-        Some(status)
+        self.running(at).ok()?;
+        self.cluster[at].exit_status().inspect(|_| self.is_up[at] = false)
     }
 
     /// Whether a member was started and has not been seen to end since.
     pub fn is_up(&self, at: usize) -> bool {
-        self.running[at].is_some()
+        self.is_up[at]
     }
 
     /// How many snapshots a member has installed, by its log.
@@ -149,7 +140,7 @@ impl Members {
     /// Lines of the members' logs that tell of a panic.
     pub fn panics(&self) -> Vec<String> {
         let mut found = Vec::new();
-        for at in 0..self.running.len() {
+        for at in 0..self.cluster.len() {
             let text = std::fs::read(self.log(at)).unwrap_or_default();
             let text = String::from_utf8_lossy(&text);
             found.extend(text.lines().filter(|l| l.contains("panicked at")).map(|l| format!("member {}: {l}", at + 1)));
@@ -159,7 +150,8 @@ impl Members {
 
     /// Stops everyone, the last thing in a run.
     pub fn end(&mut self) {
-        self.running.fill_with(|| None);
+        (0..self.cluster.len()).for_each(|at| self.cluster.kill(at));
+        self.is_up.fill(false);
     }
 }
 

@@ -100,7 +100,6 @@ pub fn run(settings: Settings) -> Report {
     let hits_before: Vec<_> = Path::ALL.iter().map(|path| paths::hits(*path)).collect();
     let mut sim = Simulation::new(settings);
     sim.net.refuses_when_cut = sim.chance.chance(30);
-    sim.net.older_member = sim.chance.chance(30).then_some(0);
     for at in 0..settings.members {
         sim.start(at);
     }

@@ -41,7 +41,7 @@ struct Arguments {
     #[arg(long)]
     require_all_paths: bool,
     /// Plants a mistake, by name, and runs seeds until one finds it; `all` for each in turn. Needs the feature `mutations`.
-    #[arg(long, alias = "plant", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     mutation: Option<String>,
 }
 

@@ -35,7 +35,7 @@ pub enum Part {
 pub const PARTS: [Part; 5] = [Part::Loop, Part::Apply, Part::Keeper, Part::Log, Part::Watch];
 
 /// Proposals that are forwarded together.
-pub type Batch = (Option<BatchId>, Vec<Bytes>);
+pub type Batch = (BatchId, Vec<Bytes>);
 
 /// What a process wants sent.
 #[derive(Default)]
@@ -50,7 +50,7 @@ impl PeerSink for Outgoing {
         self.messages.lock().extend(messages);
     }
 
-    fn forward(&self, leader: MemberId, id: Option<BatchId>, proposals: Vec<Bytes>) {
+    fn forward(&self, leader: MemberId, id: BatchId, proposals: Vec<Bytes>) {
         self.forwards.lock().push((leader, (id, proposals)));
     }
 

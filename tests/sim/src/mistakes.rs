@@ -8,7 +8,7 @@ use crate::{Settings, Time};
 use bytes::Bytes;
 use quorate::node::sim::{Answered, MemDisk, SteppedNode, Waiting};
 use quorate::snapshot::{RestoreOptions, Restoring};
-use quorate::state::ancestry::{MAX_EPOCHS, Relation};
+use quorate::state::ancestry::MAX_EPOCHS;
 use quorate_proto::entry::{Command, Put, command::Op};
 
 const STEP: Time = 100 * MS;
@@ -234,10 +234,11 @@ impl Run {
                 if is_connected && leader.is_leader && (status.leader, status.term) == (leader.member_id, leader.term) {
                     return Err(format!("member {at} follows member {other_at}, which has other writes"));
                 }
-                let relation = node.committed_ancestry().relation(&other.committed_ancestry());
-                let is_related = matches!(relation, Relation::Same | Relation::Ancestor | Relation::Descendant);
+                let (one, two) = (node.committed_ancestry(), other.committed_ancestry());
+                let is_related =
+                    one.origin == two.origin && [one.contains(two.position()), two.contains(one.position())].contains(&Some(true));
                 if is_related && !node.has_pending_snapshot() && !other.has_pending_snapshot() {
-                    return Err(format!("members {at} and {other_at} have different writes, but their relation is {relation:?}"));
+                    return Err(format!("members {at} and {other_at} have different writes, but one descends from the other"));
                 }
             }
         }

@@ -87,8 +87,6 @@ pub struct Net {
     pub without_appends: Vec<Vec<usize>>,
     /// All links lose each batch of messages that has a larger entry.
     pub max_entry_bytes: usize,
-    /// The member that announces no batch IDs, as an older release does.
-    pub older_member: Option<usize>,
     /// The life of the sender whose snapshot is under way. A restarted sender does not wait for that transfer.
     pub sending: Vec<Option<u32>>,
     /// When a sender last reported a receiver as unreachable.
@@ -119,7 +117,6 @@ impl Net {
             drops_transfers: false,
             without_appends: Vec::new(),
             max_entry_bytes: usize::MAX,
-            older_member: None,
             sending: vec![None; pairs],
             reported: vec![0; pairs],
         }

@@ -193,7 +193,7 @@ impl Simulation {
         for (leader, proposals) in forwards {
             if let Some(to) = self.index_of(leader) {
                 let delay = self.delay(at, to);
-                self.after(delay, Event::Forward { from: at, to, life, proposals });
+                self.after(delay, Event::Forward { from: at, to, proposals });
             }
         }
         self.collect(at);

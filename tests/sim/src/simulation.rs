@@ -21,7 +21,6 @@ use crate::stored_responses::Transit;
 use crate::transfer::Transfer;
 use crate::watchers::Watcher;
 use crate::{Settings, Time};
-use bytes::Bytes;
 use quorate_proto::state::MemberChange;
 use raft::eraftpb::Message;
 use std::cmp::Reverse;
@@ -81,13 +80,7 @@ pub enum Event {
     Forward {
         from: usize,
         to: usize,
-        life: u32,
         proposals: Batch,
-    },
-    GiveBack {
-        at: usize,
-        life: u32,
-        proposals: Vec<Bytes>,
     },
     Transfer {
         id: usize,
@@ -379,7 +372,7 @@ impl Simulation {
         match event {
             Event::Tick { at, .. } | Event::Step { at, .. } | Event::Request { at, .. } => Some(*at),
             Event::Depart { at, .. } | Event::Change { at, .. } => Some(*at),
-            Event::GiveBack { at, .. } | Event::KeepAlive { at, .. } | Event::Report { at, .. } => Some(*at),
+            Event::KeepAlive { at, .. } | Event::Report { at, .. } => Some(*at),
             Event::Renew { at, .. } | Event::Expire { at, .. } => Some(*at),
             Event::Pump { from, .. } | Event::Connect { from, .. } => Some(*from),
             Event::Forward { to, .. } | Event::Late { to, .. } | Event::Arrive { to, .. } => Some(*to),
@@ -405,12 +398,7 @@ impl Simulation {
                 self.deliver(from, to, kind, u64::from(boot), generation, messages);
             }
             Event::Connect { from, to, kind, life } => self.connect(from, to, kind, life),
-            Event::Forward { from, to, life, proposals } => self.forward(from, to, life, proposals),
-            Event::GiveBack { at, life, proposals } => {
-                self.inside(at, life, |node| {
-                    let _ = node.handle().proposals_again(proposals);
-                });
-            }
+            Event::Forward { from, to, proposals } => self.forward(from, to, proposals),
             Event::Transfer { id } => self.transfer(id),
             Event::Report { at, life, about, ok } => {
                 if let Some(to) = self.index_of(about) {

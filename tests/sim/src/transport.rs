@@ -212,27 +212,19 @@ impl Simulation {
         links.clear();
         for (to, peer) in self.members.iter().enumerate().filter(|(_, peer)| peer.id != 0) {
             let is_refused = peer.running.is_none() || (self.net.refuses_when_cut && self.net.is_cut(from, to));
-            let accepts_batch_ids = self.net.older_member != Some(to);
             let lane = self.net.lane(from, to, Kind::Append);
             let session = lane.outbox.is_open().then_some(lane.session);
-            links.push((peer.id, PeerLink { session, accepts_batch_ids, is_refused, ..PeerLink::default() }));
+            links.push((peer.id, PeerLink { session, is_refused, ..PeerLink::default() }));
         }
     }
 
-    pub fn forward(&mut self, from: usize, to: usize, life: u32, (id, proposals): Batch) {
+    pub fn forward(&mut self, from: usize, to: usize, (id, proposals): Batch) {
         if self.net.is_blocked(from, to, Kind::Append) || self.members[to].running.is_none() || self.refuses(to, from) {
             // A connection loses data only by breaking.
             self.break_session(from, to, Kind::Append);
             return;
         }
-        let mut refused = false;
-        let mut again = proposals.clone();
         let (to_life, sender) = (self.members[to].life, self.members[from].id);
-        self.inside(to, to_life, |node| refused = node.handle().forwarded(sender, id, proposals).is_err());
-        // An answer that is lost leaves the sender with nothing to do.
-        if refused && id.is_none() && !self.net.is_cut(to, from) {
-            let delay = self.delay(to, from) + 20 * MS;
-            self.after(delay, Event::GiveBack { at: from, life, proposals: std::mem::take(&mut again) });
-        }
+        self.inside(to, to_life, |node| _ = node.handle().forwarded(sender, id, proposals));
     }
 }

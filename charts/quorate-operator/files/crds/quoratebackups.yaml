@@ -189,10 +189,6 @@ spec:
                 description: Pending, Running, Succeeded or Failed.
                 nullable: true
                 type: string
-              proof:
-                description: 'Deprecated: use verificationRequest.'
-                nullable: true
-                type: string
               revision:
                 description: Revision of the backup. For an unverified volume snapshot, this is a lower bound.
                 format: int64

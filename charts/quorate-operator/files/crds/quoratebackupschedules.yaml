@@ -64,19 +64,19 @@ spec:
                 - name
                 type: object
               deltas:
-                description: 'Deprecated: use incremental, which takes precedence.'
+                description: Renamed to incremental. The operator moves the value there.
                 nullable: true
                 properties:
                   interval:
                     default: 5s
                     description: |-
-                      Interval at which the backup agent uploads changes, in seconds or minutes, such as 5s or 1m.
+                      Interval at which the backup agent uploads changes, such as 5s or 1m.
                       Changes since the last upload can be lost. Default: 5s.
-                    maxLength: 5
+                    maxLength: 16
                     type: string
                     x-kubernetes-validations:
-                    - message: an interval is a number and s or m, such as 5s
-                      rule: self.matches('^[1-9][0-9]{0,2}(s|m)$')
+                    - message: use a duration such as 30s, 1h30m or 7d
+                      rule: self.matches('^(0[smhd])*[1-9][0-9]*([.][0-9]+)?[smhd]([0-9]+([.][0-9]+)?[smhd])*$')
                   keepFor:
                     description: |-
                       How long point-in-time restores remain possible, such as 7d. Older states can be restored
@@ -85,8 +85,8 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: keepFor is a number and m, h or d, such as 7d
-                      rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
+                    - message: use a duration such as 30s, 1h30m or 7d
+                      rule: self.matches('^(0[smhd])*[1-9][0-9]*([.][0-9]+)?[smhd]([0-9]+([.][0-9]+)?[smhd])*$')
                 type: object
               incremental:
                 description: 'Incremental backups between the full ones, so that any revision and time can be restored. Default: none.'
@@ -95,13 +95,13 @@ spec:
                   interval:
                     default: 5s
                     description: |-
-                      Interval at which the backup agent uploads changes, in seconds or minutes, such as 5s or 1m.
+                      Interval at which the backup agent uploads changes, such as 5s or 1m.
                       Changes since the last upload can be lost. Default: 5s.
-                    maxLength: 5
+                    maxLength: 16
                     type: string
                     x-kubernetes-validations:
-                    - message: an interval is a number and s or m, such as 5s
-                      rule: self.matches('^[1-9][0-9]{0,2}(s|m)$')
+                    - message: use a duration such as 30s, 1h30m or 7d
+                      rule: self.matches('^(0[smhd])*[1-9][0-9]*([.][0-9]+)?[smhd]([0-9]+([.][0-9]+)?[smhd])*$')
                   keepFor:
                     description: |-
                       How long point-in-time restores remain possible, such as 7d. Older states can be restored
@@ -110,8 +110,8 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: keepFor is a number and m, h or d, such as 7d
-                      rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
+                    - message: use a duration such as 30s, 1h30m or 7d
+                      rule: self.matches('^(0[smhd])*[1-9][0-9]*([.][0-9]+)?[smhd]([0-9]+([.][0-9]+)?[smhd])*$')
                 type: object
               keepDaily:
                 description: |-
@@ -130,8 +130,8 @@ spec:
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: keepFor is a number and m, h or d, such as 30d
-                  rule: self.matches('^[1-9][0-9]{0,5}[mhd]$')
+                - message: use a duration such as 30s, 1h30m or 7d
+                  rule: self.matches('^(0[smhd])*[1-9][0-9]*([.][0-9]+)?[smhd]([0-9]+([.][0-9]+)?[smhd])*$')
               keepLast:
                 description: |-
                   Number of most recent successful backups to keep. After a successful backup, the operator
@@ -169,7 +169,7 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: a schedule is five fields as in crontab, such as 0 3 * * *, or a macro such as @daily
-                  rule: self.matches('^[[:space:]]*(@yearly|@annually|@monthly|@weekly|@daily|@midnight|@hourly|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
+                  rule: self.matches('(?i)^[[:space:]]*(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
               storeRef:
                 description: The QuorateBackupStore in the same namespace.
                 properties:
@@ -211,13 +211,16 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: a schedule is five fields as in crontab, such as 0 3 * * *, or a macro such as @daily
-                      rule: self.matches('^[[:space:]]*(@yearly|@annually|@monthly|@weekly|@daily|@midnight|@hourly|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2])(-0*([1-9]|1[0-2]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7])(-0*([0-7]))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
+                      rule: self.matches('(?i)^[[:space:]]*(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-5]?[0-9])(-0*([0-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?(,([*]|0*(1?[0-9]|2[0-3])(-0*(1?[0-9]|2[0-3]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|[12][0-9]|3[01])(-0*([1-9]|[12][0-9]|3[01]))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?(,([*]|0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-0*([1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?)*[[:space:]]+([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?(,([*]|0*([0-7]|sun|mon|tue|wed|thu|fri|sat)(-0*([0-7]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?)*)[[:space:]]*$')
                 type: object
             required:
             - clusterRef
             - schedule
             - storeRef
             type: object
+            x-kubernetes-validations:
+            - message: rename deltas to incremental
+              rule: '!has(self.deltas) || has(oldSelf.deltas)'
           status:
             default:
               observedGeneration: -1
@@ -226,8 +229,8 @@ spec:
             properties:
               conditions:
                 description: |-
-                  Conditions Ready, Stalled, Valid and LastBackupSucceeded. Depending on the spec, also ContinuousBackup
-                  (deprecated name: Flowing), Verified and Pruned.
+                  Conditions Ready, Stalled, Valid and LastBackupSucceeded. Depending on the spec, also ContinuousBackup,
+                  Verified and Pruned.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -262,30 +265,6 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
-              deltas:
-                description: 'Deprecated: use incremental.'
-                nullable: true
-                properties:
-                  clusterID:
-                    description: ID of the cluster that the revisions belong to.
-                    nullable: true
-                    type: string
-                  coveredUntil:
-                    description: All writes acknowledged before this time are in the backup store.
-                    format: date-time
-                    nullable: true
-                    type: string
-                  revision:
-                    description: Newest revision in the backup store.
-                    format: int64
-                    nullable: true
-                    type: integer
-                  sinceRevision:
-                    description: First revision of the range that the backups cover without a gap.
-                    format: int64
-                    nullable: true
-                    type: integer
-                type: object
               incremental:
                 description: Progress of the incremental backups.
                 nullable: true
@@ -310,11 +289,6 @@ spec:
                     nullable: true
                     type: integer
                 type: object
-              lastProofDueAt:
-                description: 'Deprecated: use lastVerificationDueAt.'
-                format: date-time
-                nullable: true
-                type: string
               lastScheduledAt:
                 description: The last time a scheduled backup was started.
                 format: date-time

@@ -59,7 +59,7 @@ pub(super) fn tls_config(flags: &StoreFlags, environment: &Environment, is_plain
 }
 
 fn parse(pem: Vec<u8>) -> Result<Vec<CertificateDer<'static>>, AnyError> {
-    let certificates = CertificateDer::pem_slice_iter(&quorate_cli::text::unmarked(pem)?).collect::<Result<Vec<_>, _>>()?;
+    let certificates = CertificateDer::pem_slice_iter(&quorate_cli::text::decode_pem(&pem)).collect::<Result<Vec<_>, _>>()?;
     if certificates.is_empty() {
         return Err("there is no PEM certificate in it".into());
     }
@@ -70,7 +70,7 @@ fn parse(pem: Vec<u8>) -> Result<Vec<CertificateDer<'static>>, AnyError> {
 
 /// Uses the client crate's verifier, because reqwest's lets a pinned certificate issue others.
 fn trust(certificates: Vec<CertificateDer<'static>>) -> Result<ClientConfig, AnyError> {
-    let mut trusted = quorate_client::system_trust_store();
+    let mut trusted = quorate_client::trust::TrustStore::system();
     certificates.into_iter().try_for_each(|certificate| trusted.add(certificate))?;
     Ok(ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()?

@@ -147,7 +147,7 @@ impl Profile {
 }
 
 fn read_sections(path: &Path) -> std::io::Result<BTreeMap<String, Entries>> {
-    let text = String::from_utf8(quorate_cli::text::unmarked(std::fs::read(path)?)?).map_err(std::io::Error::other)?;
+    let text = quorate_cli::text::decode(&std::fs::read(path)?)?;
     let mut parser = Ini::new_cs();
     // A secret may contain `#` or `;`.
     parser.set_inline_comment_symbols(Some(&[]));

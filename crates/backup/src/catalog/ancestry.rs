@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use quorate_client::proto::descent;
 use quorate_client::proto::state::Epoch;
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +34,8 @@ impl Position {
     /// Returns true if the epoch that ends here contains `earlier`. An unknown ID proves nothing, because an older
     /// release may have reused the term after a rollback.
     pub fn covers(self, earlier: Self) -> bool {
-        earlier.is_known() && self.epoch == earlier.epoch && self.index >= earlier.index
+        let epoch = |at: Self| Epoch { term: at.term, id: at.epoch, last_index: at.index };
+        earlier.is_known() && descent::covers(epoch(self), epoch(earlier)) == Some(true)
     }
 
     pub fn is_known(self) -> bool {

@@ -102,7 +102,7 @@ pub struct Manifest {
 impl Manifest {
     /// Parses a manifest, which an editor may have saved with a byte order mark.
     pub fn parse(json: &[u8]) -> serde_json::Result<Self> {
-        serde_json::from_slice(json.strip_prefix(b"\xef\xbb\xbf").unwrap_or(json))
+        serde_json::from_str(&quorate_cli::text::decode(json).map_err(serde_json::Error::io)?)
     }
 
     /// Returns the log position of the state.

@@ -26,7 +26,6 @@ pub(super) struct ChainEnd {
 pub(super) struct MemberState {
     pub cluster: u64,
     pub revision: i64,
-    /// Empty for a member of 0.3.0 or earlier.
     pub ancestry: Vec<Position>,
 }
 

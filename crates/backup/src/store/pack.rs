@@ -13,8 +13,8 @@ use std::ops::Range;
 
 use sha2::{Digest, Sha256};
 
+use crate::buffers::PART;
 use crate::catalog::{PackName, Segment};
-use crate::upload::PART;
 
 const MAGIC: &[u8; 8] = b"QUORPACK";
 const VERSION: u32 = 1;

@@ -13,11 +13,11 @@ use super::pack::{MAX_HEAD_BYTES, PackIndex, newer_version};
 use super::{AT_ONCE, Store, path};
 use crate::Error;
 use crate::bucket::Place;
+use crate::buffers::PART;
 use crate::catalog::{self, PackName, Segment, Withheld};
 use crate::compression::decompress_file;
 use crate::encryption::Decryptor;
 use crate::patience::time_for;
-use crate::upload::PART;
 
 /// An object of a listing.
 pub(super) enum Listed<'a> {

@@ -82,7 +82,7 @@ mod tests {
         let store = Store::open(&StoreFlags { folder: Some(root.path().into()), ..StoreFlags::default() }).unwrap();
         let mode = |name: &str| root.path().join(name).metadata().unwrap().permissions().mode() & 0o777;
         let mut upload = store.create("a.snapshot", 0).unwrap();
-        upload.write(&vec![0; 2 * crate::upload::PART]).await.unwrap();
+        upload.write(&vec![0; 2 * crate::buffers::PART]).await.unwrap();
         assert_eq!(mode("a.snapshot#1"), 0o600);
         upload.finish().await.unwrap();
         store.put("deltas/c1/1.segment", b"secret".to_vec()).await.unwrap();

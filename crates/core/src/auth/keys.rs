@@ -3,7 +3,6 @@
 //! In: the method and what the files hold, in the forms that OpenSSL writes. Out: signatures as the JWT standard has them. An error says
 //! what is wrong with which key.
 
-use crate::types::unmarked;
 use aws_lc_rs::signature::{self, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair, UnparsedPublicKey, VerificationAlgorithm};
 use aws_lc_rs::{hmac, rand::SystemRandom};
 use x509_parser::pem::Pem;
@@ -165,7 +164,7 @@ fn public_key(pem: &[u8]) -> Result<Vec<u8>, String> {
 
 /// The label and contents of the first block that is wanted; others, such as a curve's parameters, may stand before it.
 fn first(pem: &[u8], wanted: impl Fn(&str) -> bool) -> Result<(String, Vec<u8>), String> {
-    let pem = unmarked(pem.to_vec()).map_err(|e| e.to_string())?;
+    let pem = quorate_cli::text::decode_pem(pem);
     for block in Pem::iter_from_buffer(&pem) {
         let block = block.map_err(|e| e.to_string())?;
         if wanted(&block.label) {

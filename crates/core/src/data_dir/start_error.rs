@@ -3,6 +3,7 @@
 use crate::engine::EngineError;
 use crate::snapshot::SnapshotError;
 use crate::wal::WalError;
+use quorate_cli::exit_code;
 use std::path::{Path, PathBuf};
 
 /// The advice for a member whose data is unusable. That member cannot know whether another copy exists.
@@ -84,10 +85,12 @@ impl StartError {
     /// 5 for anything else of the disk.
     pub fn exit_code(&self) -> i32 {
         match self {
-            _ if self.is_in_use() => 3,
+            _ if self.is_in_use() => exit_code::IN_USE,
             StartError::Conversion { code, .. } => *code,
-            StartError::Shortfall(_) => 10,
-            StartError::Wal(WalError::Corrupt { .. } | WalError::Foreign { .. } | WalError::Version { .. }) => 4,
+            StartError::Shortfall(_) => exit_code::REFUTED,
+            StartError::Wal(WalError::Corrupt { .. } | WalError::Foreign { .. } | WalError::Version { .. }) => {
+                exit_code::WRONG_DATA
+            }
             StartError::Base(EngineError::Corrupt(_) | EngineError::Newer(_))
             | StartError::BadIdentity { .. }
             | StartError::EtcdData { .. }
@@ -99,8 +102,8 @@ impl StartError {
             | StartError::OrphanedWal { .. }
             | StartError::EmptyMember { .. }
             | StartError::NoData { .. }
-            | StartError::Snapshot(SnapshotError::Damaged(_)) => 4,
-            _ => 5,
+            | StartError::Snapshot(SnapshotError::Damaged(_)) => exit_code::WRONG_DATA,
+            _ => exit_code::DISK,
         }
     }
 

@@ -4,6 +4,7 @@
 //! cursors for any thread. A batch is atomic; nothing is sure to be durable before [`Engine::flush`] returns, and what is durable is always
 //! a prefix of what was written, all families together. Row bytes are made in `kind`, nowhere else; `FORMAT.md` draws them.
 
+#[cfg(feature = "simulation")]
 pub mod hooked;
 mod mem;
 mod reclaim_plan;

@@ -3,60 +3,30 @@
 
 mod block_cache;
 mod bulk_load;
+mod cursor;
+mod database;
 mod listing;
+mod options;
 mod reclaim;
 mod table_properties;
 mod view;
 
 use self::block_cache::BlockCaches;
+use self::cursor::RocksCursor;
+use self::database::Database;
+pub use self::options::RocksOptions;
+use self::options::{Writer, families, file_options, least_file, limit_open_files, start_threads};
 use super::rocksdb_errors::{fail, fail_io};
 use super::rocksdb_manifest::{self, ManifestPreview};
-use super::slow_reads::SlowReads;
 use super::sorted_file::{SortedFile, Staging, WRITEBACK_BYTES};
-use super::{BATCH, Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, ReclaimScope, ReclaimStep, SortedRows};
-use crate::env::{failpoint, scheduling};
+use super::{Batch, ColumnFamilyId, Cursor, Engine, EngineError, EngineSizes, ReclaimScope, ReclaimStep, SortedRows};
+use crate::env::scheduling;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactionDecision, DB, DBCompressionType,
-    DBRawIteratorWithThreadMode, FlushOptions, Options, ReadOptions, WriteBatch, WriteOptions,
-};
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Once};
-
-/// Budgets, in bytes, all scaled by the caller from the memory limit.
-#[derive(Clone, Copy, Debug)]
-pub struct RocksOptions {
-    /// Blocks, indexes and filters kept in memory, once the store is large.
-    pub block_cache: usize,
-    /// RocksDB's memtables of all families, for rows that do not come as a file. As much again may be flushing.
-    pub write_buffer: usize,
-    /// Flushes and compactions at a time. RocksDB keeps a place for a flush; of the others a reclaim holds one for as long as it takes,
-    /// and files of checkpoints that nobody joins meanwhile hold up the next checkpoint: three, not two. (Measured while 1.2 GB were
-    /// reclaimed: the longest flush took 3.3 s with two, 0.3 s with three.)
-    pub background_jobs: i32,
-    /// The descriptors that RocksDB may use. With more files than that, reads reopen them.
-    pub max_open_files: i32,
-}
-
-impl Default for RocksOptions {
-    fn default() -> Self {
-        Self { block_cache: 64 << 20, write_buffer: 128 << 20, background_jobs: 3, max_open_files: 512 }
-    }
-}
-
-/// Files that nobody joined yet, of families whose rows come in any order. With four, as RocksDB has it, a put of many clients takes a
-/// fourteenth more, since older rows are written anew with each four.
-const UNJOINED_FILES: i32 = 8;
-
-/// How soon LZ4 gives up on bytes that do not compress: four times as soon as usual. It then takes a third of the time, for two hundredths more bytes.
-const LZ4_LEVEL: i32 = -4;
-
-/// Row bytes from which sorted rows become a file. It shrinks with the deltas of crash tests, which then meet files too.
-fn least_file() -> usize {
-    failpoint::delta_bytes().map_or(BATCH, |delta| BATCH.min(delta as usize / 64))
-}
+use rocksdb::{ColumnFamily, ColumnFamilyDescriptor, DB, FlushOptions, Options, ReadOptions, WriteBatch, WriteOptions};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Rows in a RocksDB folder, or a view of them.
 pub struct RocksEngine {
@@ -66,187 +36,6 @@ pub struct RocksEngine {
     bulk_load: Mutex<bulk_load::BulkLoad>,
     /// Set in a view.
     snapshot: Option<view::OwnedSnapshot>,
-}
-
-/// The open database, which an engine shares with its views.
-struct Database {
-    rocks: DB,
-    /// `None` in a read-only database, whose caches keep their first size.
-    caches: Option<BlockCaches>,
-    views: view::Views,
-    slow_reads: SlowReads,
-    has_corrupt_block: AtomicBool,
-    reclaimer: Mutex<reclaim::Reclaimer>,
-    reports: listing::Reports,
-    // After the database: a folder is removed only when it is closed.
-    folder: Folder,
-    _preview: Option<ManifestPreview>,
-}
-
-impl Database {
-    fn new(rocks: DB, caches: Option<BlockCaches>, dir: &Path, _preview: Option<ManifestPreview>) -> Arc<Self> {
-        let folder = Folder { path: dir.to_path_buf(), retired: AtomicBool::new(false) };
-        let (views, slow_reads) = (view::Views::default(), SlowReads::new());
-        Arc::new(Self {
-            rocks,
-            caches,
-            views,
-            slow_reads,
-            has_corrupt_block: AtomicBool::new(false),
-            reclaimer: Mutex::default(),
-            reports: listing::Reports::default(),
-            folder,
-            _preview,
-        })
-    }
-
-    /// Converts the error of a read, and records a corruption.
-    fn read_error(&self, error: rocksdb::Error) -> EngineError {
-        let error = fail(error);
-        if matches!(error, EngineError::Corrupt(_)) && !self.has_corrupt_block.swap(true, Ordering::Relaxed) {
-            tracing::error!(%error, "read a corrupt block of the database");
-        }
-        error
-    }
-}
-
-impl std::ops::Deref for Database {
-    type Target = DB;
-
-    fn deref(&self) -> &DB {
-        &self.rocks
-    }
-}
-
-/// The folder, removed with its owner once it is retired.
-struct Folder {
-    path: PathBuf,
-    retired: AtomicBool,
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        if self.retired.load(Ordering::Acquire)
-            && let Err(e) = std::fs::remove_dir_all(&self.path)
-        {
-            tracing::warn!(path = %self.path.display(), folder = %self.path.display(), error = %e, "cannot delete an old database directory; the next start tries again");
-        }
-    }
-}
-
-/// Whose file it is.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Writer {
-    /// RocksDB writes it, up to a size at which indexes and filters must be read in parts.
-    Database,
-    /// A checkpoint does. It is small, and until others join it every write of a new key looks at its filter.
-    Checkpoint,
-}
-
-fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &Cache, writer: Writer) -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    table.set_format_version(5);
-    if family != ColumnFamilyId::Latest || writer == Writer::Database {
-        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-        table.set_partition_filters(true);
-    }
-    let mut opts = Options::default();
-    opts.set_write_buffer_size(o.write_buffer);
-    opts.set_arena_block_size(256 << 10);
-    opts.set_max_write_buffer_number(2);
-    opts.set_level_compaction_dynamic_level_bytes(true);
-    opts.set_paranoid_checks(true);
-    opts.set_compression_options(WINDOW_BITS, LZ4_LEVEL, 0, 0);
-    // Every few checkpoints rewrite the base level, so it shrinks with them.
-    let base_bytes = (2 * o.write_buffer as u64).clamp(4 << 20, 64 << 20);
-    opts.set_max_bytes_for_level_base(base_bytes);
-    opts.set_target_file_size_base(base_bytes / 2);
-    // This and the base level's size bound the extra disk space of a compaction.
-    opts.set_max_compaction_bytes(128 << 20);
-    match family {
-        ColumnFamilyId::Log => {
-            // A read decompresses a whole block for one value. Smaller blocks compress less.
-            table.set_block_size(8 << 10);
-            opts.set_compression_type(DBCompressionType::Lz4);
-            opts.set_bottommost_compression_type(DBCompressionType::Lz4);
-            // A tombstone file then covers about one file of values. `reclaim` adapts the sizes to
-            // the store, and enables compactions.
-            let file_bytes = super::reclaim_plan::target_file_bytes(0);
-            opts.set_target_file_size_base(file_bytes);
-            opts.set_max_compaction_bytes(file_bytes);
-            opts.set_max_bytes_for_level_base(file_bytes);
-            opts.set_disable_auto_compactions(true);
-            // This turns off RocksDB's search for trivial moves out of level 0 (11.8.1, `TryPickL0TrivialMove`).
-            // If such a move is impossible after all, RocksDB writes one tombstone file that spans all files below.
-            opts.set_compression_per_level(&[DBCompressionType::Lz4; 7]);
-        }
-        ColumnFamilyId::Latest => {
-            table.set_block_size(8 << 10);
-            table.set_bloom_filter(10.0, false);
-            table.set_whole_key_filtering(true);
-            opts.set_level_zero_file_num_compaction_trigger(UNJOINED_FILES);
-            opts.set_compression_type(DBCompressionType::Lz4);
-        }
-        ColumnFamilyId::Hist => {
-            table.set_block_size(8 << 10);
-            opts.set_level_zero_file_num_compaction_trigger(UNJOINED_FILES);
-            opts.set_compression_type(DBCompressionType::Lz4);
-            opts.add_compact_on_deletion_collector_factory(4096, 2048, 0.5);
-        }
-        ColumnFamilyId::Sys => {
-            table.set_block_size(4 << 10);
-        }
-    }
-    if writer == Writer::Database {
-        // The one place where RocksDB's threads call us. With a filter it would rewrite every file once a month.
-        opts.set_compaction_filter("give_way", |_: u32, _: &[u8], _: &[u8]| {
-            scheduling::give_way_between_rows();
-            CompactionDecision::Keep
-        });
-        opts.set_periodic_compaction_seconds(0);
-    }
-    opts.set_block_based_table_factory(&table);
-    opts
-}
-
-/// Returns the options of an `SstFileWriter`, which uses no block cache.
-fn file_options(family: ColumnFamilyId, o: &RocksOptions, writer: Writer) -> Options {
-    family_options(family, o, &Cache::new_lru_cache(0), writer)
-}
-
-/// Returns the column families with their block caches.
-fn families(o: &RocksOptions, caches: &BlockCaches) -> impl Iterator<Item = ColumnFamilyDescriptor> {
-    let describe = |family: ColumnFamilyId| {
-        ColumnFamilyDescriptor::new(family.name(), family_options(family, o, caches.of(family), Writer::Database))
-    };
-    ColumnFamilyId::ALL.map(describe).into_iter()
-}
-
-/// RocksDB's own value; LZ4 has none.
-const WINDOW_BITS: i32 = -14;
-
-/// Starts RocksDB's threads, which all databases of a process share, as batch threads: they inherit that from who starts them. Where this
-/// fails, RocksDB starts them itself.
-fn start_threads(o: &RocksOptions) {
-    static STARTED: Once = Once::new();
-    let compactions = (o.background_jobs - 1).max(1);
-    let start = move || {
-        scheduling::run_as_batch();
-        if let Ok(mut env) = rocksdb::Env::new() {
-            env.set_low_priority_background_threads(compactions);
-            env.set_high_priority_background_threads(1);
-        }
-    };
-    STARTED.call_once(|| drop(std::thread::Builder::new().spawn(start).map(std::thread::JoinHandle::join)));
-}
-
-fn limit_open_files(options: &mut Options, o: &RocksOptions) {
-    options.set_max_open_files(o.max_open_files);
-    // Each shard evicts by itself, so the default of 64 closes files long before the limit is reached.
-    options.set_table_cache_num_shard_bits(2);
 }
 
 /// Opens a folder to read it; another process may have it open. Where the end of its list of files is torn, it is read without that.
@@ -406,35 +195,6 @@ impl RocksEngine {
 
     fn property(&self, family: ColumnFamilyId, name: &str) -> u64 {
         self.db.property_int_value_cf(self.cf(family), name).ok().flatten().unwrap_or(0)
-    }
-}
-
-struct RocksCursor<'a> {
-    it: DBRawIteratorWithThreadMode<'a, DB>,
-    db: &'a Database,
-}
-
-impl RocksCursor<'_> {
-    fn check(&self) -> Result<(), EngineError> {
-        // An iterator with an error is never valid, and `status` visits every file of the merge.
-        if self.it.valid() { Ok(()) } else { self.it.status().map_err(|e| self.db.read_error(e)) }
-    }
-}
-
-impl Cursor for RocksCursor<'_> {
-    fn row(&self) -> Option<(&[u8], &[u8])> {
-        self.it.item()
-    }
-
-    fn advance(&mut self) -> Result<(), EngineError> {
-        scheduling::give_way_between_rows();
-        self.it.next();
-        self.check()
-    }
-
-    fn seek(&mut self, key: &[u8]) -> Result<(), EngineError> {
-        self.it.seek(key);
-        self.check()
     }
 }
 

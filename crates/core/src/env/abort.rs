@@ -4,12 +4,8 @@
 //! member shares its process with the others: on a thread that said so with [`unwind_here`] the end is a panic that carries
 //! [`Aborted`], which the simulation takes as the death of that one member.
 
+use quorate_cli::exit_code;
 use std::cell::Cell;
-
-/// The exit code of a member whose disk failed, as in the README.
-const FAILED: i32 = 5;
-/// The exit code of a member whose data are damaged: starting it again does not mend that.
-const DAMAGED: i32 = 4;
 
 /// The log target of a line with the level `fatal`, which `tracing` lacks. Use it only if the member needs
 /// a new data directory, because Bitnami's start script deletes the directory after such a line.
@@ -24,23 +20,24 @@ thread_local! {
 }
 
 /// From now on the end of a process unwinds the calling thread instead of ending the program.
+#[cfg(feature = "simulation")]
 pub fn unwind_here() {
     UNWINDS.set(true);
 }
 
 /// Ends the process; the caller has logged why.
 pub fn process() -> ! {
-    end(FAILED, false)
+    end(exit_code::DISK, false)
 }
 
 /// Ends the process for damage to its data: whoever watches over the member replaces it instead of starting it again and again.
 pub fn damaged() -> ! {
-    end(DAMAGED, true)
+    end(exit_code::WRONG_DATA, true)
 }
 
 /// Works like [`damaged`], for a member whose data is intact but cannot be used in its cluster.
 pub fn excluded() -> ! {
-    end(DAMAGED, false)
+    end(exit_code::WRONG_DATA, false)
 }
 
 fn end(code: i32, is_fatal: bool) -> ! {

@@ -1,7 +1,7 @@
 //! Fail points: named places at which a test can end the process, the way a crash would.
 //!
 //! In: the environment of the process, read once by [`arm_from_env`]. Out: at most one SIGKILL. Nothing is armed unless the
-//! variable is set, and then a place costs one relaxed load. The crash tests (`tests/system`) are the only users; the same variables
+//! variable is set, and then a place costs one relaxed load. The crash tests (`tests/process`) are the only users; the same variables
 //! make segments and deltas small, so that a test of seconds passes through what takes a busy member hours.
 //!
 //! - `QUORATE_FAILPOINT=wal-after-write=kill:3` ends the process at the third visit of that place; several are parted by commas.

@@ -7,6 +7,7 @@ pub mod abort;
 pub mod clock;
 pub mod failpoint;
 pub mod files;
+#[cfg(feature = "simulation")]
 pub mod files_sim;
 pub mod host;
 pub mod in_progress;

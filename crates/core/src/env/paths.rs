@@ -1,9 +1,10 @@
 //! Counts how often each optional code path runs, so that the simulator can prove that it reached
 //! all of them.
 //!
-//! The counters are thread-local because a simulated cluster runs on one thread. The server never
-//! reads them. Give every new threshold, cache or fast path a [`Path`].
+//! The counters are thread-local because a simulated cluster runs on one thread. They exist only with the
+//! feature `simulation`. Give every new threshold, cache or fast path a [`Path`].
 
+#[cfg(feature = "simulation")]
 use std::cell::Cell;
 
 macro_rules! paths {
@@ -89,16 +90,22 @@ paths! {
     LeaseRecordCleared,
 }
 
+#[cfg(feature = "simulation")]
 thread_local! {
     static HITS: [Cell<u64>; Path::ALL.len()] = const { [const { Cell::new(0) }; Path::ALL.len()] };
 }
 
 /// Counts one execution of `path` on this thread.
+#[cfg(feature = "simulation")]
 pub fn hit(path: Path) {
     HITS.with(|hits| hits[path as usize].set(hits[path as usize].get() + 1));
 }
 
+#[cfg(not(feature = "simulation"))]
+pub const fn hit(_: Path) {}
+
 /// Returns how often this thread has executed `path`.
+#[cfg(feature = "simulation")]
 pub fn hits(path: Path) -> u64 {
     HITS.with(|hits| hits[path as usize].get())
 }

@@ -233,6 +233,7 @@ impl Store {
     }
 
     /// What HashKV says at a revision of a store that was compacted at another, if this one has the whole history. For tests.
+    #[cfg(feature = "simulation")]
     pub fn hash_as_if(&self, rev: i64, compacted: i64) -> Result<u32, ReadError> {
         self.rows.load().hash_rows(rev, compacted, &|| false)
     }

@@ -184,11 +184,13 @@ impl Checkpointer {
     }
 
     /// True when a task waits.
+    #[cfg(feature = "simulation")]
     pub fn has_task(&self) -> bool {
         !self.held.is_empty() || !self.tasks.is_empty()
     }
 
     /// The next task, if one waits.
+    #[cfg(feature = "simulation")]
     pub fn next_task(&mut self) -> Option<CheckpointTask> {
         self.held.pop_front().or_else(|| self.tasks.try_recv().ok())
     }

@@ -15,7 +15,6 @@ use super::handle::Inner;
 use super::leadership::Preference;
 use super::peer_reports::PeerReports;
 use crate::env::mutation::{self, Mutation};
-use crate::state::FENCE_LEVEL;
 use crate::types::MemberId;
 use quorate_proto::entry::command::Op;
 use quorate_proto::entry::{self, AlarmAction, AlarmKind, FenceAction};
@@ -159,9 +158,6 @@ impl CorruptionMonitor {
         self.judge(driver, inner, now, &mut ops);
         self.take_back(driver, inner, now, &mut ops);
         ops.extend(self.fence_corrupt_follower(driver, inner, peers, now));
-        if !may_fence(inner) {
-            ops.retain(|op| matches!(op, Op::Alarm(_)));
-        }
         ops
     }
 
@@ -185,8 +181,7 @@ impl CorruptionMonitor {
         if compactions {
             self.compared = now;
         }
-        let may_fence = may_fence(inner);
-        if may_fence && self.comparison.lacks_digest(inner.standing.begun_at()) && self.may_propose(EVERYBODY, now) {
+        if self.comparison.lacks_digest(inner.standing.begun_at()) && self.may_propose(EVERYBODY, now) {
             tracing::info!("restarting the data digest: one member's digest cannot be compared");
             ops.push(Op::DigestBegin(entry::DigestBegin {}));
         }
@@ -197,11 +192,7 @@ impl CorruptionMonitor {
         for (member, evidence) in judgement.wrong {
             if self.may_propose(member, now) {
                 let member_id = format!("{member:016x}");
-                if !may_fence {
-                    tracing::error!(member_id, difference = %evidence, %evidence, "a member's data differs from the majority; it is isolated and rebuilt once every member has been seen to run this version");
-                    continue;
-                }
-                tracing::error!(member_id, difference = %evidence, %evidence, "a member's data differs from the majority; isolating and rebuilding it");
+                tracing::error!(member_id, difference = %evidence, "a member's data differs from the majority; isolating and rebuilding it");
                 ops.push(fence(FenceAction::Raise, member, 0));
             }
         }
@@ -209,7 +200,7 @@ impl CorruptionMonitor {
             && !inner.shared.has_alarm(AlarmKind::Corrupt)
             && self.may_propose(0, now)
         {
-            tracing::error!(difference = %evidence, %evidence, "members hold different data and no majority agrees; cannot tell which one is corrupt");
+            tracing::error!(difference = %evidence, "members hold different data and no majority agrees; cannot tell which one is corrupt");
             let kind = AlarmKind::Corrupt.into();
             ops.push(Op::Alarm(entry::Alarm { action: AlarmAction::Raise.into(), member: 0, kind, is_manual: false }));
         }
@@ -217,7 +208,7 @@ impl CorruptionMonitor {
             && self.warned.is_none_or(|at| now.saturating_sub(at) >= TOLD_AGAIN)
         {
             self.warned = Some(now);
-            tracing::error!(difference = %evidence, %evidence, "members hold different data; need the unreachable members to tell which one is corrupt");
+            tracing::error!(difference = %evidence, "members hold different data; need the unreachable members to tell which one is corrupt");
         }
     }
 
@@ -367,11 +358,6 @@ fn fence(action: FenceAction, member: MemberId, since: u64) -> Op {
 
 fn is_answer(message: &Message) -> bool {
     matches!(message.get_msg_type(), MessageType::MsgHeartbeatResponse | MessageType::MsgAppendResponse)
-}
-
-/// Whether every member knows the commands that are proposed here: one of an older build would stop at them. Alarms all know.
-fn may_fence(inner: &Inner) -> bool {
-    inner.entry_level() >= FENCE_LEVEL
 }
 
 fn own(inner: &Inner) -> DigestReport {

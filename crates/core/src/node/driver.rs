@@ -115,8 +115,6 @@ pub(super) struct RaftDriver {
     pub histories: PeerHistories,
     /// Draws the epochs' IDs. The simulator clears it to write the data of a release without epochs.
     pub epoch_seed: Option<u64>,
-    /// This member has lost acknowledged entries, and its leader cannot send them again.
-    pub cannot_catch_up: bool,
     rounds: ReadIndexQueue,
     /// Requests of members whose word completes the quorum; only a crowd's pause holds them.
     confirmed: ReadIndexQueue,
@@ -164,7 +162,6 @@ impl RaftDriver {
             told_behind: false,
             histories,
             epoch_seed: Some(settings.seed.unwrap_or_else(rand::random)),
-            cannot_catch_up: false,
             rounds: ReadIndexQueue::default(),
             confirmed: ReadIndexQueue::default(),
             now: Duration::ZERO,

@@ -1,30 +1,27 @@
 //! What the API layer and the peers hold: propose, wait for a fresh read, ask how things stand.
 
+mod errors;
+mod inner;
 mod leases;
 mod outages;
 
-use super::digest_report::LocalDigests;
-use super::entry_room::{EntryRoom, entry_bytes};
+pub use self::errors::ProposeError;
+use self::errors::refused;
+pub(super) use self::inner::{Gauges, Inner, RequestLimits};
+use super::entry_room::entry_bytes;
 use super::history_conflict::HistoryConflict;
 use super::inbox::{CheckedChange, ECHO, LoopEvent, PROPOSAL, READ, READ_REQUEST};
-use super::observer::NodeObserver;
-use super::outage::Outage;
 use super::proposal_claim::{self, WithdrawClaim};
 use super::raft_memory::RaftMemory;
-use super::timeline::{Phase, Timeline};
-use super::wait::{PendingResponse, WaitError, WaitTable};
-use crate::env::clock::Clock;
+use super::timeline::Phase;
+use super::wait::{PendingResponse, WaitError};
 use crate::env::mutation::{self, Mutation};
-use crate::lease::{ExpirySize, LeaseClock, UnappliedLeaseChanges};
 use crate::mvcc::Store;
-use crate::queue::{Sender, WakeClass};
+use crate::queue::WakeClass;
 use crate::snapshot::{PinnedSnapshot, Receiver, SnapshotError};
 use crate::state::{self, ApplyResponse, Shared};
 use crate::types::{LeaseId, MemberId};
-use arc_swap::ArcSwap;
 use bytes::Bytes;
-use crossbeam_channel::TrySendError;
-use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_proto::entry::{Command, Proposal, command::Op};
 use quorate_proto::peer::BatchId;
@@ -32,38 +29,9 @@ use quorate_proto::state::MemberChange;
 use raft::eraftpb::{Message, MessageType};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
-
-/// Why a request got no result from the state machine. After `TimedOut`, `TimedOutLeaderFailure` and
-/// `Stopped`, a write may have been applied or may be applied later.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ProposeError {
-    #[error("no leader")]
-    NoLeader,
-    #[error("leader changed")]
-    LeaderChanged,
-    #[error("request timed out")]
-    TimedOut,
-    #[error("request timed out, possibly due to previous leader failure")]
-    TimedOutLeaderFailure,
-    /// The write timed out before a leader was known, and can never be applied.
-    #[error("request timed out without a leader")]
-    Withdrawn,
-    #[error("too many requests")]
-    TooManyRequests,
-    #[error("server stopped")]
-    Stopped,
-    #[error("not leader")]
-    NotLeader,
-    #[error("bad leader transferee")]
-    BadTransferee,
-    #[error("the lease has too many keys to list in memory; raise --memory-limit")]
-    TooManyKeys,
-    #[error("unhealthy cluster")]
-    Unhealthy,
-}
 
 /// How the member stands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,114 +78,6 @@ pub(super) enum Reply {
     Transferred(Result<(), ProposeError>),
     /// It did not get into the log, and never will.
     NotProposed(ProposeError),
-}
-
-/// Numbers the loop keeps current for everyone.
-///
-/// Each field is published separately, so two loads can see different turns of the loop. The loop
-/// stores `committed` before a follower can learn of the commit. It clears `sure_until` before it
-/// sends a leadership transfer.
-#[derive(Default)]
-pub(super) struct Gauges {
-    pub leader: AtomicU64,
-    pub term: AtomicU64,
-    pub committed: AtomicU64,
-    pub last_index: AtomicU64,
-    pub last_term: AtomicU64,
-    /// The log waits for space on its disk.
-    pub log_full: AtomicBool,
-    /// The loop writes the log by itself at this moment, and waits for the disk.
-    pub writing: AtomicBool,
-    /// As the leader it waits for a quorum to confirm reads.
-    pub confirming: AtomicBool,
-    pub is_leader: AtomicBool,
-    pub is_learner: AtomicBool,
-    /// Before this time, in nanoseconds of the member's clock, no other member can lead; 0: that is not known.
-    pub sure_until: AtomicU64,
-    /// A lone voter that leads and has committed in its term: what is published is linearizable as it is.
-    pub reads_are_fresh: AtomicBool,
-    /// The feature level that entries made here carry, where it is above the cluster's.
-    pub raise_level: AtomicU32,
-    /// Set by [`NodeHandle::set_leader_priority`].
-    pub leader_priority: AtomicI32,
-    /// Bytes of proposals between the API layer and their application.
-    pub pending_bytes: AtomicI64,
-    pub pending: AtomicI64,
-    pub failed: AtomicU64,
-    pub leader_changes: Arc<AtomicU64>,
-    /// Times that old log could not be read for a follower.
-    pub log_read_failures: AtomicU64,
-    /// Spares calls the lock of [`Inner::outage`].
-    pub has_outage: AtomicBool,
-    pub hides_outages: AtomicBool,
-    /// The member must keep a copy of its database before it takes a snapshot.
-    pub lacks_copy: AtomicBool,
-}
-
-/// Bounds and durations of requests.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct RequestLimits {
-    pub timeout: Duration,
-    pub election: Duration,
-    /// Seconds.
-    pub min_lease_ttl: i64,
-}
-
-pub(super) struct Inner {
-    pub member_id: MemberId,
-    pub cluster_id: u64,
-    pub origin: AtomicU64,
-    pub history_conflicts: ArcSwap<Vec<HistoryConflict>>,
-    pub inbox: Sender<LoopEvent>,
-    pub ports: WaitTable<Reply>,
-    pub gauges: Gauges,
-    pub store: Arc<Store>,
-    pub shared: Arc<Shared>,
-    /// The loop wants word of what is applied; else it looks by itself at its next turn.
-    /// The loop stores this flag and then loads the applied index. The apply thread stores the
-    /// index and then loads the flag. Both use a `SeqCst` fence, so one sees the other's store.
-    pub applied_wanted: AtomicBool,
-    pub clock: Mutex<LeaseClock>,
-    /// Written by the raft loop. Lock order: `clock`, this, the lease table.
-    pub unapplied_leases: Mutex<UnappliedLeaseChanges>,
-    pub time: Clock,
-    pub leader_changes: watch::Sender<u64>,
-    /// When, by `time`.
-    pub leader_lost: ArcSwap<Option<Duration>>,
-    /// What followers that are too far behind are sent.
-    pub view: Mutex<Option<Arc<PinnedSnapshot>>>,
-    /// Where a snapshot's rows are received.
-    pub receiver: Receiver,
-    pub limits: RequestLimits,
-    pub memory: RaftMemory,
-    pub entry_room: EntryRoom,
-    /// The size of the next expiry command, and the index after which the applier has counted it.
-    pub expiry_size: Mutex<Option<(u64, ExpirySize)>>,
-    pub meter: Arc<dyn NodeObserver>,
-    /// What this member says of its state.
-    pub standing: LocalDigests,
-    /// This member is set aside: it serves nobody.
-    pub fenced: watch::Sender<bool>,
-    pub outage: watch::Sender<Option<Outage>>,
-    /// The least index of the snapshot that is to replace this member's rows; 0 when none is awaited.
-    pub rows_wanted: AtomicU64,
-    pub timeline: Timeline,
-}
-
-impl Inner {
-    pub fn waits_for_space(&self) -> bool {
-        self.gauges.log_full.load(Ordering::Acquire) || self.store.is_disk_full()
-    }
-
-    /// The feature level that an entry made here carries.
-    pub fn entry_level(&self) -> u32 {
-        self.shared.feature_level().max(self.gauges.raise_level.load(Ordering::Acquire))
-    }
-
-    /// True while this member is set aside: what it holds must reach nobody.
-    pub fn is_fenced(&self) -> bool {
-        self.shared.fenced_at(self.member_id).is_some()
-    }
 }
 
 /// The node's handle: cheap to clone, usable from any thread.
@@ -501,11 +361,8 @@ impl NodeHandle {
     /// Proposals that clients of the follower `from` made, each an encoded `Proposal`; what is none is dropped.
     ///
     /// # Errors
-    /// If none was taken. `NotLeader` is returned only without an `id`, because an earlier copy of that batch may have been taken.
-    pub fn forwarded(&self, from: MemberId, id: Option<BatchId>, mut proposals: Vec<Bytes>) -> Result<(), ProposeError> {
-        if id.is_none() && !self.status().is_leader {
-            return Err(ProposeError::NotLeader);
-        }
+    /// If none was taken.
+    pub fn forwarded(&self, from: MemberId, id: BatchId, mut proposals: Vec<Bytes>) -> Result<(), ProposeError> {
         // In an entry, one that no member can read or carry out would stop them all, at every start.
         let is_sound = |p: &Bytes| match Proposal::decode(p.clone()) {
             Ok(proposal) if proposal.command.as_ref().is_some_and(|c| c.op.is_some()) => true,
@@ -520,11 +377,6 @@ impl NodeHandle {
         };
         proposals.retain(is_sound);
         self.0.inbox.try_send_as(LoopEvent::Forwarded(from, id, proposals), PROPOSAL).map_err(refused)
-    }
-
-    /// Proposals of this member's clients that the leader we sent them to did not take: they wait for the next leader.
-    pub fn proposals_again(&self, proposals: Vec<Bytes>) -> Result<(), ProposeError> {
-        proposals.into_iter().try_for_each(|p| self.send(LoopEvent::Propose(p, None)))
     }
 
     pub fn report_unreachable(&self, id: MemberId) {
@@ -637,13 +489,6 @@ fn class_of(messages: &[Message], gauges: &Gauges) -> WakeClass {
     }
     let asks = |m: &Message| m.get_msg_type() == MessageType::MsgReadIndex;
     if messages.iter().all(asks) { READ_REQUEST } else { WakeClass::URGENT }
-}
-
-fn refused(e: TrySendError<LoopEvent>) -> ProposeError {
-    match e {
-        TrySendError::Full(_) => ProposeError::TooManyRequests,
-        TrySendError::Disconnected(_) => ProposeError::Stopped,
-    }
 }
 
 /// Counts a proposal among those pending for as long as it lives, and then among the failed ones if it is one: as in etcd, when its time

@@ -39,7 +39,7 @@ pub(super) enum LoopEvent {
     /// An encoded proposal, with a claim if its request can still withdraw it.
     Propose(Bytes, Option<SendClaim>),
     /// Proposals of this follower's clients.
-    Forwarded(MemberId, Option<BatchId>, Vec<Bytes>),
+    Forwarded(MemberId, BatchId, Vec<Bytes>),
     ChangeMembers(CheckedChange),
     /// A reader waits under this sequence.
     Read(u64),

@@ -38,6 +38,7 @@ mod raft_loop;
 mod raft_memory;
 mod read_index;
 mod settings;
+#[cfg(feature = "simulation")]
 pub mod sim;
 mod start;
 mod timeline;

@@ -177,7 +177,7 @@ impl PeerHistories {
         peer
     }
 
-    /// Returns the last stamp of `peer`. A release up to 0.3.0 has none.
+    /// Returns the last stamp of `peer`.
     pub fn stamp_of(&self, peer: MemberId) -> Option<&HistoryStamp> {
         self.peers.get(&peer).map(|peer| &peer.stamp)
     }

@@ -96,7 +96,7 @@ impl PeerNotices {
         self.0.get(&id).and_then(|peer| peer.probe_age).is_some_and(|age| age <= max_age)
     }
 
-    /// Returns true if the notices of `id` have ended more than `limit` ago. Releases up to 0.3.0 send none.
+    /// Returns true if the notices of `id` have ended more than `limit` ago.
     pub fn has_ceased(&self, id: MemberId, limit: Duration) -> bool {
         self.0.get(&id).is_some_and(|peer| peer.age > limit)
     }

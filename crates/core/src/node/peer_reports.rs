@@ -1,7 +1,6 @@
 //! The health reports that members attach to heartbeats and their responses. This module performs no I/O.
 //!
-//! A report uses `index` and `reject_hint`, which Raft ignores in those messages. Older members send
-//! zeros, which cause no action.
+//! A report uses `index` and `reject_hint`, which Raft ignores in those messages.
 
 use crate::types::MemberId;
 use raft::eraftpb::{Message, MessageType};
@@ -28,7 +27,7 @@ pub(super) struct Report {
     pub is_recipient_leaving: bool,
     /// The notices of a quorum of followers have recently reached the sender without a pause.
     pub has_steady_peers: bool,
-    /// The sender and the voters whose notices and probes reach it, as a [`voter_bit`] each. Releases up to 0.3.0 send 0.
+    /// The sender and the voters whose notices and probes reach it, as a [`voter_bit`] each.
     pub connected_voters: u32,
 }
 
@@ -74,11 +73,6 @@ impl Report {
             has_steady_peers: flag(8),
             connected_voters: (message.reject_hint >> 32) as u32,
         }
-    }
-
-    /// Releases up to 0.2.0 send no reports.
-    pub fn is_from_older_release(self) -> bool {
-        self == Self::default()
     }
 }
 
@@ -138,7 +132,7 @@ impl PeerReports {
 
     /// Returns true unless `id` is silent, or reports a fault that can keep it from storing entries.
     pub fn can_store_entries(&self, id: MemberId, max_age: Duration) -> bool {
-        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block || report.is_from_older_release())
+        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block)
     }
 
     fn find(&self, id: MemberId, max_age: Duration) -> Option<Report> {
@@ -162,7 +156,6 @@ mod tests {
         for (peer, report, expected) in [
             ("healthy", Report { is_healthy: true, ..current }, true),
             ("corrupt", Report { has_corrupt_block: true, ..current }, true),
-            ("older", Report::default(), true),
             ("stalled", current, false),
         ] {
             let mut response = Message { from: 2, ..Message::default() };

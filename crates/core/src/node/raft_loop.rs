@@ -66,8 +66,6 @@ pub struct PeerMessage {
 pub struct PeerLink {
     /// Identifies the open connection for proposals. While it lasts, no forwarded proposal is lost.
     pub session: Option<u64>,
-    /// False for a peer of an older release.
-    pub accepts_batch_ids: bool,
     /// The peer's limit for this member's uncommitted proposals, if it has stated one.
     pub max_forwarded_bytes: Option<u64>,
     /// The size of the proposals that wait for that connection.
@@ -82,7 +80,7 @@ pub struct PeerLink {
 pub trait PeerSink: Send + Sync {
     fn send(&self, messages: Vec<Message>);
     /// Hands encoded proposals of our clients to the leader. Called only if its link has a session.
-    fn forward(&self, _leader: MemberId, _id: Option<BatchId>, _proposals: Vec<Bytes>) {}
+    fn forward(&self, _leader: MemberId, _id: BatchId, _proposals: Vec<Bytes>) {}
     fn link(&self, _peer: MemberId) -> PeerLink {
         PeerLink::default()
     }

@@ -84,6 +84,7 @@ impl<T> Drop for PendingResponse<T> {
 
 impl<T> PendingResponse<T> {
     /// The answer if it has come.
+    #[cfg(feature = "simulation")]
     pub fn try_answer(&mut self) -> Option<T> {
         self.receiver.try_recv().ok()
     }

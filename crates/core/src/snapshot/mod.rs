@@ -11,6 +11,7 @@
 //! complete folder by the mark's index and takes it up.
 
 pub mod data_dirs;
+#[cfg(feature = "simulation")]
 pub mod data_dirs_mem;
 pub mod kept_databases;
 pub mod pinned;

@@ -1,41 +1,10 @@
 //! A state's origin and the epochs that led to it. `ANCESTRY.md` has the design. This module performs no I/O.
 
+pub use quorate_proto::descent::{INITIAL_TERM, covers, is_same_epoch, lacks_id};
 pub use quorate_proto::state::Epoch;
 
 /// Older epochs are forgotten.
 pub const MAX_EPOCHS: usize = 1024;
-
-/// How one state relates to another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Relation {
-    Same,
-    Ancestor,
-    Descendant,
-    /// The states have one origin, and each has entries that the other lacks.
-    Forked,
-    /// The origins differ.
-    Unrelated,
-    /// The older state precedes all epochs that the newer one has recorded, or its epoch lacks an ID.
-    Unknown,
-}
-
-/// The term of a new or restored state. It has no leader, so the origin identifies it.
-pub const INITIAL_TERM: u64 = 1;
-
-/// Returns true if the epoch's leader, or the member that recorded it, stored no ID.
-pub fn lacks_id(epoch: Epoch) -> bool {
-    epoch.id == 0 && epoch.term > INITIAL_TERM
-}
-
-/// Returns whether two epochs have the same term and leader, or `None` if that is unknown.
-pub fn is_same_epoch(one: Epoch, other: Epoch) -> Option<bool> {
-    (one.term != other.term || !(lacks_id(one) || lacks_id(other))).then_some((one.term, one.id) == (other.term, other.id))
-}
-
-/// Returns whether `epoch` reaches `position`, or `None` if that is unknown.
-pub fn covers(epoch: Epoch, position: Epoch) -> Option<bool> {
-    if epoch.last_index < position.last_index { Some(false) } else { is_same_epoch(epoch, position) }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ancestry {
@@ -136,23 +105,10 @@ impl Ancestry {
         let is_older = position.term < self.epochs[0].term && position.last_index < self.epochs[0].last_index;
         if is_older { None } else { self.epoch(position.term).map_or(Some(false), |epoch| covers(epoch, position)) }
     }
-
-    /// Returns what this state is to `other`.
-    pub fn relation(&self, other: &Self) -> Relation {
-        match (self.contains(other.position()), other.contains(self.position())) {
-            _ if self.origin != other.origin => Relation::Unrelated,
-            (Some(true), Some(true)) => Relation::Same,
-            (Some(true), _) => Relation::Descendant,
-            (_, Some(true)) => Relation::Ancestor,
-            (Some(false), Some(false)) => Relation::Forked,
-            _ => Relation::Unknown,
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Relation::*;
     use super::*;
     use prost::Message;
 
@@ -170,19 +126,19 @@ mod tests {
         let (original, rolled_back) = (elect(&image, 3, 0xb, 5), elect(&image, 3, 0xc, 5));
         let mut longer = image.clone();
         longer.advance(12, 2, &[]);
-        for (one, other, forward, backward) in [
-            (&image, &image, Same, Same),
-            (&image, &original, Ancestor, Descendant),
-            (&image, &longer, Ancestor, Descendant),
-            (&original, &rolled_back, Forked, Forked),
-            (&longer, &rolled_back, Forked, Forked),
-            (&original, &elect(&image, 4, 0xd, 50), Forked, Forked),
-            (&image, &Ancestry { origin: 8, ..image.clone() }, Unrelated, Unrelated),
-            (&Ancestry::new(9, 3, 14), &original, Unknown, Unknown),
-            (&Ancestry::new(9, 3, 14), &Ancestry::new(9, 3, 14), Unknown, Unknown),
-            (&Ancestry::new(9, 3, 14), &image, Unknown, Unknown),
+        let (yes, no) = (Some(true), Some(false));
+        for (one, other, expected) in [
+            (&image, &image, (yes, yes)),
+            (&image, &original, (no, yes)),
+            (&image, &longer, (no, yes)),
+            (&original, &rolled_back, (no, no)),
+            (&longer, &rolled_back, (no, no)),
+            (&original, &elect(&image, 4, 0xd, 50), (no, no)),
+            (&Ancestry::new(9, 3, 14), &original, (no, None)),
+            (&Ancestry::new(9, 3, 14), &Ancestry::new(9, 3, 14), (None, None)),
+            (&Ancestry::new(9, 3, 14), &image, (None, no)),
         ] {
-            assert_eq!((one.relation(other), other.relation(one)), (forward, backward), "{one:?} and {other:?}");
+            assert_eq!((one.contains(other.position()), other.contains(one.position())), expected, "{one:?} and {other:?}");
         }
     }
 
@@ -192,7 +148,7 @@ mod tests {
         let last = (3..5000).fold(first.clone(), |state, term| elect(&state, term, u64::MAX - term, 1));
         let row = quorate_proto::state::Applied { epochs: last.epochs().to_vec(), ..Default::default() };
         assert!(last.epochs().len() == MAX_EPOCHS && row.encoded_len() < 24 << 10);
-        assert_eq!(last.relation(&first), Unknown);
+        assert_eq!(last.contains(first.position()), None);
     }
 
     #[test]

@@ -14,20 +14,13 @@ use std::sync::atomic::Ordering;
 ///
 /// 1: the first. 2: downgrades of the API's version, fences, comparisons of hashes, the digest's second beginning. 3: users and roles.
 /// 4: imports, and holds of leases. 5: takeovers. 6: permanent standbys, and copies of their sources' users.
-/// A cluster's level is that of its newest entries; the leader raises it once every member knows a higher one. Nothing of a level is
-/// written before the cluster has it, so that an older program never skips what it does not know.
+/// A cluster's level is that of its newest entries. Nothing above [`BASE_LEVEL`] is written before the leader has raised the level,
+/// so that an older program never skips what it does not know.
 pub const FEATURE_LEVEL: u32 = 6;
-/// The level that a cluster is raised to by itself. A higher one waits until somebody asks for what is in it, so that a cluster that needs none of
-/// that can go back to an older program.
-pub const COMMON_LEVEL: u32 = 3;
-/// The level from which an entry may set a member aside, ask for a hash of the history, or begin the digest anew.
-pub const FENCE_LEVEL: u32 = 2;
+/// The least level of a new entry. Every supported peer knows it.
+pub const BASE_LEVEL: u32 = 5;
 /// The level from which an entry may change users and roles, or sign somebody in.
 pub const AUTH_LEVEL: u32 = 3;
-/// The level from which an entry may take up another cluster's state, or hold the leases.
-pub const IMPORT_LEVEL: u32 = 4;
-/// The level from which an entry may have the cluster go on without the one that it followed.
-pub const TAKEOVER_LEVEL: u32 = 5;
 /// The level from which every member of a standby rejects clients' writes, and an entry may replace its users and roles.
 pub const STANDBY_LEVEL: u32 = 6;
 /// Version of the durable rows' format that this build writes; it reads no later one.

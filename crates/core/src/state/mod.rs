@@ -26,7 +26,7 @@ pub mod time_marks;
 mod txn;
 
 pub use brief::brief;
-pub use feature_level::{AUTH_LEVEL, COMMON_LEVEL, FEATURE_LEVEL, FENCE_LEVEL, IMPORT_LEVEL, STANDBY_LEVEL, TAKEOVER_LEVEL};
+pub use feature_level::{AUTH_LEVEL, BASE_LEVEL, FEATURE_LEVEL, STANDBY_LEVEL};
 pub use fences::{Fence, Fences};
 pub use host::ApplyHost;
 pub use members::MemberRefusal;

@@ -249,6 +249,7 @@ impl StateMachine {
     }
 
     /// Flips a bit of the digest: what a simulation does to the applied state.
+    #[cfg(feature = "simulation")]
     pub fn flip_digest(&mut self, bit: u32) {
         self.position.digest ^= 1 << (bit % u128::BITS);
     }

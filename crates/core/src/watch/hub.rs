@@ -71,6 +71,7 @@ impl WatchHub {
     }
 
     /// A hub that works only inside [`WatchHub::drive`] and [`WatchHub::tick`], for simulation.
+    #[cfg(feature = "simulation")]
     pub fn without_threads(history: Arc<dyn History>, options: HubOptions) -> Self {
         Self::build(history, options, Some(AtomicU64::new(0)))
     }

@@ -19,6 +19,8 @@ use crate::terminal;
 /// Flags of the command.
 pub const FLAGS: &[Flag] = &[flag("interactive", Kind::Bool, "prompt for each part of the transaction").short('i')];
 
+const NOT_UTF8: &str = r#"the transaction is not UTF-8: save it as UTF-8, and write other bytes as in "\xff""#;
+
 /// Runs the command.
 pub async fn run(mut cx: Context) -> CommandResult {
     if !cx.args().is_empty() {
@@ -46,7 +48,8 @@ fn paragraph<T>(input: &mut impl BufRead, name: Option<&str>, parse: impl Fn(&[u
         if let Some(name) = name.filter(|_| !line.ends_with(b"\n")) {
             return Err(failure::invalid_input(format!("EOF\nAn empty line must follow {name}.")));
         }
-        match line.trim_ascii() {
+        let line = quorate_cli::text::decode(&line).map_err(|_| failure::invalid_input(NOT_UTF8.to_owned()))?;
+        match line.as_bytes().trim_ascii() {
             b"" => return Ok(parsed),
             line => parsed.push(parse(line)?),
         }

@@ -14,6 +14,7 @@ use rustix::fs::{Access, AtFlags, CWD, RenameFlags, accessat, renameat_with};
 
 use super::start_error::StartError;
 use crate::env::failpoint::{self, Failpoint};
+use quorate_cli::exit_code;
 
 /// The prefix of the directory of a check, of a switch's unfinished copy, and of an original that is being removed.
 const REHEARSAL: &str = ".checking";
@@ -60,7 +61,7 @@ impl Exchange {
         let lock = File::open(dir).map_err(|e| disk_error(dir, &e))?;
         lock.try_lock().map_err(|_| StartError::Conversion {
             text: format!("{}: another process is converting it", dir.display()),
-            code: 3,
+            code: exit_code::IN_USE,
         })?;
         for path in rehearsals(dir) {
             if let Err(error) = fs::remove_dir_all(&path) {
@@ -181,7 +182,10 @@ pub(super) fn check_exchange(staging: &Path) -> Result<(), StartError> {
     let (one, other) = (staging.join(".one"), staging.join(".other"));
     fs::create_dir(&one).and_then(|()| fs::create_dir(&other)).and_then(|()| exchange(&one, &other)).map_err(|e| {
         let advice = "nothing was changed. Use `quorate snapshot export` and restore into another directory";
-        StartError::Conversion { text: format!("{}: cannot exchange directories here ({e}); {advice}", staging.display()), code: 5 }
+        StartError::Conversion {
+            text: format!("{}: cannot exchange directories here ({e}); {advice}", staging.display()),
+            code: exit_code::DISK,
+        }
     })
 }
 
@@ -230,12 +234,12 @@ fn rehearsals(dir: &Path) -> impl Iterator<Item = PathBuf> {
 fn cleanup_error(staging: &Path, error: &io::Error) -> StartError {
     StartError::Conversion {
         text: format!("cannot clean up {} after an interrupted conversion: {error}; check its owner", staging.display()),
-        code: 5,
+        code: exit_code::DISK,
     }
 }
 
 pub(super) fn disk_error(dir: &Path, error: &io::Error) -> StartError {
-    StartError::Conversion { text: format!("cannot convert {}: {error}", dir.display()), code: 5 }
+    StartError::Conversion { text: format!("cannot convert {}: {error}", dir.display()), code: exit_code::DISK }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
 use super::start_error::StartError;
+use quorate_cli::exit_code;
 
 /// The file in a data directory with a member's state of the switches that it took part in.
 pub const SWITCH_RECORD: &str = "member/switch.json";
@@ -37,7 +38,7 @@ fn rejection(dir: &Path, found: &str) -> StartError {
          should hold the data, and convert the copy",
         dir.display()
     );
-    StartError::Conversion { text, code: 4 }
+    StartError::Conversion { text, code: exit_code::WRONG_DATA }
 }
 
 /// Returns the mount ID. Linux before 5.8 has none, so a directory's device stands for it there.

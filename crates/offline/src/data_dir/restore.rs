@@ -20,6 +20,7 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_backup::download::Download;
 use quorate_backup::restore::BINDING_FILE;
+use quorate_cli::exit_code;
 use quorate_cli::private;
 use quorate_proto::entry::{Batch, command::Op};
 use quorate_proto::state::Applied;
@@ -138,7 +139,7 @@ pub(super) fn check_v2_keys_with(dir: &Path, wal: &WalOutline) -> Result<(), Sta
         Err(error) => format!("etcd's v2 store may have keys that would be lost, and cannot be read ({error})"),
     };
     let remedy = "Save them through etcd's v2 API, and pass --discard-v2-keys (to a member, QUORATE_DISCARD_V2_KEYS=true)";
-    Err(StartError::Conversion { text: format!("{why}; nothing was changed. {remedy}"), code: 4 })
+    Err(StartError::Conversion { text: format!("{why}; nothing was changed. {remedy}"), code: exit_code::WRONG_DATA })
 }
 
 fn read_rows(file: &Path, folder: &Path, settings: &DiskSettings, options: &RestoreOptions) -> Result<Restoring, StartError> {

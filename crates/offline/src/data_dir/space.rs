@@ -6,6 +6,7 @@ use super::exchange::disk_error;
 use super::start_error::StartError;
 use crate::mvcc::Store;
 use crate::snapshot::{EtcdCluster, EtcdMemberFiles};
+use quorate_cli::exit_code;
 
 /// Space for the write-ahead log and for the first writes.
 const SPARE_BYTES: u64 = 128 << 20;
@@ -54,7 +55,7 @@ pub fn check_for_etcd<'a>(
              --quota-backend-bytes to at least {needed}",
             bytes * 100 / quota.max(1)
         );
-        return Err(StartError::Conversion { text, code: 5 });
+        return Err(StartError::Conversion { text, code: exit_code::DISK });
     }
     require_free(dir, needed).map(|()| files)
 }

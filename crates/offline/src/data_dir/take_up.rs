@@ -14,6 +14,7 @@ use super::start_check::check_new_wal;
 use super::start_error::StartError;
 use crate::env::files::RealFiles;
 use crate::snapshot::{Founding, RestoreOptions, founding, read_etcd_cluster};
+use quorate_cli::exit_code;
 use quorate_proto::state::Member;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use std::fs::File;
@@ -28,15 +29,17 @@ const ASIDE: &str = "restored-by-etcdutl";
 /// When what is there is damaged, or the disk fails.
 pub fn take_up(settings: &DiskSettings) -> Result<(), StartError> {
     let (dir, aside) = (&settings.data_dir, settings.data_dir.join(ASIDE));
-    let fail = |path: &Path, e: std::io::Error| StartError::Conversion { text: format!("{}: {e}", path.display()), code: 5 };
+    let fail =
+        |path: &Path, e: std::io::Error| StartError::Conversion { text: format!("{}: {e}", path.display()), code: exit_code::DISK };
     if inspect(settings)?.is_none() && !aside.exists() {
         return Ok(());
     }
     quorate_cli::private::create_dir(&aside).map_err(|e| fail(&aside, e))?;
     let alone = File::open(&aside).map_err(|e| fail(&aside, e))?;
-    alone
-        .try_lock()
-        .map_err(|_| StartError::Conversion { text: format!("{}: another process is converting it", aside.display()), code: 3 })?;
+    alone.try_lock().map_err(|_| StartError::Conversion {
+        text: format!("{}: another process is converting it", aside.display()),
+        code: exit_code::IN_USE,
+    })?;
     if founding(dir).is_some() {
         std::fs::rename(dir.join("member"), aside.join("member")).map_err(|e| fail(dir, e))?;
     }
@@ -90,7 +93,7 @@ pub(super) fn check_interrupted(dir: &Path) -> Result<(), StartError> {
         restored.display(),
         dir.join("member").display()
     );
-    Err(StartError::Conversion { text, code: 4 })
+    Err(StartError::Conversion { text, code: exit_code::WRONG_DATA })
 }
 
 /// Fails if `path` is a directory whose contents this user may not delete.
@@ -100,7 +103,7 @@ fn check_removable(path: &Path) -> Result<(), StartError> {
     }
     let fail = |error: std::io::Error| StartError::Conversion {
         text: format!("cannot write {}: {error}; check its owner", path.display()),
-        code: 5,
+        code: exit_code::DISK,
     };
     let mut entries = path.read_dir().map_err(fail)?.flatten().peekable();
     if entries.peek().is_some() {
@@ -110,7 +113,10 @@ fn check_removable(path: &Path) -> Result<(), StartError> {
 }
 
 fn damaged(aside: &Path) -> StartError {
-    StartError::Conversion { text: format!("{}: it is damaged; restore the snapshot again", aside.display()), code: 4 }
+    StartError::Conversion {
+        text: format!("{}: it is damaged; restore the snapshot again", aside.display()),
+        code: exit_code::WRONG_DATA,
+    }
 }
 
 fn plan_of(from: &Path, Founding { cluster: cluster_id, member: member_id, members }: Founding) -> BootstrapPlan {

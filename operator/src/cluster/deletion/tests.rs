@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::super::fake::Fake;
 use super::*;
+use crate::kubernetes::fake::Fake;
 
 const API: &str = "/apis/quorate.io/v1alpha1/namespaces/ns/quorate";
 const CLAIMS: &str = "/api/v1/namespaces/ns/persistentvolumeclaims";

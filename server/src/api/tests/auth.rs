@@ -25,7 +25,6 @@ impl World {
 
     async fn knowing_users(edit: impl FnOnce(&mut Context)) -> World {
         let world = World::start_edited(1, |_, _| {}, edit).await;
-        world.node.handle().raise_level(crate::state::AUTH_LEVEL);
         let version = entry::ClusterVersion { version: "3.7.0".into() };
         world.node.handle().propose(entry::Command { op: Some(entry::command::Op::ClusterVersion(version)) }).await.unwrap();
         world

@@ -1,6 +1,7 @@
 //! What the API layer tells of sizes, slow reads and broken streams, held against etcd's meaning of it.
 
 use super::*;
+use crate::telemetry::Family;
 use crate::telemetry::Metrics;
 
 /// A member whose limits and metrics a test has a hand on.
@@ -63,7 +64,7 @@ async fn broken_streams_are_counted() {
         let create = pb::WatchCreateRequest { key: vec![b'k'; key].into(), ..Default::default() };
         pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) }
     };
-    let failures = || metrics.stream_failures.with(&["watch", "receive"]).get();
+    let failures = || metrics.stream_failures.of(&["watch", "receive"]).get();
     let mut client = WatchClient::new(world.channel.clone());
     let (requests, stream) = mpsc::channel(1);
     requests.send(watch(1)).await.unwrap();

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -16,14 +16,9 @@ use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyD
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::{TlsError, TlsSettings};
-use crate::types::unmarked;
 
 /// A file written this recently may be written again within the same timestamp, so it is not yet trusted to be unchanged.
 const SETTLED_AFTER: Duration = Duration::from_secs(2);
-
-/// Where systems keep the authorities they trust; the first that exists is used.
-const SYSTEM_BUNDLES: [&str; 4] =
-    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsVersion {
@@ -102,7 +97,7 @@ pub(super) fn versions(settings: &TlsSettings) -> Result<Vec<&'static SupportedP
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    fs::read(path).and_then(unmarked).map_err(|e| TlsError::Read(path.to_owned(), e))
+    fs::read(path).map(|bytes| quorate_cli::text::decode_pem(&bytes)).map_err(|e| TlsError::Read(path.to_owned(), e))
 }
 
 /// Every certificate of a PEM file, at least one.
@@ -119,32 +114,24 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 
 /// The authorities of a bundle, or the system's when there is none.
 pub fn roots(bundle: Option<&Path>) -> Result<TrustStore, TlsError> {
-    let (path, strict) = match bundle {
-        Some(path) => (path.to_owned(), true),
-        None => {
-            let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
-            let found = named.into_iter().chain(SYSTEM_BUNDLES.map(PathBuf::from)).find(|p| p.exists());
-            (found.ok_or_else(|| TlsError::Rules("no trusted CA is configured, and the system has no CA bundle".into()))?, false)
-        }
+    let Some(path) = bundle else {
+        let store = Some(TrustStore::system()).filter(|store| !store.is_empty());
+        return store.ok_or_else(|| TlsError::Rules("no trusted CA is configured, and the system has no CA bundle".into()));
     };
     let mut store = TrustStore::default();
-    for cert in certificates(&path)? {
-        // A system bundle may hold relics; a bundle somebody chose must be good throughout.
-        if let Err(e) = store.add(cert)
-            && strict
-        {
-            return Err(TlsError::Parse(path, "certificates of authorities", e.to_string()));
-        }
+    for cert in certificates(path)? {
+        store.add(cert).map_err(|e| TlsError::Parse(path.to_owned(), "certificates of authorities", e.to_string()))?;
     }
     Ok(store)
 }
 
 /// Serial numbers (big-endian, no leading zeros) of a revocation list. As in etcd only the number decides, not the list's issuer.
 pub(super) fn revoked(path: &Path) -> Result<HashSet<Vec<u8>>, TlsError> {
-    let bytes = read(path)?;
+    let bytes = fs::read(path).map_err(|e| TlsError::Read(path.to_owned(), e))?;
+    let pem = quorate_cli::text::decode_pem(&bytes);
     let bad = |e: String| TlsError::Parse(path.to_owned(), "a certificate revocation list", e);
-    let lists = if bytes.starts_with(b"-----") {
-        CertificateRevocationListDer::pem_slice_iter(&bytes).collect::<Result<Vec<_>, _>>().map_err(|e| bad(e.to_string()))?
+    let lists = if pem.starts_with(b"-----") {
+        CertificateRevocationListDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().map_err(|e| bad(e.to_string()))?
     } else {
         vec![bytes.into()]
     };
@@ -181,5 +168,19 @@ impl FileFingerprint {
     pub(super) fn settled(&self) -> bool {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         self.0.iter().flatten().all(|m| now.saturating_sub(Duration::from_secs(m.3.max(0) as u64)) > SETTLED_AFTER)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn revocation_list_is_read_as_pem_or_der() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = crate::net::tls::testing::Authority::new(dir.path(), "ca").revoke(&[200]);
+        assert_eq!(revoked(&path).unwrap(), HashSet::from([vec![200]]));
+        fs::write(&path, CertificateRevocationListDer::from_pem_file(&path).unwrap()).unwrap();
+        assert_eq!(revoked(&path).unwrap(), HashSet::from([vec![200]]));
     }
 }

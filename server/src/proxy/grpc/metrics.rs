@@ -1,14 +1,15 @@
 //! What `/proxy/metrics` shows: etcd's names for its proxy, and the process.
 
-use std::fmt::Write;
+use prometheus::Registry;
 
-use crate::telemetry::instrument::Samples;
+use crate::telemetry::instrument::{self, register};
 use crate::telemetry::process::Process;
 use crate::telemetry::{Counter, Gauge};
 
 /// Counted by the services.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ProxyMetrics {
+    registry: Registry,
     pub cache_hits: Gauge,
     pub cache_keys: Gauge,
     pub cache_misses: Gauge,
@@ -22,52 +23,38 @@ pub struct ProxyMetrics {
     pub upstream_lease_renewals: Counter,
 }
 
-fn show(out: &mut String, name: &str, help: &str, instrument: &impl Samples) {
-    fn kind<S: Samples>(_: &S) -> &'static str {
-        S::KIND
+impl Default for ProxyMetrics {
+    fn default() -> Self {
+        let registry = Registry::new();
+        let gauge = |name: &str, help: &str| register(&registry, Gauge::new(name, help));
+        let counter = |name: &str, help: &str| register(&registry, Counter::new(name, help));
+        Self {
+            cache_hits: gauge("etcd_grpc_proxy_cache_hits_total", "Number of serializable reads served from the cache."),
+            cache_keys: gauge("etcd_grpc_proxy_cache_keys_total", "Number of responses in the cache."),
+            cache_misses: gauge("etcd_grpc_proxy_cache_misses_total", "Number of serializable reads forwarded to a member."),
+            events_coalescing: counter(
+                "etcd_grpc_proxy_events_coalescing_total",
+                "Number of event deliveries that coalescing saved the members.",
+            ),
+            watchers_coalescing: gauge(
+                "etcd_grpc_proxy_watchers_coalescing_total",
+                "Number of client watches that share another client's upstream watch.",
+            ),
+            upstream_watches: gauge("quorate_proxy_upstream_watches", "Number of watches that this proxy has open on members."),
+            lease_renewals: counter("quorate_proxy_lease_renewals_total", "Number of lease renewals received from clients."),
+            upstream_lease_renewals: counter(
+                "quorate_proxy_upstream_lease_renewals_total",
+                "Number of lease renewals forwarded to members.",
+            ),
+            registry,
+        }
     }
-    let _ = write!(out, "# HELP {name} {help}\n# TYPE {name} {}\n", kind(instrument));
-    instrument.write(out, name, "");
 }
 
 impl ProxyMetrics {
     /// The page, in Prometheus' text form.
     pub fn render(&self) -> String {
-        let mut out = String::new();
-        show(&mut out, "etcd_grpc_proxy_cache_hits_total", "Number of serializable reads served from the cache.", &self.cache_hits);
-        show(&mut out, "etcd_grpc_proxy_cache_keys_total", "Number of responses in the cache.", &self.cache_keys);
-        show(
-            &mut out,
-            "etcd_grpc_proxy_cache_misses_total",
-            "Number of serializable reads forwarded to a member.",
-            &self.cache_misses,
-        );
-        show(
-            &mut out,
-            "etcd_grpc_proxy_events_coalescing_total",
-            "Number of event deliveries that coalescing saved the members.",
-            &self.events_coalescing,
-        );
-        show(
-            &mut out,
-            "etcd_grpc_proxy_watchers_coalescing_total",
-            "Number of client watches that share another client's upstream watch.",
-            &self.watchers_coalescing,
-        );
-        show(
-            &mut out,
-            "quorate_proxy_upstream_watches",
-            "Number of watches that this proxy has open on members.",
-            &self.upstream_watches,
-        );
-        show(
-            &mut out,
-            "quorate_proxy_lease_renewals_total",
-            "Number of lease renewals received from clients.",
-            &self.lease_renewals,
-        );
-        let sent = &self.upstream_lease_renewals;
-        show(&mut out, "quorate_proxy_upstream_lease_renewals_total", "Number of lease renewals forwarded to members.", sent);
+        let sampled = Registry::new();
         let process = Process::now();
         for (name, help, value) in [
             ("process_cpu_seconds_total", "User and system CPU time, in seconds.", process.cpu_seconds),
@@ -76,11 +63,9 @@ impl ProxyMetrics {
             ("process_resident_memory_bytes", "Resident memory size, in bytes.", process.resident_bytes as f64),
             ("process_start_time_seconds", "Unix time at which the process started.", process.start_seconds),
         ] {
-            let gauge = Gauge::default();
-            gauge.set(value);
-            show(&mut out, name, help, &gauge);
+            register(&sampled, Gauge::new(name, help)).set(value);
         }
-        out
+        instrument::render(&self.registry) + &instrument::render(&sampled)
     }
 }
 

@@ -49,8 +49,10 @@ use self::{
 };
 use self::{pages::Sources, rights::Rights, upstream::PassThrough, upstream::Upstream, watch::Hub, watch::Watch};
 use super::{connections, discovery};
+use crate::exit::ExitError;
 use crate::net::{Address, ConnInfo, ConnectionLimit, ListenerConfig, ListenerSet, NetThreads, ServerTls};
-use crate::startup::{ExitError, MemoryBudget, notify_ready};
+use crate::startup::{MemoryBudget, notify_ready};
+use quorate_cli::exit_code;
 use quorate_cli::flags::Parsed;
 
 /// How long finite calls may take to end when the proxy stops: a member's default request timeout.
@@ -59,7 +61,7 @@ const DRAIN: Duration = Duration::from_secs(7);
 const ROOM: usize = 512 << 10;
 
 fn failed(why: impl std::fmt::Display) -> ExitError {
-    ExitError { text: why.to_string(), code: 1 }
+    ExitError { text: why.to_string(), code: exit_code::FAILED }
 }
 
 /// Serves until `stop` returns.

@@ -141,7 +141,8 @@ fn pair(flags: &Parsed, cert: &str, key: &str) -> Result<Option<(PathBuf, PathBu
 /// A certificate with a common name would make every client that user, where members know users by certificate.
 fn refuse_named(cert: &Path) -> Result<(), String> {
     let cannot = |e: &dyn std::fmt::Display| format!("certificate {}: {e}", cert.display());
-    for found in CertificateDer::pem_file_iter(cert).map_err(|e| cannot(&e))? {
+    let pem = quorate_cli::text::decode_pem(&std::fs::read(cert).map_err(|e| cannot(&e))?);
+    for found in CertificateDer::pem_slice_iter(&pem) {
         let found = found.map_err(|e| cannot(&e))?;
         let (_, parsed) = X509Certificate::from_der(&found).map_err(|e| cannot(&e))?;
         if let Some(name) = parsed.subject().iter_common_name().filter_map(|name| name.as_str().ok()).find(|name| !name.is_empty())

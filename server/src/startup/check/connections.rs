@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use super::{Warn, failed, paths};
 use crate::config::{self, Config, ListenUrl, Url};
+use crate::exit::ExitError;
 use crate::net::tls::self_test;
 use crate::net::{Address, BindError, ClientTls, HostOrPath, TlsDialer, TlsSettings};
-use crate::startup::{ExitError, tls};
+use crate::startup::tls;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 

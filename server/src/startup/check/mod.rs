@@ -4,14 +4,16 @@ mod connections;
 mod paths;
 mod summary;
 
-use super::{ExitError, contradictions, disk_settings, join, leader_priority, observers, root_password, sign_in, traces};
+use super::{contradictions, disk_settings, join, leader_priority, observers, root_password, sign_in, traces};
 use crate::backups;
 use crate::config::{ClusterState, Config, Url};
 use crate::data_dir::{self, StartError};
 use crate::env::files::RealFiles;
+use crate::exit::ExitError;
 use crate::membership::bootstrap_config::BootstrapConfig;
 use crate::membership::{bootstrap, removal};
 use crate::telemetry::Metrics;
+use quorate_cli::exit_code;
 
 /// Reports a finding that does not keep the server from working.
 type Warn<'a> = &'a dyn Fn(String);
@@ -26,7 +28,7 @@ enum Contents {
 }
 
 fn failed(error: impl std::fmt::Display) -> ExitError {
-    ExitError::new(1, error)
+    ExitError::new(exit_code::FAILED, error)
 }
 
 /// Passes a summary of the configuration to `print`. `check_etcd_data` returns the other members' peer URLs if
@@ -72,7 +74,7 @@ fn check_member(config: &Config, own_urls: &mut Vec<Url>, warn: Warn<'_>) -> Res
     let plan = members.as_ref().ok().and_then(|members| members.as_ref()?.form.clone());
     let listed_urls =
         members.map(|members| members.into_iter().flat_map(|members| members.others).flat_map(|(_, urls)| urls).collect());
-    let removed = || ExitError::new(removal::EXIT_CODE, removal::notice(&config.data_dir));
+    let removed = || ExitError::new(exit_code::REMOVED, removal::notice(&config.data_dir));
     if removal::is_marked(&config.data_dir) {
         return Err(removed());
     }

@@ -8,8 +8,9 @@ use rustix::fs::{Access, AtFlags, CWD, accessat};
 use super::failed;
 use crate::config::{Config, LogOutput};
 use crate::data_dir::StartError;
+use crate::exit::ExitError;
 use crate::snapshot::data_dirs;
-use crate::startup::ExitError;
+use quorate_cli::exit_code;
 
 const PROBE_BYTES: usize = 64 << 10;
 
@@ -51,7 +52,7 @@ pub(super) fn check_member_files(config: &Config) -> Result<(), ExitError> {
         for path in children(&dir).filter(|path| is_written(path)).chain([dir.clone()]) {
             // A running member may have deleted the file.
             if let Some(error) = check_access(&path).err().filter(|error| error.kind() != ErrorKind::NotFound) {
-                return Err(ExitError::new(5, format!("cannot write {}: {error}; check its owner", path.display())));
+                return Err(ExitError::new(exit_code::DISK, format!("cannot write {}: {error}; check its owner", path.display())));
             }
         }
     }

@@ -148,7 +148,7 @@ impl BatchSender {
             };
             let pause = pauses.next().filter(|_| may_pass(error.code()) && !*self.stopped.borrow());
             let Some(pause) = pause else {
-                self.metrics.trace_spans_dropped.add(count as u64);
+                self.metrics.trace_spans_dropped.inc_by(count as u64);
                 return self.tell(&error);
             };
             self.tell(&error);
@@ -165,7 +165,7 @@ impl BatchSender {
             tracing::info!(address = self.address, "sending traces to the collector works again");
         }
         if let Some(refused) = answer.into_inner().partial_success.filter(|partial| partial.rejected_spans > 0) {
-            self.metrics.trace_spans_dropped.add(refused.rejected_spans as u64);
+            self.metrics.trace_spans_dropped.inc_by(refused.rejected_spans as u64);
             tracing::warn!(
                 spans = refused.rejected_spans,
                 reason = refused.error_message,

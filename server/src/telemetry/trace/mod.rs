@@ -68,7 +68,7 @@ impl Tracer {
         if let Err(mpsc::error::TrySendError::Full(spans) | mpsc::error::TrySendError::Closed(spans)) =
             self.finished.try_send(spans)
         {
-            self.metrics.trace_spans_dropped.add(spans.len() as u64);
+            self.metrics.trace_spans_dropped.inc_by(spans.len() as u64);
         }
     }
 }

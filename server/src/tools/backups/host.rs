@@ -11,14 +11,15 @@ use quorate_backup::plan::{Planned, Planner};
 use quorate_backup::restore::revision_bump;
 use quorate_backup::restore_plan::RestorePlan;
 use quorate_backup::store::Store;
-use quorate_backup::{Error, REFUTED, Source, StoreFlags, bucket, io, told_to_stop, unless_stopped};
+use quorate_backup::{Error, Source, StoreFlags, bucket, io, told_to_stop, unless_stopped};
 use serde_json::{Value, json};
 
 use super::member::{Member, raise_by};
 use super::temporary_server::own_program;
 use super::{from_store, verify};
+use crate::exit::ExitError;
 use crate::snapshot::RestoreOptions;
-use crate::startup::ExitError;
+use quorate_cli::exit_code;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -90,7 +91,7 @@ struct MemberFlags {
     #[arg(long, default_value = "default")]
     name: String,
     /// The member's peer URLs
-    #[arg(long, alias = "peer-url", default_value = "http://localhost:2380", value_name = "URLS")]
+    #[arg(long, default_value = "http://localhost:2380", value_name = "URLS")]
     initial_advertise_peer_urls: String,
     /// All members, as NAME=URL,...; default: only this member
     #[arg(long, value_name = "MEMBERS")]
@@ -151,7 +152,7 @@ impl State {
 /// error. Exits the process after help or a usage error.
 pub fn run(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<String, ExitError> {
     let command = &<Arguments as clap::Parser>::parse_from(arguments).command;
-    let failed = |error: &dyn std::fmt::Display| ExitError { text: error.to_string(), code: 1 };
+    let failed = |error: &dyn std::fmt::Display| ExitError { text: error.to_string(), code: exit_code::FAILED };
     let _ = tracing_subscriber::fmt().with_env_filter("warn").with_ansi(false).with_writer(std::io::stderr).try_init();
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     // The proxy variables are meant for the backup store, not for a temporary server.
@@ -170,7 +171,10 @@ pub fn run(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<St
     match runtime.block_on(with_progress(command, &flags, &location)) {
         Ok((json, _)) if common.output == "json" => Ok(format!("{json:#}")),
         Ok((_, text)) => Ok(show(text)),
-        Err(error) => Err(ExitError { text: show(error.to_string()), code: if error.refutes() { REFUTED.into() } else { 1 } }),
+        Err(error) => Err(ExitError {
+            text: show(error.to_string()),
+            code: if error.refutes() { exit_code::REFUTED } else { exit_code::FAILED },
+        }),
     }
 }
 

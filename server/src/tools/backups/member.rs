@@ -5,12 +5,10 @@ use std::path::{Path, PathBuf};
 use quorate_backup::Error;
 
 use crate::data_dir::StartError;
+use crate::exit::ExitError;
 use crate::snapshot::RestoreOptions;
-use crate::startup::ExitError;
 use crate::tools::new_member::NewMember;
-
-/// The exit code of the server for data that cannot be used.
-pub(super) const WRONG_DATA: i32 = 4;
+use quorate_cli::exit_code;
 
 /// The flags of the member to create.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +55,7 @@ pub(super) fn spawn<T: Send + 'static>(
 
 /// Converts the error of a restore. It refutes the backup if the data is at fault.
 pub(super) fn to_error(error: StartError) -> Error {
-    let is_refuted = matches!(error, StartError::Shortfall(_)) || error.exit_code() == WRONG_DATA;
+    let is_refuted = matches!(error, StartError::Shortfall(_)) || error.exit_code() == exit_code::WRONG_DATA;
     let text = ExitError::from(error).text;
     if is_refuted { Error::Refuted(text) } else { Error::Refused(text) }
 }

@@ -46,7 +46,6 @@ enum Command {
         member: MemberFlags,
     },
     /// Check that a backup can be restored, without writing anything
-    #[command(alias = "look")]
     Preflight {
         /// The store
         #[command(flatten)]
@@ -70,7 +69,7 @@ enum Command {
         #[command(flatten)]
         expected: Expected,
         /// Also replay the backup's chain of incremental files
-        #[arg(long = "with-incremental", alias = "chain")]
+        #[arg(long = "with-incremental")]
         chain: bool,
         /// An empty scratch directory
         #[arg(long, default_value = "/scratch", value_name = "DIR")]
@@ -177,17 +176,4 @@ async fn preflight(store: &Store, source: &Source, allows_empty: bool) -> Result
     }
     let run = async |planned: &Planned| from_store::preflight(store, source, planned).await;
     from_store::with_fallback(Planner::new(store, source, |_| false).await?, run).await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_of_earlier_releases_are_accepted() {
-        let read = |line: &str| format!("{:?}", Arguments::try_parse_from(format!("agent {line}").split(' ')).unwrap());
-        assert_eq!(read("look --folder /d --object a/"), read("preflight --folder /d --object a/"));
-        let verify = "verify --folder /d --object a --expect-revision 1 --expect-hash 2 --expect-compacted 0 --expect-keys 1";
-        assert_eq!(read(&format!("{verify} --chain")), read(&format!("{verify} --with-incremental")));
-    }
 }

@@ -15,7 +15,8 @@ use tokio::process::Command;
 use quorate_backup::full_backup::READ_ALL;
 use quorate_backup::{Error, client, io};
 
-use super::member::{Member, WRONG_DATA};
+use super::member::Member;
+use quorate_cli::exit_code;
 
 /// The server has no peers. A port chosen before the restore could be taken by the time it starts.
 const PEER_URL: &str = "http://127.0.0.1:0";
@@ -51,7 +52,7 @@ pub(super) fn own_program() -> PathBuf {
 /// A connection to the running server.
 pub(super) struct TemporaryServer {
     client: Client,
-    /// The restored revision. Every measurement uses it, because an older server may expire leases.
+    /// The restored revision.
     revision: i64,
 }
 
@@ -75,7 +76,7 @@ impl TemporaryServer {
             }
             status = child.wait() => {
                 let log = std::fs::read_to_string(log_path).unwrap_or_default();
-                let is_wrong_data = status.as_ref().is_ok_and(|status| status.code() == Some(WRONG_DATA));
+                let is_wrong_data = status.as_ref().is_ok_and(|status| status.code() == Some(exit_code::WRONG_DATA));
                 let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
                 let message = format!("the restored member ended ({status}): {}", log.lines().next_back().unwrap_or_default());
                 Err(if is_wrong_data { Error::Refuted(message) } else { Error::Refused(message) })
@@ -141,10 +142,7 @@ fn command(Member { data_dir, name, peer_urls: peer_url, .. }: &Member, server: 
         .arg("--client-cert-auth")
         // Without a quota, the server neither compacts to protect it nor raises NOSPACE.
         .arg("--quota-backend-bytes=-1")
-        .env("QUORATE_SUSPEND_LEASE_EXPIRY", "true")
-        // An older server ignores that variable, but extends every lease by the election timeout.
-        // This is the maximum. A single member elects itself without waiting for it.
-        .arg("--election-timeout=50000")
+        .arg("--suspend-lease-expiry")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .kill_on_drop(true);

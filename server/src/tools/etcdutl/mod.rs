@@ -18,7 +18,7 @@ use super::{progress, recover};
 use crate::config::ETCD_VERSION;
 use crate::data_dir;
 use crate::env::files::RealFiles;
-use crate::startup::ExitError;
+use crate::exit::ExitError;
 use place::DataPlace;
 use quorate_cli::command::{Command, Match, find, without_help};
 use quorate_cli::flags::{Flag, Parsed};

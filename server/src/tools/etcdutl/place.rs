@@ -1,13 +1,12 @@
 //! Places: what a path leads to, and waiting for a data directory that is in use.
 
 use crate::data_dir::StartError;
+use quorate_cli::exit_code;
 use quorate_cli::flags::Parsed;
 use quorate_cli::go_format::system_text;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Exit code of what is in use.
-const IN_USE: i32 = 3;
 /// Between two looks at a data directory that is in use.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -55,7 +54,7 @@ pub(super) fn once_free<T>(parsed: &Parsed, mut work: impl FnMut() -> Result<T, 
     let mut told = false;
     loop {
         match work() {
-            Err(e) if e.exit_code() == IN_USE && (patience.is_zero() || began.elapsed() < patience) => {
+            Err(e) if e.exit_code() == exit_code::IN_USE && (patience.is_zero() || began.elapsed() < patience) => {
                 if !told {
                     eprintln!("waiting for a member that runs on it to stop: {e}");
                     told = true;

@@ -1,5 +1,5 @@
 // Availability injects faults into a cluster and reports what its clients see, as a Markdown table.
-// Start it through tests/kubernetes/availability.sh.
+// Start it through tests/availability/run.sh.
 //
 // A trial is one scenario on one server. Each trial is a child process with its own network, mount
 // and PID namespaces, so its members, mounts and packet filters end with it.

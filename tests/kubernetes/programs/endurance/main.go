@@ -1,4 +1,4 @@
-// Command endurance loads the hosted control plane that tests/e2e/endurance.sh installs.
+// Command endurance loads the hosted control plane that tests/operator/endurance.sh installs.
 //
 // Each round moves the store to the next fill level, runs one event under load, and checks what a
 // user sees. A fault does not end the run, so one run can report several.
@@ -142,7 +142,7 @@ func main() {
 	minutes := flag.Int("minutes", 5, "no further round starts after this time; 5 or less selects three fixed rounds")
 	seed := flag.Uint64("seed", 1, "determines the order of the events")
 	samples := flag.String("samples", "samples.csv", "file that receives the measurements")
-	evaluator := flag.String("evaluator", "", "the program of tests/e2e/rules/active")
+	evaluator := flag.String("evaluator", "", "the program of tests/alerts/active")
 	rules := flag.String("rules", "", "the chart's alert rules")
 	upgrade := flag.String("upgrade", "", "a Bash command that upgrades the installed older release; it runs after half of the time")
 	names := flag.String("events", "", "comma-separated names of events, which replace the random ones; each gets one round")

@@ -14,7 +14,7 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// The library tests/e2e/shifted_clock.c maps this file in each container.
+// The library tests/operator/shifted_clock.c maps this file in each container.
 const clockShiftPath = "/dev/shm/clock-shift"
 
 // The events take turns. A clock that was ahead has dated writes with the time of the restore that follows.

@@ -17,15 +17,16 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("discovery", &["config"]),
     ("net", &["env"]),
     ("env", &[]),
+    ("exit", &["data_dir"]),
     ("gateway", &["backups", "net", "space", "telemetry"]),
     ("lease", &["engine", "env", "mvcc"]),
-    ("main", &["backups", "config", "env", "membership", "node", "tools", "startup", "switch", "telemetry"]),
+    ("main", &["exit", "backups", "config", "env", "membership", "node", "tools", "startup", "switch", "telemetry"]),
     ("membership", &["api", "config", "data_dir", "env", "node", "peer", "state"]),
     ("mvcc", &["engine", "env"]),
     ("node", &["data_dir", "engine", "env", "lease", "mvcc", "queue", "snapshot", "state", "wal"]),
-    ("tools", &["config", "data_dir", "env", "membership", "mvcc", "startup", "snapshot", "telemetry"]),
+    ("tools", &["exit", "config", "data_dir", "env", "membership", "mvcc", "startup", "snapshot", "telemetry"]),
     ("peer", &["lease", "node", "snapshot", "telemetry"]),
-    ("proxy", &["api", "net", "startup", "telemetry"]),
+    ("proxy", &["exit", "api", "net", "startup", "telemetry"]),
     ("queue", &[]),
     ("request", &[]),
     (
@@ -40,6 +41,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "discovery",
             "net",
             "env",
+            "exit",
             "gateway",
             "lease",
             "membership",
@@ -57,7 +59,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("snapshot", &["engine", "bolt", "env", "mvcc", "request", "state"]),
     ("space", &["auth", "config", "mvcc", "node", "state"]),
     ("state", &["auth", "engine", "env", "lease", "mvcc"]),
-    ("switch", &["config", "data_dir", "env", "membership", "net", "node", "peer", "snapshot", "startup", "tools"]),
+    ("switch", &["exit", "config", "data_dir", "env", "membership", "net", "node", "peer", "snapshot", "startup", "tools"]),
     ("telemetry", &["env", "net"]),
     ("types", &[]),
     ("v2", &["gateway", "net"]),
@@ -82,7 +84,7 @@ fn modules_of(name: &str) -> Vec<(String, String, String)> {
     let root = files::source_directory(name);
     let read = |path: PathBuf| {
         let name = path.strip_prefix(&root).expect("below the root").display().to_string();
-        if name.contains("tests") || name == "lib.rs" {
+        if name.contains("tests") || name.ends_with("/fake.rs") || name == "lib.rs" {
             return None;
         }
         let module = name.split('/').next().unwrap_or_default().trim_end_matches(".rs").to_string();
@@ -93,12 +95,7 @@ fn modules_of(name: &str) -> Vec<(String, String, String)> {
     files::below(&root).into_iter().filter_map(read).collect()
 }
 
-/// The modules named after `crate::`, one or a list in braces.
-fn named(text: &str) -> BTreeSet<String> {
-    named_after("crate::", text)
-}
-
-/// The same of any path that leads to modules.
+/// The modules named after `path`, one or a list in braces.
 fn named_after(path: &str, text: &str) -> BTreeSet<String> {
     let word = |s: &str| s.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
     let mut out = BTreeSet::new();
@@ -139,7 +136,7 @@ fn dependencies_are_those_of_the_table() {
     for (module, file, text) in &modules() {
         let (module, allowed) =
             table.get_key_value(module.as_str()).unwrap_or_else(|| panic!("{file}: {module} is no module of the table"));
-        for to in named(text) {
+        for to in siblings_named("", file, text) {
             let Some((to, _)) = table.get_key_value(to.as_str()) else { continue };
             if to == module || *to == "types" {
                 continue;
@@ -156,20 +153,6 @@ fn dependencies_are_those_of_the_table() {
     }
 }
 
-/// Of two modules of a program at most one knows the other, by however many steps.
-#[test]
-fn there_are_no_circles() {
-    for name in ["backup", "core", "offline", "http2", "insight", "server", "operator", "cli", "ctl", "kubectl", "client"] {
-        let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (module, _, text) in modules_of(name).into_iter().filter(|(module, ..)| module != "main") {
-            known.entry(module).or_default().extend(named(&text));
-        }
-        assert!(known.len() > 2, "{name} has modules");
-        let circle = circle(known);
-        assert!(circle.is_empty(), "{name}: a circle is among {circle:?}");
-    }
-}
-
 /// What is left of modules and those they know when whoever knows nobody that is left goes.
 fn circle(mut known: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTreeSet<String>> {
     while let Some(free) = known.iter().find(|(module, to)| to.iter().all(|t| t == *module || !known.contains_key(t))) {
@@ -179,31 +162,95 @@ fn circle(mut known: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTr
     known
 }
 
-/// Checks the submodules of every directory, at any depth.
+/// Returns the modules that `text`, the source `file`, names directly below `directory`, which is empty or ends with a slash.
+fn siblings_named(directory: &str, file: &str, text: &str) -> BTreeSet<String> {
+    // As many steps up as there are folders down.
+    let steps = file[directory.len()..].trim_end_matches("/mod.rs").matches('/').count() + 1;
+    let mut to = named_after(&"super::".repeat(steps), text);
+    to.extend(named_after(&format!("crate::{}", directory.replace('/', "::")), text));
+    to
+}
+
+/// Returns the modules of each directory, including the crate's root, that are in an import cycle or depend on one.
+fn cycles(sources: &[(String, String, String)]) -> Vec<String> {
+    let directories = sources.iter().flat_map(|(_, file, _)| file.match_indices('/').map(|(at, _)| &file[..=at]));
+    let cycle = |directory: &str| {
+        let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (_, file, text) in sources {
+            let Some(inside) = file.strip_prefix(directory).filter(|inside| !["mod.rs", "main.rs"].contains(inside)) else {
+                continue;
+            };
+            let part = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs").to_string();
+            known.entry(part).or_default().extend(siblings_named(directory, file, text));
+        }
+        Some(circle(known)).filter(|cycle| !cycle.is_empty()).map(|cycle| format!("src/{directory}: {cycle:?}"))
+    };
+    directories.chain([""]).collect::<BTreeSet<_>>().into_iter().filter_map(cycle).collect()
+}
+
 #[test]
 fn sibling_modules_have_no_import_cycle() {
-    let mut cycles = Vec::new();
-    for program in ["backup", "core", "offline", "http2", "insight", "server", "operator", "ctl", "kubectl", "client"] {
-        let all = modules_of(program);
-        let directories = all.iter().flat_map(|(_, file, _)| file.match_indices('/').map(|(at, _)| &file[..=at]));
-        for directory in directories.collect::<BTreeSet<_>>() {
-            let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-            for (_, file, text) in &all {
-                let Some(inside) = file.strip_prefix(directory).filter(|inside| *inside != "mod.rs") else { continue };
-                let part = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs").to_string();
-                // As many steps up as there are folders down.
-                let steps = inside.trim_end_matches("/mod.rs").matches('/').count() + 1;
-                let mut to = named_after(&"super::".repeat(steps), text);
-                to.extend(named_after(&format!("crate::{}", directory.replace('/', "::")), text));
-                known.entry(part).or_default().extend(to);
-            }
-            let cycle = circle(known);
-            if !cycle.is_empty() {
-                cycles.push(format!("{program}/src/{directory}: {cycle:?}"));
-            }
-        }
+    for name in ["api", "backup", "core", "offline", "http2", "insight", "server", "operator", "cli", "ctl", "kubectl", "client"] {
+        let sources = modules_of(name);
+        assert!(sources.len() > 2, "{name} has modules");
+        assert_eq!(cycles(&sources), [""; 0], "{name}");
     }
-    assert!(cycles.is_empty(), "these modules are in an import cycle or depend on one:\n{}", cycles.join("\n"));
+}
+
+#[test]
+fn cycle_through_super_is_found_at_every_depth() {
+    for directory in ["", "a/", "a/b/"] {
+        let source = |file: &str, text: &str| (String::new(), format!("{directory}{file}"), text.to_owned());
+        let store = source("store.rs", "use super::upload::Upload;");
+        assert_eq!(cycles(&[store.clone(), source("upload.rs", "")]).len(), 0);
+        assert_eq!(cycles(&[store.clone(), source("upload.rs", "use super::{PART, store::Store};")]).len(), 1);
+        assert_eq!(cycles(&[store, source("upload/part.rs", "use super::super::store;")]).len(), 1);
+    }
+}
+
+/// The stages of a reconcile that decide, and what they must not use.
+const PURE: [&str; 5] = ["spec", "view", "plan", "build", "status"];
+const IMPURE: [&str; 4] = ["act", "context", "kubernetes", "agent"];
+
+#[test]
+fn only_one_module_of_the_operator_writes_to_kubernetes() {
+    let calls = [
+        ".patch(",
+        ".patch_",
+        ".create(&",
+        ".create_subresource(",
+        ".replace_status(",
+        ".replace_subresource(",
+        ".delete(",
+        ".delete_collection(",
+        ".evict(",
+        ".publish(",
+    ];
+    for (module, file, text) in modules_of("operator").into_iter().chain(modules_of("api")) {
+        let writes = calls.iter().any(|call| text.contains(call))
+            || text.lines().any(|line| line.contains(".replace(") && line.contains("Params"));
+        assert_eq!(writes, file == "kubernetes/write.rs", "{file}");
+        let may_write = !PURE.contains(&module.as_str()) && module != "observe";
+        assert!(
+            may_write || !["write::", "::write;", "apply::apply"].iter().any(|path| text.contains(path)),
+            "{file} must not write"
+        );
+        let used = siblings_named("", &file, &text);
+        assert!(!PURE.contains(&module.as_str()) || IMPURE.iter().all(|name| !used.contains(*name)), "{file} must be pure");
+    }
+}
+
+/// The workspace's build enables the feature `simulation`, so it would not notice such a use.
+#[test]
+fn product_does_not_use_the_simulators_parts() {
+    let parts = ["sim", "files_sim", "data_dirs_mem", "hooked"];
+    for (_, file, text) in modules().into_iter().filter(|(_, file, _)| !file.split(['/', '.']).any(|name| parts.contains(&name))) {
+        assert!(
+            parts.iter().all(|part| named_after(&format!("{part}::"), &text).is_empty() && !text.contains(&format!("::{part}::")))
+                && !text.contains("paths::hits"),
+            "{file}"
+        );
+    }
 }
 
 /// Raft's node, clients' protobuf and RocksDB stay where they belong.

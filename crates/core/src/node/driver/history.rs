@@ -141,12 +141,8 @@ impl RaftDriver {
             && (term != message.term || message.commit > index)
             && !mutation::is(Mutation::HeartbeatCommitTrusted);
         if is_unproved && std::mem::take(&mut message.commit) > index {
-            match self.histories.stamp_of(message.from).and_then(|stamp| stamp.epochs.first()) {
-                Some(end) => {
-                    self.histories.catch_up_target = self.histories.catch_up_target.max(Some((end.term, end.last_index)));
-                }
-                None => self.cannot_catch_up = true,
-            }
+            let end = self.histories.stamp_of(message.from).and_then(|stamp| stamp.epochs.first());
+            self.histories.catch_up_target = self.histories.catch_up_target.max(end.map(|end| (end.term, end.last_index)));
         }
         is_unproved
     }

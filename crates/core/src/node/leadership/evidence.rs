@@ -136,8 +136,7 @@ impl Voter {
 
     /// Returns true if this voter could take over now.
     pub fn is_ready(&self, timeout: Duration) -> bool {
-        let is_healthy = self.report.is_healthy || self.report.is_from_older_release();
-        is_healthy && !self.is_leaving && self.keeps_up && self.link.current.max(self.blocked) <= timeout / 4
+        self.report.is_healthy && !self.is_leaving && self.keeps_up && self.link.current.max(self.blocked) <= timeout / 4
     }
 }
 

@@ -22,24 +22,19 @@ impl RaftLoop {
         let (leader, term) = (self.driver.leader(), self.driver.term());
         let link = self.peers.link(leader);
         let Some(session) = link.session else { return };
-        if link.accepts_batch_ids {
-            for (id, proposals) in self.in_flight.reconnect(session, term, |sequence| self.inner.ports.is_awaited(sequence)) {
-                paths::hit(Path::BatchResent);
-                self.peers.forward(leader, Some(id), proposals);
-            }
+        for (id, proposals) in self.in_flight.reconnect(session, term, |sequence| self.inner.ports.is_awaited(sequence)) {
+            paths::hit(Path::BatchResent);
+            self.peers.forward(leader, id, proposals);
         }
         self.waiting.take_claims();
         let mut sent_bytes = self.in_flight.bytes().max(link.queued_bytes);
         // Further proposals wait here, so that the forwarded ones fit in the memory of both members.
         let max_bytes = link.max_forwarded_bytes.unwrap_or(u64::MAX).min(self.inner.memory.entries as u64);
         while !self.waiting.is_empty() && (sent_bytes as u64) < max_bytes {
-            // An older leader may append a proposal in any term, so it is never sent again.
-            let id = link.accepts_batch_ids.then(|| self.in_flight.new_batch(term));
+            let id = self.in_flight.new_batch(term);
             let mut proposals = Vec::new();
             for proposal in self.waiting.take(self.waiting.count_within(MAX_BATCH_BYTES)) {
-                if let Some(id) = id {
-                    self.in_flight.add(proposal.arrived, proposal.bytes.clone(), term, Some(id.number));
-                }
+                self.in_flight.add(proposal.arrived, proposal.bytes.clone(), term, Some(id.number));
                 sent_bytes += proposal.bytes.len();
                 proposals.push(proposal.bytes);
             }
@@ -47,20 +42,17 @@ impl RaftLoop {
         }
     }
 
-    /// Queues the proposals of the follower `from`. An older follower sends no `id`.
-    pub(super) fn accept_forwarded(&mut self, from: MemberId, id: Option<BatchId>, proposals: Vec<Bytes>) {
+    /// Queues the proposals of the follower `from`.
+    pub(super) fn accept_forwarded(&mut self, from: MemberId, id: BatchId, proposals: Vec<Bytes>) {
         self.drop_batches_of_other_terms();
-        if self.driver.histories.conflicts_with(from) || id.is_some_and(|id| !self.accepted.accept(from, id)) {
+        if self.driver.histories.conflicts_with(from) || !self.accepted.accept(from, id) {
             return;
         }
         if !self.forwarders.contains(&from) {
             self.forwarders.push(from);
         }
         for proposal in proposals {
-            match id {
-                Some(_) => self.waiting.push_for_term(self.driver.time(), proposal, MAX_WINDOWS * self.inner.memory.entries),
-                None => self.enqueue(self.driver.time(), proposal, None),
-            }
+            self.waiting.push_for_term(self.driver.time(), proposal, MAX_WINDOWS * self.inner.memory.entries);
         }
     }
 

@@ -153,7 +153,8 @@ impl RaftLoop {
     /// Returns true if this member's leader reports that it cannot serve.
     fn has_leader_outage(&self) -> bool {
         let report = self.health.report_of(self.driver.leader());
-        !report.is_healthy && !report.is_from_older_release()
+        // The default stands for no recent report.
+        !report.is_healthy && report != Report::default()
     }
 
     /// Returns true if voter `id` has been silent for an election timeout. A follower knows that only of a voter that has sent it notices.

@@ -1,7 +1,6 @@
 //! Screens the peers' messages by their history, and reports conflicts and lost entries.
 
 use super::RaftLoop;
-use crate::data_dir::REPLACEMENT_ADVICE;
 use crate::env::abort;
 use crate::node::corruption::Replacement;
 use crate::node::history_conflict::{ConflictKind, HistoryConflict};
@@ -104,13 +103,6 @@ impl RaftLoop {
 
     /// Has the catch-up target stored when it is set, and removed when the WAL has reached it.
     pub(super) fn track_catch_up(&mut self) {
-        if self.driver.cannot_catch_up {
-            tracing::error!(
-                "this member has lost acknowledged entries, as after a disk rollback, and the leader's release cannot send them again; \
-                 upgrade the leader, or {REPLACEMENT_ADVICE}"
-            );
-            abort::damaged();
-        }
         let durable = self.driver.histories.log.position_at(self.driver.durable_index());
         self.driver.histories.catch_up_target.take_if(|target| (durable.term, durable.last_index) >= *target);
         let target = self.driver.histories.catch_up_target;

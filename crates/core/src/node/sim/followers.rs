@@ -367,7 +367,8 @@ fn what_is_no_proposal_is_not_forwarded_into_an_entry() {
         quorate_proto::entry::Proposal { origin: 8, command: Some(Command { op: Some(Op::Put(put)) }), ..Default::default() };
     let unknown = quorate_proto::entry::Proposal { origin: 8, command: Some(Command::default()), ..Default::default() };
     let proposals = [b"\xff\xff".to_vec(), unknown.encode_to_vec(), Vec::new(), sound.encode_to_vec()];
-    world.node.handle().forwarded(2, None, proposals.map(Into::into).to_vec()).expect("the leader takes them");
+    let id = quorate_proto::peer::BatchId { term: world.node.handle().status().term, number: 1, ..Default::default() };
+    world.node.handle().forwarded(2, id, proposals.map(Into::into).to_vec()).expect("the leader takes them");
     world.step(true);
     assert_eq!(world.node.handle().store().revision(), before + 1);
 }

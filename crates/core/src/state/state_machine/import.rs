@@ -246,7 +246,7 @@ mod tests {
     use super::*;
     use crate::engine::MemEngine;
     use crate::mvcc::{FlushPolicy, Store};
-    use crate::state::IMPORT_LEVEL;
+    use crate::state::BASE_LEVEL;
     use crate::types::{KeyRange, RangeEnd};
     use quorate_proto::entry::{self, Batch, Command, ImportBegin, ImportStep, ImportedRow, Proposal, command::Op};
     use rand::rngs::StdRng;
@@ -301,7 +301,7 @@ mod tests {
     /// Applies a command as the entry at `index`; gives whether it was refused.
     fn apply(machine: &mut StateMachine, index: u64, op: Op) -> Result<ApplyResult, ApplyError> {
         let proposals = vec![Proposal { command: Some(Command { op: Some(op) }), ..Default::default() }];
-        let entry = Batch { version: IMPORT_LEVEL, time_ms: 1, proposals }.encode_to_vec();
+        let entry = Batch { version: BASE_LEVEL, time_ms: 1, proposals }.encode_to_vec();
         machine.apply(index, 1, entry.into(), &()).unwrap().results.remove(0).answer.result
     }
 
@@ -404,7 +404,7 @@ mod tests {
             machine.store().checkpoint(true).unwrap();
             let step = wrap(import::Op::Step(ImportStep {}));
             let proposals = vec![Proposal { command: Some(Command { op: Some(step.clone()) }), ..Default::default() }];
-            let entry = Batch { version: IMPORT_LEVEL, time_ms: 1, proposals }.encode_to_vec();
+            let entry = Batch { version: BASE_LEVEL, time_ms: 1, proposals }.encode_to_vec();
             assert!(machine.apply(4, 1, entry.into(), &Crash(flushes.into())).is_err());
             let mut machine = open();
             apply(&mut machine, 4, step).unwrap();

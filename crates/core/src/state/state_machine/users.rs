@@ -42,7 +42,7 @@ impl StateMachine {
 
     /// Carries out a command about users and roles. `checked` is the revision at which a password was found right.
     pub(super) fn change_users(&mut self, index: u64, command: auth::Op, checked: u64) -> Result<ApplyResult, ApplyFailure> {
-        // Members of an older program refused such commands alike.
+        // A stored log of that level must replay with the same result.
         if self.shared.feature_level() < AUTH_LEVEL {
             return Err(AuthError::NotEnabled.into());
         }

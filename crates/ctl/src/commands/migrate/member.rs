@@ -14,20 +14,18 @@ use std::time::Duration;
 use quorate_client::Config;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
 use crate::commands::offline;
 use crate::failure::{self, CommandError, CommandResult};
 use crate::flags::Parsed;
+use quorate_cli::exit_code;
 
 /// How often to look whether the member serves.
 const LOOK: Duration = Duration::from_millis(50);
 /// How long a directory may be in use by the member of a command that was killed.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// How the program ends when its directory is in use.
-const IN_USE: i32 = 3;
 /// Names in the directory; none of them keeps a member from being made there.
 const SOCKET: &str = ".migrate.sock";
 const PEER_SOCKET: &str = ".migrate-peer.sock";
@@ -139,7 +137,7 @@ impl LocalMember {
                     None => sleep(LOOK).await,
                 }
             };
-            if ended.code() != Some(IN_USE) || Instant::now() >= until {
+            if ended.code() != Some(exit_code::IN_USE) || Instant::now() >= until {
                 let why = format!("the member in {} could not be started: {}", dir.display(), last_words(&dir));
                 // The directory may be another's: it is left as it was.
                 let _ = std::fs::remove_file(dir.join(LOG)).and_then(|()| std::fs::remove_dir(&dir));
@@ -180,10 +178,9 @@ impl LocalMember {
 
 /// Waits for a response on `socket`. A connection proves nothing, because a member listens before it
 /// locks its directory.
-async fn responds(socket: &Path) -> std::io::Result<()> {
-    let mut stream = tokio::net::UnixStream::connect(socket).await?;
-    stream.write_all(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n").await?;
-    stream.read_u8().await.map(drop)
+async fn responds(socket: &Path) -> quorate_client::Result<()> {
+    let endpoint = format!("unix://{}", socket.display());
+    quorate_client::get_response(&quorate_client::Config::new([endpoint.clone()]), &endpoint, "/version").await.map(drop)
 }
 
 fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: impl Into<Stdio>) -> Command {
@@ -214,8 +211,7 @@ fn command(program: &Path, dir: &Path, flags: &Parsed, cluster: &str, log: impl 
         command.env_remove(name);
     }
     // No client can renew a lease here, and the migration's hold does not cover every moment.
-    // An older server ignores the variable, but would reject the flag.
-    command.env("QUORATE_SUSPEND_LEASE_EXPIRY", "true");
+    command.arg("--suspend-lease-expiry");
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
     #[expect(unsafe_code, reason = "system calls between fork and exec, which touch no memory")]
     // SAFETY: umask and prctl may be called there.

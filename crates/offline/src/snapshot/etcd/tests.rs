@@ -1,5 +1,5 @@
-//! Snapshots that a real etcd wrote, kept in `fixtures/` beside what it said of them: the stage `write-etcd-fixture` writes
-//! them, and the stage `migration` repeats the comparison with a real etcd.
+//! Snapshots that a real etcd wrote, kept in `fixtures/` beside what it said of them: the stage `fixtures-write-etcd` writes
+//! them, and the stage `process-migration` repeats the comparison with a real etcd.
 
 use super::*;
 use crate::engine::{Engine, MemEngine};

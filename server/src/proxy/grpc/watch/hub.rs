@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_cli::backoff::Backoff;
 use quorate_proto::etcdserverpb::{self as pb, watch_client::WatchClient, watch_request::RequestUnion};
 use quorate_proto::mvccpb::Event;
 use tokio::runtime::Handle;
@@ -167,7 +168,7 @@ impl Hub {
     }
 
     async fn listen_on(&self, feed: &Arc<Feed>) -> End {
-        let (mut refused, mut leaderless, mut pause) = (Vec::new(), 0, PAUSES.0);
+        let (mut refused, mut leaderless, mut backoff) = (Vec::new(), 0, Backoff::new(PAUSES.0, PAUSES.1));
         loop {
             let Some(asker) = feed.identity(&refused) else { return End::Refused };
             let before = feed.with_log(FeedLog::next);
@@ -183,8 +184,10 @@ impl Hub {
                 Heard::Lost => leaderless = 0,
             }
             // Who notify something was well connected.
-            pause = if feed.with_log(FeedLog::next) > before { PAUSES.0 } else { (pause * 2).min(PAUSES.1) };
-            tokio::time::sleep(pause).await;
+            if feed.with_log(FeedLog::next) > before {
+                backoff.reset();
+            }
+            tokio::time::sleep(backoff.pause()).await;
         }
     }
 
@@ -260,7 +263,7 @@ impl Hub {
         let room = if self.0.kept.load(Ordering::Relaxed) < max_kept { FEED_BYTES } else { 0 };
         let (told, kept) = feed.tell(header, events, room);
         self.0.kept.fetch_add(kept, Ordering::Relaxed);
-        self.0.metrics.events_coalescing.add(count * (told as u64).saturating_sub(1));
+        self.0.metrics.events_coalescing.inc_by(count * (told as u64).saturating_sub(1));
     }
 }
 
