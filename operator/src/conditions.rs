@@ -15,8 +15,7 @@ use serde::de::DeserializeOwned;
 use crate::crd::QuorateCluster;
 use crate::crd::restore_plan::RestorePlan;
 use crate::kubernetes::write::Write;
-use crate::names::Phase;
-use crate::names::Reason;
+use crate::names::{Phase, Reason};
 
 /// What was found in this reconcile.
 pub struct PhaseUpdate<'a> {

@@ -23,14 +23,13 @@ use tokio::time::timeout;
 
 use crate::access::{self, StoreObject};
 use crate::backup::{SCHEDULE_LABEL, reconcile, schedule, store};
-use crate::cluster;
 use crate::context::ReconcileContext;
 use crate::crd::{
     QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser,
 };
 use crate::kubernetes::write::{self};
 use crate::view::coverage;
-use crate::{restore, task};
+use crate::{cluster, restore, task};
 use cleanup::Cleanup;
 
 /// Clusters that are worked on at the same time.

@@ -1,7 +1,6 @@
 //! Deletes a finished task or restore when its `ttlSecondsAfterFinished` has passed.
 
-use crate::kubernetes::write::Object;
-use crate::kubernetes::write::Write;
+use crate::kubernetes::write::{Object, Write};
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -2,8 +2,7 @@
 //!
 //! Such a tool keeps an object's name and annotations, but drops its UID and usually its status.
 
-use crate::kubernetes::write::Object;
-use crate::kubernetes::write::Write;
+use crate::kubernetes::write::{Object, Write};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 

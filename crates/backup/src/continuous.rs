@@ -19,8 +19,7 @@ use crate::buffers::Buffers;
 use crate::catalog::{self, CONTINUOUS, Identity, Manifest};
 use crate::incremental::Guard;
 use crate::store::Store;
-use crate::{Error, Report, StoreFlags, bucket, client, full_backup, incremental, now_ms};
-use crate::{millis, retention, schedule};
+use crate::{Error, Report, StoreFlags, bucket, client, full_backup, incremental, millis, now_ms, retention, schedule};
 
 /// The seconds between two incremental files.
 const INTERVAL_SECONDS: u64 = 5;
@@ -359,8 +358,7 @@ async fn back_up(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::FullBackup;
-    use crate::catalog::{Listing, Position};
+    use crate::catalog::{FullBackup, Listing, Position};
 
     const DAY_MS: i64 = 86_400_000;
 

@@ -18,10 +18,8 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use quorate_cli::backoff::Backoff;
-use quorate_client::proto::backup as bp;
-use quorate_client::proto::etcdserverpb as pb;
-use quorate_client::proto::segment;
 use quorate_client::proto::state::Epoch;
+use quorate_client::proto::{backup as bp, etcdserverpb as pb, segment};
 use quorate_client::{Client, EtcdError, Streaming};
 use tokio::sync::{Notify, mpsc, watch};
 

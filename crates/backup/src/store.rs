@@ -33,8 +33,7 @@ use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 use quorate_client::proto::{backup, segment};
 
 use crate::bucket::{self, Place, StoreFlags};
-use crate::buffers::Buffers;
-use crate::buffers::PART;
+use crate::buffers::{Buffers, PART};
 use crate::catalog::{self, Manifest};
 use crate::compression::Decompressor;
 use crate::encryption::{Decryptor, Encryptor, Keys};

@@ -9,9 +9,7 @@ use kube::ResourceExt;
 use kube::api::{LogParams, Patch, PatchParams};
 use quorate_api::crd::QuorateBackupStore;
 use quorate_api::job::{self, Progress};
-use quorate_api::store::REQUEST;
-use quorate_api::store::default_store;
-use quorate_api::store::object_name;
+use quorate_api::store::{REQUEST, default_store, object_name};
 use serde_json::{Map, Value, json};
 
 use super::status::Format;

@@ -19,7 +19,6 @@ use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::conditions;
 use crate::context::ReconcileContext;
 use crate::crd::access::AccessStatus;
 use crate::crd::{QuorateCluster, import};
@@ -28,12 +27,11 @@ use crate::kubernetes::write::Write;
 use crate::kubernetes::{self, has_finalizer, list_readable};
 use crate::member_client::{self, CHANGE_PATIENCE, Identity};
 use crate::names::Reason;
-use crate::observe;
 use crate::pki::secrets;
 use crate::pki::secrets::revocations::{self, Revocations};
-use crate::spec::ValidatedCluster;
-use crate::spec::in_effect;
+use crate::spec::{ValidatedCluster, in_effect};
 use crate::view::Seconds;
+use crate::{conditions, observe};
 
 /// Keeps a deleted object until the store has let go of what it stood for.
 const FINALIZER: &str = "quorate.io/store";

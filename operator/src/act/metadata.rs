@@ -17,8 +17,7 @@ use crate::crd::QuorateCluster;
 use crate::kubernetes;
 use crate::kubernetes::write::{Write, gone};
 use crate::names::Reason;
-use crate::observe::ObservedObjects;
-use crate::observe::resize;
+use crate::observe::{ObservedObjects, resize};
 use crate::pki::secrets;
 use crate::spec::ValidatedCluster;
 

@@ -19,8 +19,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 
 use crate::context::ReconcileContext;
 use crate::error::Error;
-use crate::kubernetes::dry_run;
-use crate::kubernetes::{apply, eviction};
+use crate::kubernetes::{apply, dry_run, eviction};
 use crate::member_client::{ClusterProbe, Members, Promotion};
 use crate::observe;
 use crate::plan::{Plan, Step};

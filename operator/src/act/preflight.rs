@@ -7,8 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::act::restore::Located;
 use crate::agent::job::pod::AgentJob;
-use crate::agent::job::references;
-use crate::agent::job::{self, Progress, follow, forget, job_of, trying};
+use crate::agent::job::{self, Progress, follow, forget, job_of, references, trying};
 use crate::context::ReconcileContext;
 use crate::error::Error;
 use crate::kubernetes::volume_snapshot::{self, SnapshotState};

@@ -11,22 +11,20 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
 
 use crate::agent::job::pod::{AgentJob, object_name};
-use crate::agent::job::references;
-use crate::agent::job::{self, Progress, follow, job, trying};
-use crate::build;
+use crate::agent::job::{self, Progress, follow, job, references, trying};
 use crate::context::ReconcileContext;
 use crate::crd::backup::QuorateBackupStoreSpec;
 use crate::crd::cluster::RestoreSource;
 use crate::crd::restore_plan::RestorePlan;
 use crate::crd::{QuorateBackup, QuorateBackupStore};
 use crate::error::Error;
-use crate::kubernetes;
 use crate::kubernetes::apply;
 use crate::kubernetes::volume_snapshot::{self, ReadySnapshot, SnapshotState};
 use crate::kubernetes::write::{self};
 use crate::names::Phase;
 use crate::observe::volumes;
 use crate::spec::ValidatedCluster;
+use crate::{build, kubernetes};
 pub use quorate_api::store::default_store;
 
 /// How far it is.

@@ -4,8 +4,7 @@
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 
-use super::claims;
-use super::{bootstrap, restore, volume_retention};
+use super::{bootstrap, claims, restore, volume_retention};
 use crate::build::IMAGE_ANNOTATION;
 use crate::context::ReconcileContext;
 use crate::crd::cluster::{BootstrapSpec, VolumePolicy};

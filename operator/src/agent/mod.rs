@@ -12,8 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_backup::full_backup::{self, Tidied};
-use quorate_backup::{BackupResult, Error, StoreFlags, catalog, incremental, store};
-use quorate_backup::{io, stop_signal, told_to_stop, unless_stopped};
+use quorate_backup::{BackupResult, Error, StoreFlags, catalog, incremental, io, stop_signal, store, told_to_stop, unless_stopped};
 use serde::Serialize;
 use tokio::sync::Notify;
 

@@ -10,9 +10,8 @@ use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use super::SCHEDULE_LABEL;
-use super::folder;
 use super::retention::{RunningChain, verdict};
+use super::{SCHEDULE_LABEL, folder};
 use crate::address::every_address_here;
 use crate::agent::job::deployment::{PORT, read};
 use crate::agent::job::pod::AgentJob;
@@ -25,8 +24,7 @@ use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, Quora
 use crate::error::Error;
 use crate::kubernetes::write::{MANAGER, Write};
 use crate::names::Reason;
-use crate::spec::ValidatedCluster;
-use crate::spec::in_effect;
+use crate::spec::{ValidatedCluster, in_effect};
 use crate::{kubernetes, now};
 use quorate_backup::Report;
 

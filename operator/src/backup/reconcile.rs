@@ -10,12 +10,10 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use super::SCHEDULE_LABEL;
 use super::retention::keep_of;
-use super::{Outcome, folder, retention, verify, volume_snapshot};
+use super::{Outcome, SCHEDULE_LABEL, folder, retention, verify, volume_snapshot};
 use crate::agent::job::pod::AgentJob;
-use crate::agent::job::references;
-use crate::agent::job::{self, Progress, forget, image, job, trying};
+use crate::agent::job::{self, Progress, forget, image, job, references, trying};
 use crate::conditions::{self, LifecycleFields, PhaseUpdate};
 use crate::context::ReconcileContext;
 use crate::crd::backup::{BackupStatus, QuorateBackupStoreSpec};
@@ -25,8 +23,7 @@ use crate::error::Error;
 use crate::kubernetes::write::Write;
 use crate::kubernetes::{self, list_readable};
 use crate::names::{MemberPhase, MemberRole, Phase, Reason};
-use crate::spec::ValidatedCluster;
-use crate::spec::in_effect;
+use crate::spec::{ValidatedCluster, in_effect};
 use crate::{now, once};
 use quorate_backup::BackupResult;
 

@@ -11,11 +11,9 @@ use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use super::SCHEDULE_LABEL;
-use super::record;
+use super::{SCHEDULE_LABEL, record};
 use crate::agent::job::pod::AgentJob;
-use crate::agent::job::references;
-use crate::agent::job::{self, Progress, failed_at, follow, forget, image, job};
+use crate::agent::job::{self, Progress, failed_at, follow, forget, image, job, references};
 use crate::conditions::set_condition_to;
 use crate::context::ReconcileContext;
 use crate::crd::backup::BackupStatus;

@@ -11,7 +11,6 @@ use quorate_client::proto::etcdserverpb as pb;
 use serde_json::json;
 
 use super::Outcome;
-use crate::build;
 use crate::context::ReconcileContext;
 use crate::crd::backup::{BackupStatus, VolumeSnapshotStore};
 use crate::crd::{QuorateBackup, QuorateCluster};
@@ -19,11 +18,11 @@ use crate::error::Error;
 use crate::kubernetes::volume_snapshot::{DRIVER, REVISION, ReadySnapshot, SnapshotState, api, resource, state};
 use crate::kubernetes::write::Write;
 use crate::member_client::connect;
-use crate::now;
 use crate::observe::{self, volumes};
 use crate::pki::secrets;
 use crate::spec::ValidatedCluster;
 use crate::types::Ordinal;
+use crate::{build, now};
 
 /// The label with the UID of the QuorateBackup.
 const BACKUP: &str = "quorate.io/backup-uid";

@@ -12,14 +12,11 @@ use crate::build::{self, TEMPLATE_ANNOTATION};
 use crate::context::ReconcileContext;
 use crate::crd::QuorateCluster;
 use crate::error::{self, Error};
-use crate::kubernetes::apply;
-use crate::kubernetes::dry_run;
+use crate::kubernetes::{apply, dry_run};
 use crate::names::Reason;
-use crate::observe::ObservedObjects;
-use crate::observe::inherit;
+use crate::observe::{ObservedObjects, inherit};
 use crate::pki::secrets;
-use crate::spec::last_valid;
-use crate::spec::{ValidatedCluster, ValidationError, check_supported, step, validate};
+use crate::spec::{ValidatedCluster, ValidationError, check_supported, last_valid, step, validate};
 use crate::view::Seconds;
 
 /// The spec in effect, and the objects that exist.

@@ -1,4 +1,4 @@
-//! One reconcile for one cluster: observe, validate, plan, build, apply, report. What lies in between takes no client.
+//! One reconcile for one cluster: admit the spec, observe, prepare, plan, report, act.
 //!
 //! The order of effects: Secrets and surroundings first, so that pods find them; then the look at everything; then the status, with
 //! the journal's entry, by compare-and-swap on the very object that was read; then the plan's steps. A step is therefore taken only by
@@ -12,9 +12,8 @@ use std::time::Duration;
 
 use kube::{Api, ResourceExt};
 
-use crate::act::claims;
 use crate::act::journal::write_status;
-use crate::act::{self, contents, import, metadata, restore, surroundings};
+use crate::act::{self, claims, contents, import, metadata, restore, surroundings};
 use crate::context::ReconcileContext;
 use crate::crd::cluster::TlsMode;
 use crate::crd::import::ImportStatus;
@@ -32,9 +31,8 @@ use crate::plan::Step;
 use crate::resting::RestingCluster;
 use crate::spec::ValidatedCluster;
 use crate::status::{BUSY, QUIET};
-use crate::view::Seconds;
 use crate::view::task::ExternalStep;
-use crate::view::{self, import_state, maintenance};
+use crate::view::{self, Seconds, import_state, maintenance};
 use crate::{build, error, plan, resting, status};
 
 /// How long pods on volumes that were taken up may be silent before the others' word is enough, seconds.

@@ -14,8 +14,7 @@ use kube::api::{DeleteParams, DynamicObject, ListParams, ObjectMeta, Patch, Patc
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::kubernetes::write::Object;
-use crate::kubernetes::write::{MANAGER, Write, gone};
+use crate::kubernetes::write::{MANAGER, Object, Write, gone};
 use crate::spec::ValidatedCluster;
 
 /// How long an unwanted object is assumed to stay absent.

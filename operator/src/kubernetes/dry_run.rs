@@ -5,10 +5,9 @@ use kube::Client;
 use kube::api::PostParams;
 use serde_json::{Value, json};
 
-use crate::build;
-use crate::kubernetes;
 use crate::kubernetes::write::{self};
 use crate::spec::ValidatedCluster;
+use crate::{build, kubernetes};
 
 /// What is deleted before the new object is created, so that its quota becomes free.
 #[derive(Clone, Copy)]

@@ -5,8 +5,7 @@
 
 use kube::ResourceExt;
 
-use super::ObservedObjects;
-use super::volumes;
+use super::{ObservedObjects, volumes};
 use crate::build::IMAGE_ANNOTATION;
 use crate::spec::ValidatedCluster;
 

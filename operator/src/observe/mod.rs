@@ -32,13 +32,12 @@ use crate::names::MemberRole;
 use crate::observe::abandoned_claims::Contents;
 use crate::observe::requests::PendingRequests;
 use crate::spec::ValidatedCluster;
-use crate::view::coverage;
-use crate::view::import_state;
 use crate::view::maintenance::{self, MaintenancePlan, Sizes};
 use crate::view::step_id::StepId;
 use crate::view::task::{ActiveTask, ExternalStep, ReplacedVolume, TaskPurpose, TaskStage};
 use crate::view::{
-    self, ClusterView, DesiredState, Kind, Member, MemberResources, Operation, Ordinal, Seconds, Volume, VolumeOwner,
+    self, ClusterView, DesiredState, Kind, Member, MemberResources, Operation, Ordinal, Seconds, Volume, VolumeOwner, coverage,
+    import_state,
 };
 
 /// How far a member may be behind the furthest and still count as up to date, log entries.

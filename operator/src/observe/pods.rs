@@ -1,11 +1,9 @@
 //! Interprets the status of a pod. Pure.
 
-use super::resize;
-use super::seconds;
+use super::{resize, seconds};
 use crate::build::{self, TEMPLATE_ANNOTATION};
-use crate::container;
 use crate::spec::version_of;
-use crate::view;
+use crate::{container, view};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 

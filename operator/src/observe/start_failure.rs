@@ -3,17 +3,13 @@
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Client, ResourceExt};
 
-use super::ObservedObjects;
-use super::volumes;
+use super::{ObservedObjects, volumes};
 use crate::agent::job::held;
-use crate::build;
 use crate::build::pod_template::SERVER;
-use crate::container;
-use crate::kubernetes;
 use crate::kubernetes::dry_run;
-use crate::observe;
 use crate::spec::ValidatedCluster;
 use crate::view::{ClusterView, Kind, Operation, Seconds};
+use crate::{build, container, kubernetes, observe};
 
 /// A pod that is younger than this is only starting.
 const GRACE: Seconds = 10;

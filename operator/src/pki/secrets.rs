@@ -12,11 +12,9 @@ use kube::api::ObjectMeta;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use crate::build;
 use crate::crd::QuorateCluster;
 use crate::crd::cluster::TlsMode;
 use crate::debounce::ErrorDebounce;
-use crate::kubernetes;
 use crate::kubernetes::apply::{self, Applied, put_secret};
 use crate::kubernetes::write::Write;
 use crate::member_client::Identity;
@@ -24,6 +22,7 @@ use crate::names::Reason;
 use crate::pki::certificates::{self, Data, leaves};
 use crate::spec::ValidatedCluster;
 use crate::view::Seconds;
+use crate::{build, kubernetes};
 use self_signed::read_authority;
 use standing::{Shown, given};
 

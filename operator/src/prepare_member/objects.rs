@@ -7,8 +7,7 @@ use kube::{Api, Client, Resource};
 use serde_json::{Value, json};
 
 use crate::kubernetes::message;
-use crate::kubernetes::write::Object;
-use crate::kubernetes::write::Write;
+use crate::kubernetes::write::{Object, Write};
 
 /// A namespaced kind of Kubernetes.
 pub trait Kind: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Object {}

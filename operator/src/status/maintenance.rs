@@ -6,8 +6,7 @@ use crate::cron::Cron;
 use crate::names::Reason;
 use crate::observe;
 use crate::plan::MaintenanceOutcome;
-use crate::view::maintenance;
-use crate::view::{Kind, Seconds};
+use crate::view::{Kind, Seconds, maintenance};
 
 /// The status tells a revision anew only when the store is this much further, or lower; otherwise it would never rest.
 const ROUGHLY: i64 = 1_000_000;

@@ -5,22 +5,20 @@
 
 use std::sync::Arc;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use quorate_proto::{authpb, entry, etcdserverpb as pb};
-use rand::{RngExt, distr::Alphabetic};
+use rand::RngExt;
+use rand::distr::Alphabetic;
 use tonic::{Request, Response, Status};
 
-use super::{
-    ApiContext, Method,
-    authz::Caller,
-    context::{LearnerPolicy, mismatched},
-    status::{ApiError, apply_status},
-};
-use crate::{
-    auth::{AuthError, AuthTable, Identity, ROOT, TokenKind, since_1970},
-    state::{ApplyError, ApplyResult, op_name},
-};
+use super::authz::Caller;
+use super::context::{LearnerPolicy, mismatched};
+use super::status::{ApiError, apply_status};
+use super::{ApiContext, Method};
+use crate::auth::{AuthError, AuthTable, Identity, ROOT, TokenKind, since_1970};
+use crate::state::{ApplyError, ApplyResult, op_name};
 use entry::auth::Op;
 
 /// Letters in the secret part of a simple token, as in etcd: some 91 bits.

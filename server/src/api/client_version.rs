@@ -3,17 +3,14 @@
 //! In: the `client-api-version` of each call. Out: counts. The value comes from the client, so no more than [`MOST`] are kept apart;
 //! almost all calls of a moment carry the same one, which is then found without a lock.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, OnceLock},
-};
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 
 use super::status::ApiError;
-use crate::telemetry::Family;
-use crate::telemetry::{Counter, Metrics};
+use crate::telemetry::{Counter, Family, Metrics};
 
 /// Versions counted apart; calls with yet another are counted as `other`.
 const MOST: usize = 32;

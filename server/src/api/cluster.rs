@@ -8,13 +8,12 @@ use std::sync::Arc;
 use quorate_proto::{etcdserverpb as pb, state};
 use tonic::{Request, Response, Status};
 
-use super::{
-    ApiContext, Method,
-    context::LearnerPolicy,
-    status::{ApiError, apply_status, propose_status},
-};
+use super::context::LearnerPolicy;
+use super::status::{ApiError, apply_status, propose_status};
+use super::{ApiContext, Method};
+use crate::node::ProposeError;
+use crate::state::ApplyError;
 use crate::telemetry::Family;
-use crate::{node::ProposeError, state::ApplyError};
 
 /// Changes of members. Each call returns when the change is applied here, with all members as they then are.
 #[tonic::async_trait]

@@ -3,46 +3,35 @@
 //! In: tonic requests. Out: a handler's answer, wrapped and counted.
 //! Nothing here allocates for a call that succeeds, and there is no layer: a method that needs none of this pays none of it.
 
-use std::{
-    future::Future,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use prost::Message;
 use quorate_http2::admission::{self, Lane, MAX_SMALL_WRITE_BYTES, MAX_WRITE_WAIT};
-use quorate_proto::{entry, etcdserverpb::ResponseHeader};
-use tonic::{Code, Request, Response, Status, metadata::MetadataMap};
+use quorate_proto::entry;
+use quorate_proto::etcdserverpb::ResponseHeader;
+use tonic::metadata::MetadataMap;
+use tonic::{Code, Request, Response, Status};
 
-use super::{
-    Context, Limits,
-    audit::AuditRecord,
-    authz::Caller,
-    call_info::CallInfo,
-    client_version::{ClientVersions, RpcKind},
-    counters::Method,
-    decode,
-    listeners::Listeners,
-    outage::{CallClass, LEADERLESS_TIMEOUTS, retries_rejections},
-    standby,
-    status::{ApiError, apply_status, propose_status, read_status},
-    stream::{GeneratorStream, Yielder, generate},
-    trace::add_phases,
-};
-use crate::telemetry::Family;
-use crate::{
-    mvcc::{RangeResult, ReadError, Store},
-    node::{Phase, ProposeError},
-    state::{ApplyResponse, ApplyResult},
-    telemetry::{
-        Read, SlowCall,
-        trace::{Trace, within},
-    },
-};
+use super::audit::AuditRecord;
+use super::authz::Caller;
+use super::call_info::CallInfo;
+use super::client_version::{ClientVersions, RpcKind};
+use super::counters::Method;
+use super::listeners::Listeners;
+use super::outage::{CallClass, LEADERLESS_TIMEOUTS, retries_rejections};
+use super::status::{ApiError, apply_status, propose_status, read_status};
+use super::stream::{GeneratorStream, Yielder, generate};
+use super::trace::add_phases;
+use super::{Context, Limits, decode, standby};
+use crate::mvcc::{RangeResult, ReadError, Store};
+use crate::node::{Phase, ProposeError};
+use crate::state::{ApplyResponse, ApplyResult};
+use crate::telemetry::trace::{Trace, within};
+use crate::telemetry::{Family, Read, SlowCall};
 
 /// Ranges that may bring or walk over more keys than this are read on the blocking pool, so that they hold up no other connection of
 /// the thread.

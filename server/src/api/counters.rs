@@ -5,15 +5,13 @@
 //! Invariant: every started call is handled exactly once; a call dropped before it answered (the client went
 //! away) counts as `Canceled`, or as `DeadlineExceeded` when the client's time was up.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
 
-use tonic::{Code, Status, metadata::MetadataMap};
+use tonic::metadata::MetadataMap;
+use tonic::{Code, Status};
 
 use super::trace;
 use crate::net::grpc_timeout;

@@ -4,10 +4,8 @@
 //! `Defragment` frees space in the background while reads and writes go on, and waits only briefly for it. `Downgrade` is
 //! etcd's dance of versions: the cluster shows the version before until it is cancelled, or until every member's program is of it.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
@@ -15,14 +13,12 @@ use quorate_http2::admission;
 use quorate_proto::{entry, etcdserverpb as pb};
 use tonic::{Request, Response, Status};
 
-use super::{
-    ApiContext, Method, age,
-    authz::Caller,
-    context::{CountingSender, LearnerPolicy, mismatched},
-    snapshot::{SnapshotError, SnapshotFormat},
-    status::{ApiError, propose_status, read_status},
-    stream::GeneratorStream,
-};
+use super::authz::Caller;
+use super::context::{CountingSender, LearnerPolicy, mismatched};
+use super::snapshot::{SnapshotError, SnapshotFormat};
+use super::status::{ApiError, propose_status, read_status};
+use super::stream::GeneratorStream;
+use super::{ApiContext, Method, age};
 use crate::mvcc::HashKv;
 use crate::state::{AlarmEntry, ApplyResult};
 use crate::telemetry::Read;

@@ -2,38 +2,37 @@
 //!
 //! A member of three whose peers never come stands for a cluster without a leader.
 
-use std::{
-    sync::{Arc, atomic::AtomicBool},
-    time::Duration,
-};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
-use quorate_proto::{
-    entry,
-    etcdserverpb::{
-        self as pb, auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
-        maintenance_client::MaintenanceClient, watch_client::WatchClient,
-    },
-    health,
-    state::{self, Member},
-    v3electionpb, v3lockpb,
-};
+use quorate_proto::etcdserverpb::auth_client::AuthClient;
+use quorate_proto::etcdserverpb::cluster_client::ClusterClient;
+use quorate_proto::etcdserverpb::kv_client::KvClient;
+use quorate_proto::etcdserverpb::lease_client::LeaseClient;
+use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use quorate_proto::etcdserverpb::watch_client::WatchClient;
+use quorate_proto::etcdserverpb::{self as pb};
+use quorate_proto::state::{self, Member};
+use quorate_proto::{entry, health, v3electionpb, v3lockpb};
 use sha2::{Digest, Sha256};
 use tokio::sync::{mpsc, watch as signal};
-use tokio_stream::{StreamExt, wrappers::ReceiverStream};
-use tonic::{Code, Request, Status, codec::CompressionEncoding, transport::Channel};
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::codec::CompressionEncoding;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status};
 
 use super::*;
+use crate::auth::TokenKind;
 use crate::data_dir::{BootstrapPlan, DiskSettings};
-use crate::{
-    auth::TokenKind,
-    engine::RocksOptions,
-    env::files::RealFiles,
-    lease::LeaseTable,
-    mvcc::FlushPolicy,
-    net::{Address, ConnectionLimit, ListenerConfig, ListenerSet, MemoryAccount, NetThreads},
-    node::{CompactionThrottle, Node, NodeBuilder, NodeSettings},
-    watch::HubOptions,
-};
+use crate::engine::RocksOptions;
+use crate::env::files::RealFiles;
+use crate::lease::LeaseTable;
+use crate::mvcc::FlushPolicy;
+use crate::net::{Address, ConnectionLimit, ListenerConfig, ListenerSet, MemoryAccount, NetThreads};
+use crate::node::{CompactionThrottle, Node, NodeBuilder, NodeSettings};
+use crate::watch::HubOptions;
 
 mod auth;
 mod backup;

@@ -14,8 +14,7 @@ use tokio::sync::watch;
 use super::redact;
 use super::turns::{Announcement, Peer};
 use crate::config::BackupSettings;
-use crate::telemetry::Family;
-use crate::telemetry::Metrics;
+use crate::telemetry::{Family, Metrics};
 use crate::types::MemberId;
 
 /// An agent uploads every 5 s. One that lags by more than this no longer counts as uploading.

@@ -5,8 +5,7 @@
 
 use super::counts::PeerCount;
 use super::decode::decode_supported;
-use super::framed_stream::ChannelKind;
-use super::framed_stream::FramedStream;
+use super::framed_stream::{ChannelKind, FramedStream};
 use super::refusal::{LEFT_BEHIND, REMOVED, Refusal, ack_of};
 use super::snapshot_receiver::SnapshotStreamReceiver;
 use super::stream_generation::StreamGeneration;

@@ -6,8 +6,7 @@
 use crate::data_dir::ancestry_of;
 use crate::exit::ExitError;
 use crate::node::NodeBuilder;
-use crate::peer::Dial;
-use crate::peer::ask_hash;
+use crate::peer::{Dial, ask_hash};
 use quorate_cli::exit_code;
 use quorate_proto::peer::HashRefusal;
 use std::sync::Arc;

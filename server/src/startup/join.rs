@@ -263,6 +263,8 @@ pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), Ex
     }
     match (owner_of(path), &stamp.owner) {
         (Ok(asked), Some(owner)) if asked != *owner => refuse("cluster", owner, &asked),
+        // The file may name a recovery that has left this member behind.
+        (Err(e), _) if path.exists() => Err(ExitError::new(exit_code::FAILED, e)),
         (Err(e), _) => {
             // A member with data starts without a ticket, so a missing one must not keep it down.
             tracing::warn!(reason = e, "cannot compare the bootstrap config with the data directory");

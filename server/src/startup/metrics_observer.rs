@@ -1,8 +1,7 @@
 //! The node's observer: what its threads tell becomes metrics, and a line in the log when a command took too long.
 
 use crate::node::NodeObserver;
-use crate::telemetry::Family;
-use crate::telemetry::{Histogram, Metrics};
+use crate::telemetry::{Family, Histogram, Metrics};
 use crate::types::LeaseId;
 use parking_lot::RwLock;
 use std::sync::Arc;

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use crate::config::Config;
 use crate::node::NodeHandle;
 use crate::space::{Forecast, QuotaUsage, Space};
-use crate::telemetry::Family;
-use crate::telemetry::Metrics;
-use crate::telemetry::Total;
+use crate::telemetry::{Family, Metrics, Total};
 
 /// The space measurements as pages without authentication may show them.
 #[derive(Clone)]

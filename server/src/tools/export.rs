@@ -11,9 +11,8 @@ use crate::data_dir::{StartError, is_member, load_snapshot, open_still, require_
 use crate::env::files::RealFiles;
 use crate::exit::ExitError;
 use crate::snapshot::{ReplayTarget, SnapshotError, is_pipe, save_for_etcd};
-use quorate_cli::exit_code;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
-use quorate_cli::private;
+use quorate_cli::{exit_code, private};
 use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};

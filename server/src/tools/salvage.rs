@@ -5,9 +5,8 @@ use super::{progress, recover, source};
 use crate::data_dir::{SalvagedMember, StartError, open_snapshot, raise_revision, salvage_member};
 use crate::exit::ExitError;
 use crate::snapshot::{RestoreOptions, save_for_etcd};
-use quorate_cli::exit_code;
 use quorate_cli::flags::{Flag, Kind, Parsed, flag};
-use quorate_cli::private;
+use quorate_cli::{exit_code, private};
 use std::fs::File;
 use std::path::Path;
 

@@ -1,8 +1,7 @@
 //! What the API layer tells of sizes, slow reads and broken streams, held against etcd's meaning of it.
 
 use super::*;
-use crate::telemetry::Family;
-use crate::telemetry::Metrics;
+use crate::telemetry::{Family, Metrics};
 
 /// A member whose limits and metrics a test has a hand on.
 async fn measured(edit: impl FnOnce(&mut Limits, &mut Fixed)) -> (World, Arc<Metrics>) {

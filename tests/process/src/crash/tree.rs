@@ -1,9 +1,8 @@
 //! A folder as a value: every path below it with its bytes, for "nothing was changed" comparisons and for copies.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 /// What is at a path.
 #[derive(Clone, PartialEq, Eq)]

@@ -151,5 +151,13 @@ fn cluster_forms_and_serves_on_slow_links_that_its_election_timeout_allows() {
         let mut renewals = client.call(leases.lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id }))).unwrap();
         assert_eq!(client.runtime.block_on(renewals.message()).unwrap().unwrap().ttl, 600);
     }
-    until("the common feature level", || (0..3).find(|at| group.log(*at).contains("raised the feature level")));
+    // The leader raises the level only if every member answers its query in time.
+    let runtime = process_tests::runtime();
+    until("a higher feature level", || {
+        let leader = group.leader();
+        let hold = quorate_proto::migration::HoldRequest { is_permanent: true, ..Default::default() };
+        let config = quorate_client::Config::new([group[leader].client.clone()]);
+        let _ = runtime.block_on(async { quorate_client::Client::new(config)?.migration_hold(hold).await });
+        group.log(leader).contains("raised the feature level").then_some(())
+    });
 }

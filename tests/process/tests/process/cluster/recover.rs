@@ -354,7 +354,7 @@ fn directories_that_are_refused() {
 /// The text of a boot ticket for the members of a group.
 fn ticket(group: &Cluster, form: bool, recover: Option<(&str, &str)>) -> String {
     let rows: Vec<String> = group.members.iter().map(|p| format!("\"{}\":\"{}\"", p.name, p.peer)).collect();
-    let recover = recover.map_or(String::new(), |(slot, id)| format!(",\"recover\":{{\"slot\":\"{slot}\",\"id\":\"{id}\"}}"));
+    let recover = recover.map_or(String::new(), |(slot, id)| format!(",\"recover\":{{\"member\":\"{slot}\",\"id\":\"{id}\"}}"));
     format!("{{\"cluster\":\"uid-1\",\"allowNewCluster\":{form},\"members\":{{{}}}{recover}}}", rows.join(","))
 }
 
@@ -417,6 +417,12 @@ fn the_ticket_names_the_member_that_goes_on() {
     group.spawn(0, &flags, None);
     assert_eq!(group.exit(0).code(), Some(WRONG_DATA), "{}", group.log(0));
     assert!(group.log(0).contains("recovery \"r-1\"") && group.log(0).contains("keep this volume"), "{}", group.log(0));
+    // A file that cannot be read may name a recovery too.
+    let valid = std::fs::read_to_string(&path).expect("readable");
+    std::fs::write(&path, valid.replace("\"member\"", "\"slot\"")).expect("written");
+    group.spawn(0, &flags, None);
+    assert!(group.exit(0).code() == Some(1) && group.log(0).contains("must have \"member\""), "{}", group.log(0));
+    std::fs::write(&path, valid).expect("written");
     std::fs::remove_dir_all(group.dir(0)).expect("removable");
     group.spawn(0, &flags, None);
     until("it runs and waits to be added to the cluster", || group.log(0).contains("has no member at").then_some(()));
