@@ -229,7 +229,7 @@ tls.peer.enabled tls.peer.enabled=false,tls.peer.existingSecret=a,allowUnauthent
 backup.url backup.credentialsSecret=a
 url backup.url=bucket/prefix
 ReadWriteMany backup.url=/backups2,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/backups
-retention backup.url=s3://b/p,backup.retention=7d
+retention backup.url=s3://b/p,backup.retention=1w
 recovery.member recovery.id=a,recovery.member=3
 recovery.id recovery.restore.enabled=true,backup.url=s3://b/p
 backup.url recovery.id=a,recovery.restore.enabled=true

@@ -74,6 +74,11 @@ impl Report {
             connected_voters: (message.reject_hint >> 32) as u32,
         }
     }
+
+    /// Returns true if the report says nothing about the sender's health, as when there is no recent one.
+    pub fn is_empty(self) -> bool {
+        self == Self::default()
+    }
 }
 
 #[derive(Default)]
@@ -132,7 +137,7 @@ impl PeerReports {
 
     /// Returns true unless `id` is silent, or reports a fault that can keep it from storing entries.
     pub fn can_store_entries(&self, id: MemberId, max_age: Duration) -> bool {
-        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block)
+        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block || report.is_empty())
     }
 
     fn find(&self, id: MemberId, max_age: Duration) -> Option<Report> {
@@ -156,6 +161,7 @@ mod tests {
         for (peer, report, expected) in [
             ("healthy", Report { is_healthy: true, ..current }, true),
             ("corrupt", Report { has_corrupt_block: true, ..current }, true),
+            ("empty", Report::default(), true),
             ("stalled", current, false),
         ] {
             let mut response = Message { from: 2, ..Message::default() };

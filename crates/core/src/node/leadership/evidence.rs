@@ -136,7 +136,8 @@ impl Voter {
 
     /// Returns true if this voter could take over now.
     pub fn is_ready(&self, timeout: Duration) -> bool {
-        self.report.is_healthy && !self.is_leaving && self.keeps_up && self.link.current.max(self.blocked) <= timeout / 4
+        let is_healthy = self.report.is_healthy || self.report.is_empty();
+        is_healthy && !self.is_leaving && self.keeps_up && self.link.current.max(self.blocked) <= timeout / 4
     }
 }
 

@@ -153,8 +153,7 @@ impl RaftLoop {
     /// Returns true if this member's leader reports that it cannot serve.
     fn has_leader_outage(&self) -> bool {
         let report = self.health.report_of(self.driver.leader());
-        // The default stands for no recent report.
-        !report.is_healthy && report != Report::default()
+        !report.is_healthy && !report.is_empty()
     }
 
     /// Returns true if voter `id` has been silent for an election timeout. A follower knows that only of a voter that has sent it notices.

@@ -398,7 +398,7 @@ async fn newest_state_is_rejected_if_it_is_a_safety_backup_or_its_key_is_missing
     let (place, source) = (Place::folder(&dir.path().join("store")), Server::start(&dir.path().join("source")).await);
     std::fs::write(dir.path().join("key"), "ab".repeat(32)).unwrap();
     back_up(&place, &source, "1");
-    let safety = Place { environment: vec![("QUORATE_SAFETY_BACKUP", "true".into())], ..place.clone() };
+    let safety = Place { flags: [place.flags.clone(), vec!["--safety".into()]].concat(), ..place.clone() };
     for (name, writer, expected) in
         [("2", place.sealed(&dir.path().join("key")), "is encrypted with key"), ("3", safety, "about to replace")]
     {
