@@ -90,8 +90,11 @@ async fn backup_starts_again_from_the_next_member_if_its_stream_breaks() {
         tokio::spawn(async move { copy(&mut requests, &mut member).await });
         copy(&mut responses.take(2_000_000), &mut agent).await.unwrap()
     });
-    let place = Place { flags: [place.flags.clone(), vec![format!("--fallback-endpoints={}", source.endpoint)]].concat(), ..place };
-    let arguments = [format!("--object={}", named("one")), format!("--endpoint=http://{proxy}")];
+    let arguments = [
+        format!("--object={}", named("one")),
+        format!("--endpoint=http://{proxy}"),
+        format!("--fallback-endpoints={}", source.endpoint),
+    ];
     let result = place.run("backup", &arguments).unwrap();
     assert_eq!((forwarded.await.unwrap(), &result["keys"]), (2_000_000, &10.into()));
     verify(&place, &result, "one", &dir.path().join("scratch"), &[]).unwrap();
