@@ -42,7 +42,7 @@ impl Cron {
 fn through_sunday(text: &str) -> String {
     let Some((rest, days)) = text.trim().rsplit_once(char::is_whitespace) else { return text.into() };
     let spell = |days: &str| match days.split_once('/') {
-        Some((first, step)) if first.parse::<u8>().is_ok() => format!("{first}-7/{step}"),
+        Some((first, step)) if !first.contains(['*', '-']) => format!("{first}-7/{step}"),
         _ => days.to_owned(),
     };
     format!("{rest} {}", days.split(',').map(spell).collect::<Vec<_>>().join(","))
@@ -88,6 +88,7 @@ mod tests {
         check("0 3 * JAN sat", "2026-11-21T00:00:00Z", Some("2027-01-02T03:00:00Z"));
         check("5/20 * * * *", "2026-11-21T00:06:00Z", Some("2026-11-21T00:25:00Z"));
         check("0 3 * * 1/2", "2026-11-21T00:00:00Z", Some("2026-11-22T03:00:00Z"));
+        check("0 3 * * mon/2", "2026-11-21T00:00:00Z", Some("2026-11-22T03:00:00Z"));
         check("@weekly", "2026-11-21T00:00:00Z", Some("2026-11-22T00:00:00Z"));
         check("0 0 29 2 *", "2026-11-21T00:00:00Z", Some("2028-02-29T00:00:00Z"));
         check("0 0 30 2 *", "2026-11-21T00:00:00Z", None);

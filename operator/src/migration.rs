@@ -11,20 +11,29 @@ use crate::kubernetes::{is_denial, message};
 const MANAGER: &str = "quorate-migration";
 
 /// Returns `object` after its migration. A denied write is tried again at the next reconcile, and the old field applies until then.
-pub async fn apply<K: Renamed + Object>(api: &Api<K>, object: K) -> kube::Result<K> {
-    let Some(patch) = object.migration() else { return Ok(object) };
-    let params = PatchParams { field_manager: Some(MANAGER.into()), ..PatchParams::default() };
-    let moved = match api.send_patch(&object.name_any(), &params, &Patch::Merge(patch)).await {
+pub async fn apply<K: Renamed + Object>(api: &Api<K>, mut object: K) -> kube::Result<K> {
+    match migrate(api, &mut object).await {
         Err(error) if is_denial(&error) => {
             tracing::warn!(object = object.name_any(), error = message(&error), "cannot move a renamed field of the spec");
-            return Ok(object);
         }
         result => result?,
-    };
+    }
+    Ok(object)
+}
+
+async fn migrate<K: Renamed + Object>(api: &Api<K>, object: &mut K) -> kube::Result<()> {
+    let name = object.name_any();
+    if let Some(patch) = object.migration() {
+        let params = PatchParams { field_manager: Some(MANAGER.into()), ..PatchParams::default() };
+        *object = api.send_patch(&name, &params, &Patch::Merge(patch)).await?;
+    }
     // The values are the user's. With another owner, a server-side apply that changes them would conflict.
-    let mut owners: Vec<_> =
-        moved.managed_fields().iter().filter(|owner| owner.manager.as_deref() != Some(MANAGER)).cloned().collect();
-    // The API server ignores an empty list, and takes one empty entry for it.
-    owners.extend(owners.is_empty().then(Default::default));
-    api.merge(&moved.name_any(), &json!({"metadata": {"resourceVersion": moved.resource_version(), "managedFields": owners}})).await
+    let mut owners = object.managed_fields().to_vec();
+    if owners.extract_if(.., |owner| owner.manager.as_deref() == Some(MANAGER)).count() > 0 {
+        // The API server ignores an empty list, and takes one empty entry for it.
+        owners.extend(owners.is_empty().then(Default::default));
+        let patch = json!({"metadata": {"resourceVersion": object.resource_version(), "managedFields": owners}});
+        *object = api.merge(&name, &patch).await?;
+    }
+    Ok(())
 }

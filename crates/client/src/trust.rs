@@ -93,7 +93,7 @@ impl TrustStore {
         self.certificates.is_empty()
     }
 
-    /// Returns the CAs of `SSL_CERT_FILE`, or else of the system's bundle, and those of `SSL_CERT_DIR`, as Go does. Skips invalid ones.
+    /// Returns the CAs of `SSL_CERT_FILE`, or else of the system's bundle, and those of `SSL_CERT_DIR`. Skips invalid ones.
     pub fn system() -> Self {
         let file = env::var_os("SSL_CERT_FILE").filter(|file| !file.is_empty()).map(Into::into);
         let mut certificates = load_certs_from_paths(file.or_else(|| openssl_probe::probe().cert_file).as_deref(), None).certs;
