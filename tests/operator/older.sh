@@ -49,7 +49,8 @@ older_release_upgraded() {
     within 60 has pvc/data-elder-0 '.metadata.annotations["argocd.argoproj.io/sync-options"]' || { shown quoratecluster elder; return 1; }
   (CLUSTER=issued KEYS=$work/keys-issued && within 60 is Steady rotation && within 60 settled 3 && is 10 keys_held && take_keys && is 10 keys_held && drop)
   cert_manager_down $? || return 1
-  helm upgrade elder "$here/../../charts/quorate-cluster" -n demo --reuse-values --set image.tag=e2e,maintenance.fullStore=null && within 240 is localhost/quorate:e2e images_used && within 120 settled 3 &&
+  helm get values elder -n demo -o yaml | sed s/fullStore/quotaExceeded/ > "$work/elder.yaml" &&
+    helm upgrade elder "$here/../../charts/quorate-cluster" -n demo -f "$work/elder.yaml" --set image.tag=e2e && within 240 is localhost/quorate:e2e images_used && within 120 settled 3 &&
     is "$defaults" defaults_in_effect && is 70 keys_held && load_was_served "$from" && within 30 hashes_match || { shown quoratecluster elder; return 1; }
   k delete quoratebackupschedule elder && (CLUSTER=again && own replicas=3,bootstrap.restore.backupRef.name=elder-before && take_keys && is 50 keys_held && added_members_agree && drop) && drop && k delete quoratebackup elder-before
   result=$?
