@@ -94,6 +94,7 @@ pub(super) fn found_rows(store: &Arc<Store>, founding: &BootstrapPlan, conf: &Co
 }
 
 /// Makes a new member's log and rows where there are none, without a folder round them: for a simulation.
+#[cfg(feature = "simulation")]
 pub(crate) fn found_in_place(
     founding: &BootstrapPlan,
     is_restored: bool,

@@ -16,7 +16,9 @@ pub mod start_check;
 pub mod start_error;
 
 pub use bootstrap::BootstrapPlan;
-pub(crate) use bootstrap::{EMPTY_INDEX, found_in_place};
+pub(crate) use bootstrap::EMPTY_INDEX;
+#[cfg(feature = "simulation")]
+pub(crate) use bootstrap::found_in_place;
 pub use identity::{VolumeOwner, holds_etcd_data, read_identity, read_stamped};
 pub use neighbours::refuse_foreign;
 pub use open_member::{OpenMember, open_member};

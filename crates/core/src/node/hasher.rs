@@ -18,6 +18,7 @@ pub(super) enum HashWorker {
     /// A thread for each; true while one runs.
     Threads(Arc<AtomicBool>),
     /// Whoever asks: a simulation has one thread.
+    #[cfg(feature = "simulation")]
     Here,
 }
 
@@ -25,6 +26,7 @@ impl HashWorker {
     /// Makes a hash for the entry at `index`.
     pub fn hash(&self, inner: &Arc<Inner>, index: u64, wanted: HistoryHashRequest) {
         match self {
+            #[cfg(feature = "simulation")]
             HashWorker::Here => make(inner, index, wanted),
             HashWorker::Threads(busy) => {
                 let Some(busy) = InProgress::begin(busy) else {

@@ -91,6 +91,7 @@ impl RaftLoop {
         self.view_asked
     }
 
+    #[cfg(feature = "simulation")]
     pub(crate) fn is_installing(&self) -> bool {
         self.installing.is_some()
     }
