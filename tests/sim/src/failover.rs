@@ -108,6 +108,10 @@ pub fn run(settings: Settings, fault: Fault) -> Vec<String> {
         // A hash check is an entry, so the leader would not be idle.
         sim.members.iter_mut().for_each(|member| member.hash_check_interval = None);
     }
+    // With the simulator's short log and ancestry, a healthy member could need a snapshot, and its writes would fail by design.
+    for member in sim.members.iter_mut().filter(|_| fault != Fault::FollowerNeedsSnapshot) {
+        (member.catch_up_entries, member.max_epochs) = (5000, quorate::state::ancestry::MAX_EPOCHS);
+    }
     (0..size).for_each(|at| sim.start(at));
     sim.run_until(8 * SECOND);
     let Some(leader) = sim.leader() else { return vec!["no leader after 8 s".into()] };

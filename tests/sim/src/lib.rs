@@ -100,8 +100,6 @@ pub fn run(settings: Settings) -> Report {
     let hits_before: Vec<_> = Path::ALL.iter().map(|path| paths::hits(*path)).collect();
     let mut sim = Simulation::new(settings);
     sim.net.refuses_when_cut = sim.chance.chance(30);
-    // Removing this draw would change the run of every seed.
-    sim.chance.chance(30);
     for at in 0..settings.members {
         sim.start(at);
     }

@@ -188,6 +188,7 @@ pub struct Member {
     pub election_timeout: Time,
     pub has_pre_vote: bool,
     pub max_epochs: usize,
+    pub catch_up_entries: u64,
     pub names_epochs: bool,
     /// A bit that was flipped and must be flipped back before the member can start.
     pub flipped: Option<(std::path::PathBuf, u64, u8)>,
@@ -290,6 +291,7 @@ impl Member {
             election_timeout: ELECTION,
             has_pre_vote: true,
             max_epochs: crate::thresholds::max_epochs(&mut crate::rng::Rng::new(seed)),
+            catch_up_entries: settings().catch_up_entries,
             names_epochs: true,
             flipped: None,
             damaged: None,
@@ -342,6 +344,7 @@ impl Member {
                 thresholds,
                 memory: RaftMemory { entries: crate::thresholds::entry_bytes(&mut rng), ..settings().memory },
                 max_epochs: self.max_epochs,
+                catch_up_entries: self.catch_up_entries,
                 names_epochs: self.names_epochs,
                 election: Duration::from_micros(self.election_timeout),
                 pre_vote: self.has_pre_vote,
