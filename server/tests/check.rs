@@ -95,10 +95,11 @@ fn error_names_a_setting_as_the_user_must_write_it() {
 
 #[test]
 fn etcds_variable_enables_the_v2_api_unless_quorates_is_set() {
-    for (etcds, own, expected) in [("true", "", true), ("true", "false", false)] {
+    for (etcds, own, expected) in [("true", "", Some(true)), ("true", "false", Some(false)), ("maybe", "", None)] {
         let env = [("ETCD_ENABLE_V2".into(), etcds.into()), ("QUORATE_ENABLE_V2".into(), own.into())];
-        let parsed =
-            quorate::config::Config::from_env_and_args([].into_iter(), env.into_iter(), |path| std::fs::read(path), || None);
-        assert!(matches!(parsed, Ok(quorate::config::Parsed::Run(config, _)) if config.enable_v2 == expected));
+        match quorate::config::Config::from_env_and_args([].into_iter(), env.into_iter(), |path| std::fs::read(path), || None) {
+            Ok(quorate::config::Parsed::Run(config, _)) => assert_eq!(Some(config.enable_v2), expected),
+            other => assert!(expected.is_none() && other.is_err_and(|error| error.to_string().contains("ETCD_ENABLE_V2"))),
+        }
     }
 }

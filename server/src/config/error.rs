@@ -87,7 +87,7 @@ impl ConfigError {
     /// Names a pasted character of the file at `path` before this error, if its `text` has one.
     pub(super) fn explained(self, path: String, text: &str) -> Self {
         let error = if let ConfigError::File { reason, .. } = &self { reason.clone() } else { self.to_string() };
-        let reason = super::pasted::explain_yaml(text, error.clone());
+        let reason = super::pasted::explain(text, error.clone());
         if reason == error || self.exit_code() == exit_code::USAGE { self } else { ConfigError::File { path, reason } }
     }
 

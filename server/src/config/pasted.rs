@@ -20,12 +20,3 @@ fn describe(line: &str) -> Option<&'static str> {
         line.contains(['\u{200b}', '\u{2060}']).then_some("a zero-width space: delete it")
     }
 }
-
-/// Works like [`explain`] for YAML, which also forbids a tab in the indentation.
-pub(super) fn explain_yaml(text: &str, error: String) -> String {
-    match text.lines().position(|line| line.trim_start_matches(' ').starts_with('\t')).filter(|_| error.contains("not valid YAML"))
-    {
-        Some(at) => format!("line {} has a tab: replace it with spaces ({error})", at + 1),
-        None => explain(text, error),
-    }
-}

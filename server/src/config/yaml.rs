@@ -97,7 +97,11 @@ pub(super) fn read(path: &str, text: &str, warnings: &mut Vec<Warning>) -> Resul
             return Err(fail(format!("expected a YAML map of settings, but the file looks like environment variables: {advice}")));
         }
         Ok(_) => return Err(fail("expected a map of settings in YAML".to_owned())),
-        Err(e) => return Err(fail(format!("not valid YAML: {e}"))),
+        Err(e) => {
+            let tab = text.lines().position(|line| line.trim_start_matches(' ').starts_with('\t'));
+            let cause = tab.map(|at| format!("line {} has a tab: replace it with spaces; ", at + 1)).unwrap_or_default();
+            return Err(fail(format!("{cause}not valid YAML: {e}")));
+        }
     };
     for (key, value) in &map {
         let key = key_text(key).ok_or_else(|| fail("expected setting names as keys".to_owned()))?;

@@ -12,7 +12,7 @@ use crate::env::files::RealFiles;
 use crate::exit::ExitError;
 use crate::gateway::{self, StatusSources, Versions};
 use crate::membership::bootstrap::{self, BootstrapMembers};
-use crate::membership::bootstrap_config::BootstrapConfig;
+use crate::membership::bootstrap_config::{BootstrapConfig, RecoveryConfig};
 use crate::net::{Listener, ListenerConfig, ListenerSet, NetThreads, ServerTls};
 use crate::peer::{Dial, vacant};
 use axum::http::StatusCode;
@@ -20,7 +20,6 @@ use axum::routing::{any_service, get};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use quorate_cli::exit_code;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::service::Routes;
@@ -72,9 +71,15 @@ pub(super) async fn founding(
         if config.discovery.is_some() {
             tracing::info!("skipping discovery: this member has its data and knows the other members");
         }
-        check_stamp(config, &stamp)?;
+        let bootstrap = read_bootstrap_config(config)?;
+        if let (Some(path), None) = (&config.bootstrap_config, &bootstrap) {
+            tracing::warn!(file = %path.display(), "cannot compare the bootstrap config with the data directory: the file is missing");
+        }
+        check_stamp(config, &stamp, bootstrap.as_ref())?;
         super::restored_alone::admit(config)?;
-        take_recovery(config, settings, &stamp)?;
+        if let Some(recovery) = bootstrap.and_then(|bootstrap| bootstrap.recover) {
+            take_recovery(config, settings, &stamp, &recovery)?;
+        }
         return Ok(None);
     }
     if config.force_new_cluster {
@@ -139,11 +144,11 @@ pub(super) async fn founding(
 /// Durably deletes the bootstrap config's permit. The caller has opened the member's data, and serves
 /// nothing yet, so a crash before this point loses no write.
 pub(super) fn revoke_permit(config: &Config) -> Result<(), ExitError> {
-    let bootstrap = config.bootstrap_config.as_deref().and_then(|path| BootstrapConfig::read(path).ok());
-    let Some(permit) = bootstrap.and_then(|bootstrap| bootstrap.new_cluster_permit).filter(|permit| permit.exists()) else {
-        return Ok(());
-    };
+    let Some(permit) = read_bootstrap_config(config)?.and_then(|bootstrap| bootstrap.new_cluster_permit) else { return Ok(()) };
     let delete = || {
+        if !permit.try_exists()? {
+            return Ok(());
+        }
         std::fs::remove_file(&permit)?;
         permit.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())
     };
@@ -248,8 +253,7 @@ fn share(set: &ListenerSet, listeners: &[Listener], settings: &ListenerConfig) -
 }
 
 /// A member that was made for somebody serves nobody else, and under no other name.
-pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), ExitError> {
-    let Some(path) = &config.bootstrap_config else { return Ok(()) };
+pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner, bootstrap: Option<&BootstrapConfig>) -> Result<(), ExitError> {
     let refuse = |what: &str, is: &str, asked: &str| {
         let dir = config.data_dir.display();
         let text = format!(
@@ -258,27 +262,18 @@ pub(super) fn check_stamp(config: &Config, stamp: &VolumeOwner) -> Result<(), Ex
         );
         Err(ExitError::new(exit_code::WRONG_DATA, text))
     };
-    if let Some(name) = stamp.name.as_ref().filter(|name| **name != config.name) {
+    if let Some(name) = stamp.name.as_ref().filter(|name| config.bootstrap_config.is_some() && **name != config.name) {
         return refuse("member", name, &config.name);
     }
-    match (owner_of(path), &stamp.owner) {
-        (Ok(asked), Some(owner)) if asked != *owner => refuse("cluster", owner, &asked),
-        // The file may name a recovery that has left this member behind.
-        (Err(e), _) if path.exists() => Err(ExitError::new(exit_code::FAILED, e)),
-        (Err(e), _) => {
-            // A member with data starts without a ticket, so a missing one must not keep it down.
-            tracing::warn!(reason = e, "cannot compare the bootstrap config with the data directory");
-            Ok(())
-        }
+    match (bootstrap, &stamp.owner) {
+        (Some(asked), Some(owner)) if asked.owner != *owner => refuse("cluster", owner, &asked.owner),
         _ => Ok(()),
     }
 }
 
 /// What the ticket says of a recovery, for a member with data: the one it names goes on alone, once; another one with data from before
 /// is left behind.
-fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner) -> Result<(), ExitError> {
-    let ticket = config.bootstrap_config.as_deref().and_then(|path| BootstrapConfig::read(path).ok());
-    let Some(asked) = ticket.and_then(|t| t.recover) else { return Ok(()) };
+fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner, asked: &RecoveryConfig) -> Result<(), ExitError> {
     if stamp.recovered.contains(&asked.id) {
         return Ok(());
     }
@@ -321,6 +316,9 @@ fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner) 
     Ok(())
 }
 
-fn owner_of(path: &Path) -> Result<String, String> {
-    BootstrapConfig::read(path).map(|t| t.owner)
+/// Reads the bootstrap config of a member that has data. Only a missing file is tolerated, because one
+/// that cannot be read may name a recovery that has left this member behind.
+fn read_bootstrap_config(config: &Config) -> Result<Option<BootstrapConfig>, ExitError> {
+    let path = config.bootstrap_config.as_deref().filter(|path| !matches!(path.try_exists(), Ok(false)));
+    path.map(BootstrapConfig::read).transpose().map_err(|error| ExitError::new(exit_code::FAILED, error))
 }

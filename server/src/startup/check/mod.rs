@@ -94,7 +94,7 @@ fn check_member(config: &Config, own_urls: &mut Vec<Url>, warn: Warn<'_>) -> Res
         }
         return Ok((Contents::Nothing, urls));
     };
-    join::check_stamp(config, &stamp)?;
+    join::check_stamp(config, &stamp, listed.as_ref())?;
     super::restored_alone::check(config)?;
     paths::check_member_files(config)?;
     match data_dir::check_member(&settings, identity, &files) {

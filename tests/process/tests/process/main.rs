@@ -9,6 +9,7 @@ mod backup {
     mod store;
     mod temporary_server;
 }
+mod bootstrap_config;
 mod certificates;
 mod crash {
     mod damage;
@@ -31,7 +32,6 @@ mod memory_limit {
     mod runs;
     mod steps;
 }
-mod new_cluster_permit;
 mod root_password;
 mod switch {
     mod check;

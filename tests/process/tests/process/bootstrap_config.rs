@@ -1,4 +1,4 @@
-//! A bootstrap config with `newClusterPermit` forms one cluster.
+//! A bootstrap config keeps a member from serving in a second cluster.
 
 use std::time::Instant;
 
@@ -34,4 +34,26 @@ fn members_that_lost_all_data_form_no_second_cluster() {
             }
         }
     }
+}
+
+#[test]
+fn member_with_data_starts_without_the_file_but_not_with_an_unreadable_one() {
+    let mut member = Member::new(harness::quorate(), "m");
+    let (directory, file) = (member.scratch_dir().join("config"), member.scratch_dir().join("config/bootstrap.json"));
+    let config = serde_json::json!({"cluster": "c", "allowNewCluster": true, "members": {"m": member.peer}});
+    std::fs::create_dir(&directory).unwrap();
+    std::fs::write(&file, config.to_string()).unwrap();
+    member.initial_cluster = None;
+    member.args(["--bootstrap-config", text(&file)]).start();
+    member.assert_ready();
+    member.kill();
+    std::fs::remove_dir_all(&directory).unwrap();
+    member.start();
+    member.assert_ready();
+    member.kill();
+    // Unlike missing permissions, a loop of links also stops root.
+    std::os::unix::fs::symlink(&directory, &directory).unwrap();
+    member.start();
+    assert_eq!(member.wait().code(), Some(1));
+    assert!(member.log().contains("Too many levels of symbolic links"), "{}", member.log());
 }
