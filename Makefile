@@ -32,7 +32,7 @@ python:
 	@scripts/setup.sh python3
 	@python3 -c 'import sys; sys.version_info >= (3, 15) or sys.exit(f"setup: Python 3.15 is needed, {sys.version.split()[0]} was found")'
 
-build: tools ## the programs, optimised
+build: tools ## the programs and the test tools, optimised; the server has the simulator's counters
 	$(CARGO) build --release --workspace --bins
 
 ship: tools ## the programs as they are shipped: optimised across crates, the server by a profile too (PGO=no spares that)

@@ -5,6 +5,8 @@ use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
 use k8s_openapi::jiff::Timestamp;
 
+const FIELDS: [&str; 5] = ["minute", "hour", "day of month", "month", "day of week"];
+
 /// A schedule in its time zone.
 #[derive(Clone, Debug)]
 pub struct Cron {
@@ -23,8 +25,16 @@ impl Cron {
         let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
         // `5/10` is valid in a CronJob. No schedule may lose a run to a change of the clocks.
         let parser = parser.sloppy_ranges(true).fixed_time_rule(FixedTimeRule::All).build();
-        let pattern =
-            parser.parse(&through_sunday(text)).map_err(|error| format!("{text:?} is not five fields as in crontab: {error}"))?;
+        let parse = |text: &str| parser.parse(&through_sunday(text));
+        let pattern = parse(text).map_err(|error| {
+            // The library's errors do not name the field, so each is parsed alone.
+            let fields = Some(text.split_whitespace()).filter(|fields| fields.clone().count() == FIELDS.len());
+            let is_valid = |at, field| parse(&format!("{}{field}{}", "* ".repeat(at), " *".repeat(FIELDS.len() - 1 - at))).is_ok();
+            match fields.and_then(|fields| fields.enumerate().position(|(at, field)| !is_valid(at, field))) {
+                Some(at) => format!("{text:?} has an invalid {}: {error}", FIELDS[at]),
+                None => format!("{text:?} is not five fields as in crontab: {error}"),
+            }
+        })?;
         Ok(Self { zone: zone.map_or(Ok(TimeZone::UTC), known)?, pattern })
     }
 
@@ -111,9 +121,11 @@ mod tests {
     }
 
     #[test]
-    fn invalid_schedule_is_named_in_the_error() {
-        for schedule in ["* * * *", "0 * * * * *", "60 * * * *", "* 5-1 * * *", "* * 0 * *", "* * * */0 *", "* * * * x"] {
-            assert!(Cron::parse(schedule, None).unwrap_err().contains(schedule), "{schedule}");
+    fn error_names_the_invalid_field() {
+        let fields = ["60 * * * *", "* 5-1 * * *", "* * 0 * *", "* * * */0 *", "* * * * x"].into_iter().zip(FIELDS);
+        for (schedule, cause) in fields.chain([("* * * *", "five fields"), ("0 * * * * *", "five fields")]) {
+            let error = Cron::parse(schedule, None).unwrap_err();
+            assert!(error.contains(schedule) && error.contains(cause), "{error}");
         }
     }
 }

@@ -218,7 +218,9 @@ impl Members {
             survey.failures.extend(refusals);
         }
         let silent = self.clients.iter().filter(|(target, _)| !survey.answers.contains_key(&target.slot));
-        let gates = join_all(silent.map(|(target, _)| async move { (target.slot, waits_at_gate(target.ip).await) })).await;
+        let gates =
+            join_all(silent.map(|(target, _)| async move { (target.slot, waits_at_gate((target.ip, PROBE_PORT).into()).await) }))
+                .await;
         survey.at_gate = gates.into_iter().filter_map(|(slot, waits)| waits.then_some(slot)).collect();
         survey
     }
@@ -364,8 +366,8 @@ pub fn connect(targets: &[MemberAddress], identity: Option<&Identity>, extra_tim
 }
 
 /// Whether the server at this address says that it has not joined a cluster.
-async fn waits_at_gate(ip: IpAddr) -> bool {
-    let response = pod_page::get((ip, PROBE_PORT).into(), "/readyz", PATIENCE).await;
+async fn waits_at_gate(address: std::net::SocketAddr) -> bool {
+    let response = pod_page::get(address, "/readyz", PATIENCE).await;
     response.is_ok_and(|response| response.headers().get("quorate-state").is_some_and(|state| state == "unjoined"))
 }
 
@@ -420,7 +422,9 @@ async fn metrics(ip: IpAddr) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use super::waits_at_gate;
     use super::{ClusterProbe, Space, pb, read_figure};
+    use crate::pod_page;
 
     /// Of two stores that answer the one that is known counts, and the other's members do not; of a cluster that has none yet both are
     /// told of.
@@ -439,6 +443,14 @@ mod tests {
         assert_eq!(seen(Some(2)), (Some(2), 2, vec![1, 2]));
         assert_eq!(seen(Some(3)), (Some(1), 2, vec![0, 1, 2]));
         assert_eq!(seen(None), (Some(1), 2, vec![0, 1, 2]));
+    }
+
+    #[tokio::test]
+    async fn only_the_header_says_that_a_member_has_not_joined() {
+        for (state, expected) in [("unjoined", true), ("joined", false)] {
+            let response = (axum::http::StatusCode::SERVICE_UNAVAILABLE, [("quorate-state", state)], "not joined");
+            assert_eq!(waits_at_gate(pod_page::serve(response).await).await, expected);
+        }
     }
 
     /// A figure is found by its whole name, and comments are none.

@@ -37,3 +37,24 @@ async fn migrate<K: Renamed + Object>(api: &Api<K>, object: &mut K) -> kube::Res
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crd::QuorateCluster;
+    use crate::kubernetes::fake::Fake;
+
+    #[tokio::test]
+    async fn denied_migration_keeps_the_old_field_and_is_repeated() {
+        let (fake, mut cluster) = (Fake::default(), crate::spec::tests::sample());
+        cluster.spec = serde_json::from_value(json!({"maintenance": {"fullStore": {"action": "Heal"}}})).unwrap();
+        let api = Api::<QuorateCluster>::namespaced(fake.client().await, "ns");
+        fake.put(&format!("{}/kv", api.resource_url()), json!(cluster));
+        fake.reject("quorateclusters", 403);
+        let cluster = apply(&api, cluster).await.unwrap();
+        assert!(cluster.spec.maintenance.full_store.is_some());
+        fake.accept_all();
+        let maintenance = apply(&api, cluster).await.unwrap().spec.maintenance;
+        assert!(maintenance.full_store.is_none() && maintenance.revisions_kept_when_full().is_some());
+    }
+}

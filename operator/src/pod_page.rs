@@ -13,3 +13,12 @@ pub async fn get(address: SocketAddr, path: &str, timeout: Duration) -> quorate_
     config.timeout = Some(timeout);
     get_response(&config, &endpoint, path).await
 }
+
+/// Answers every request with `response`.
+#[cfg(test)]
+pub async fn serve(response: impl axum::response::IntoResponse + Clone + Send + Sync + 'static) -> SocketAddr {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(response)).into_future());
+    address
+}

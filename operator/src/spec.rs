@@ -158,17 +158,20 @@ pub fn step<'a>(running: impl Iterator<Item = &'a str>, wanted: &str) -> Result<
     }
 }
 
-/// Fails if `image` names a version that this operator cannot run.
-pub fn check_supported(image: &str) -> Result<(), ValidationError> {
-    match version(image) {
-        Some(version) if version < (0, 4) => Err(ValidationError::Unsupported(version_of(image))),
+/// Fails if the server's `version` is one that this operator cannot run.
+pub fn check_supported(version: &str) -> Result<(), ValidationError> {
+    match major_and_minor(version) {
+        Some(numbers) if numbers < (0, 4) => Err(ValidationError::Unsupported(version.into())),
         _ => Ok(()),
     }
 }
 
 /// Major and minor version of an image's tag, such as 0.1.0 or v1.2.3-rc.1.
 pub(crate) fn version(image: &str) -> Option<(u64, u64)> {
-    let tag = split(image).1.strip_prefix(':')?;
+    major_and_minor(split(image).1.strip_prefix(':')?)
+}
+
+fn major_and_minor(tag: &str) -> Option<(u64, u64)> {
     let tag = tag.strip_prefix('v').unwrap_or(tag);
     let mut parts = tag.splitn(3, '.');
     let (major, minor, patch) = (parts.next()?, parts.next()?, parts.next()?);
@@ -442,6 +445,12 @@ pub(crate) mod tests {
         assert!(may(&["0.2.0", "0.1.0"], "0.3.0").is_err(), "a rollout that is not over counts by its oldest member");
         assert!(may(&[], "0.9.0").is_ok() && may(&["next"], "0.9.0").is_ok() && may(&["0.1.0"], "next").is_ok());
         assert!(step(["q@sha256:1"].into_iter(), "q:0.9.0").is_ok());
+    }
+
+    #[test]
+    fn version_before_the_previous_release_is_refused_with_the_upgrade_path() {
+        assert!(check_supported("0.3.9").unwrap_err().to_string().contains("not 0.3.9: raise spec.version"));
+        assert_eq!(["0.4.0", "v1.0.0", "next", "sha256:1"].map(check_supported), [const { Ok(()) }; 4]);
     }
 
     /// What cannot work is refused with what to do.

@@ -195,10 +195,7 @@ async fn claim_again(client: &Client, cluster: &ValidatedCluster, old: &Replaced
     }
     let claim = serde_json::from_value(claim).expect("the claim is well formed");
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
-    match claims.insert(&claim).await {
-        Err(kube::Error::Api(status)) if status.is_already_exists() => (),
-        other => drop(other?),
-    }
+    claims.ensure(&claim).await?;
     Ok(ExternalStep::Busy(format!("claim old volume {} again", old.slot)))
 }
 

@@ -136,17 +136,20 @@ async fn follow(settings: &Settings, page: &Page, running: &mut Option<Child>) {
         let mut report = page.lock().expect("no one panics in there").clone();
         match ended {
             // The source is still to be closed.
-            Ok(()) if report.source_open == Some(1) => backoff = Backoff::new(BACKOFF.1, BACKOFF.1),
+            Ok(()) if report.source_open == Some(1) => sleep(BACKOFF.1).await,
             Ok(()) if report.phase == ImportPhase::HandedOver.as_str() => std::future::pending().await,
             // Another command hands over; the next one of ours finds out what came of it.
-            Ok(()) => backoff = Backoff::new(BACKOFF.0, BACKOFF.1),
+            Ok(()) => {
+                backoff.reset();
+                sleep(BACKOFF.0).await;
+            }
             Err(Failure { message, code }) => {
                 tracing::warn!(error = message, "the import pauses");
                 (report.error, report.error_code) = (Some(message), Some(code.unwrap_or_else(|| OTHER_ERROR.into())));
                 *page.lock().expect("no one panics in there") = report;
+                sleep(backoff.pause()).await;
             }
         }
-        sleep(backoff.pause()).await;
     }
 }
 

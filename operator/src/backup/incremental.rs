@@ -24,7 +24,7 @@ use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, Quora
 use crate::error::Error;
 use crate::kubernetes::write::{MANAGER, Write};
 use crate::names::Reason;
-use crate::spec::{ValidatedCluster, in_effect};
+use crate::spec::{ValidatedCluster, check_supported, in_effect};
 use crate::{kubernetes, now};
 use quorate_backup::Report;
 
@@ -56,7 +56,7 @@ pub async fn advance(
     let Some(spec) = schedule.spec.incremental() else {
         // The gauge may belong to a deleted schedule with the same name.
         context.metrics.covered(&namespace, &own, None);
-        if status.incremental.as_ref().is_some() || status.conditions.iter().any(|condition| condition.type_ == CONDITION) {
+        if status.incremental.is_some() || status.conditions.iter().any(|condition| condition.type_ == CONDITION) {
             status.incremental = None;
             status.conditions.retain(|condition| condition.type_ != CONDITION);
             stop(&deployments, schedule).await?;
@@ -174,6 +174,10 @@ async fn prepare(
         Ok(cluster) => image::with_proven(&context.client, cluster).await?,
         Err(why) => return Ok(Err((Reason::Waiting, format!("QuorateCluster {cluster}: {why}")))),
     };
+    // Full backups also work with an unsupported server, and help to upgrade it safely.
+    if let Some(Err(why)) = object.status.as_ref().and_then(|status| status.version.as_deref()).map(check_supported) {
+        return Ok(Err((Reason::Waiting, format!("QuorateCluster {}: {why}", cluster.name))));
+    }
     let (_, _, operator_secret) = cluster.secrets();
     let tls = cluster.tls().then_some(operator_secret.as_str());
     let inputs = references::read(&context.client, namespace, &store_object.spec, tls).await?;

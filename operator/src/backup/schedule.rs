@@ -53,14 +53,10 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         if let Some(cluster) = &cluster {
             metadata::add_to_backup(cluster, &mut backup.metadata);
         }
-        match backups.insert(&backup).await {
-            Err(kube::Error::Api(status)) if status.is_already_exists() => {}
-            // The status is not written, so the backup stays due.
-            Err(error) => {
-                report("create", &backup, &error).await;
-                return Err(error.into());
-            }
-            Ok(_) => {}
+        // The status is not written after an error, so the backup stays due.
+        if let Err(error) = backups.ensure(&backup).await {
+            report("create", &backup, &error).await;
+            return Err(error.into());
         }
     }
     if let Some((backup, due)) = plan.verify {

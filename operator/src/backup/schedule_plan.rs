@@ -213,7 +213,7 @@ fn new_backup(schedule: &QuorateBackupSchedule, due: Timestamp, backups: &[Quora
 
 /// Extends the last window by the incremental files that were written since the catalog was read.
 fn extend_last_window(status: &mut ScheduleStatus) {
-    let Some(chain) = status.incremental.as_ref().cloned() else { return };
+    let Some(chain) = status.incremental.clone() else { return };
     let Some((until, revision)) = chain.covered_until.as_ref().zip(chain.revision) else { return };
     let continues = |window: &RestoreWindow| {
         chain.cluster_id.as_ref() == Some(&window.cluster_id)

@@ -88,10 +88,10 @@ pub async fn advance(context: &ReconcileContext, backup: &QuorateBackup, status:
     if former != job_name {
         match jobs.remove(&former, None, DeleteParams::background()).await {
             Err(error) if crate::kubernetes::is_denial(&error) => tracing::warn!(job = former, %error, "cannot delete the Job"),
-            other => drop(other?),
+            other => other?,
         }
     }
-    status.verification_request = Some(asked).filter(|request: &String| !request.is_empty());
+    status.verification_request = (!asked.is_empty()).then_some(asked);
     let (value, reason, message) = tell(&proof, status);
     let said = |status: &mut BackupStatus| {
         set_condition_to(&mut status.conditions, "Verified", value, reason, &message, backup.metadata.generation, now())
@@ -276,7 +276,7 @@ mod tests {
         assert!(is_settled(&backup, &status));
         backup.annotations_mut().extend(asking("1200").into_iter().map(|(name, value)| (name.to_string(), value.to_string())));
         assert!(!is_settled(&backup, &status));
-        status.verification_request = Some("1200".into()).filter(|request: &String| !request.is_empty());
+        status.verification_request = Some("1200".into());
         assert!(is_settled(&backup, &status));
         let longest = "b".repeat(52);
         assert!(job_name(&longest, "1200").len() <= 63 && job_name(&longest, "").len() <= 63);

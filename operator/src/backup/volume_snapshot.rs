@@ -126,13 +126,12 @@ pub(super) async fn take(
     let (resource, api) = (resource(), api(&context.client, &cluster.namespace));
     let wanted = json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, "spec": spec});
     let wanted: DynamicObject = serde_json::from_value(wanted).expect("it is well formed");
-    match api.insert(&wanted).await {
-        Err(kube::Error::Api(status)) if status.is_already_exists() => (),
+    match api.ensure(&wanted).await {
         Err(kube::Error::Api(status)) if status.is_not_found() => {
             let why = "this Kubernetes has no VolumeSnapshots: install the CSI snapshot controller and its CRDs";
             return Ok(Outcome::Waits(why.into()));
         }
-        other => drop(other?),
+        other => other?,
     }
     Ok(Outcome::Runs(None))
 }

@@ -16,7 +16,7 @@ use crate::kubernetes::{apply, dry_run};
 use crate::names::Reason;
 use crate::observe::{ObservedObjects, inherit};
 use crate::pki::secrets;
-use crate::spec::{ValidatedCluster, ValidationError, check_supported, last_valid, step, validate};
+use crate::spec::{ValidatedCluster, ValidationError, check_supported, last_valid, step, validate, version_of};
 use crate::view::Seconds;
 
 /// The spec in effect, and the objects that exist.
@@ -85,7 +85,7 @@ pub(crate) async fn resolve(
     }
     let objects = ObservedObjects::read(client, &cluster, &status.volumes).await?;
     inherit::unset_fields(&mut cluster, &objects, status.cluster_id.is_some());
-    check_supported(&cluster.image)?;
+    check_supported(&version_of(&cluster.image))?;
     // A cluster that has data keeps the user that owns its files.
     if objects.set.is_none() && status.cluster_id.is_none() && !cluster.has_assigned_user_ids {
         cluster.has_assigned_user_ids = is_openshift(client).await?;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use kube::{Api, ResourceExt};
 
 use crate::act::journal::write_status;
-use crate::act::{self, claims, contents, import, metadata, restore, surroundings};
+use crate::act::{self, claims, contents, metadata, restore, surroundings};
 use crate::context::ReconcileContext;
 use crate::crd::cluster::TlsMode;
 use crate::crd::import::ImportStatus;
@@ -23,7 +23,7 @@ use crate::kubernetes::has_finalizer;
 use crate::kubernetes::write::Write;
 use crate::member_client::{ClusterProbe, Members};
 use crate::names::Reason;
-use crate::observe::{self, leader_zone, placement, requests, start_failure};
+use crate::observe::{self, import, leader_zone, placement, requests, start_failure};
 use crate::pki::certificates::Rotation;
 use crate::pki::secrets;
 use crate::pki::secrets::CertificateStatus;

@@ -1,4 +1,4 @@
-//! The only module that writes to Kubernetes. The import test lists the modules that may use it.
+//! The only module that writes to Kubernetes. The import test keeps the modules that observe and decide from using it.
 
 use std::fmt::Debug;
 
@@ -24,6 +24,11 @@ pub(crate) trait Write<K: Object> {
 
     async fn insert(&self, object: &K) -> kube::Result<K> {
         self.api().create(&PostParams::default(), object).await
+    }
+
+    /// Creates the object, unless its name is taken.
+    async fn ensure(&self, object: &K) -> kube::Result<()> {
+        exists(self.insert(object).await)
     }
 
     /// Replaces the object. Fails if it has changed since it was read.
@@ -91,7 +96,11 @@ impl<K: Object> Write<K> for Api<K> {
 pub async fn create(client: &Client, namespace: &str, object: &Value, params: &PostParams) -> kube::Result<()> {
     let text = |field: &str| object[field].as_str().unwrap_or_default();
     let api = quorate_api::kubernetes::dynamic(client, namespace, text("apiVersion"), text("kind"));
-    match api.create(params, &serde_json::from_value(object.clone()).map_err(kube::Error::SerdeError)?).await {
+    exists(api.create(params, &serde_json::from_value(object.clone()).map_err(kube::Error::SerdeError)?).await)
+}
+
+fn exists<T>(created: kube::Result<T>) -> kube::Result<()> {
+    match created {
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
         other => other.map(drop),
     }

@@ -1,6 +1,7 @@
 //! Turns the objects of a cluster and the responses of its members into a [`ClusterView`]. `objects` reads the former.
 
 pub mod abandoned_claims;
+pub mod import;
 pub mod inherit;
 pub mod leader_zone;
 mod objects;
@@ -343,6 +344,11 @@ fn members_view(
 /// Kubernetes' time in seconds.
 pub fn seconds(time: &Time) -> Seconds {
     time.0.as_second()
+}
+
+/// Seconds as Kubernetes writes times.
+pub fn time(seconds: Seconds) -> Time {
+    Time(k8s_openapi::jiff::Timestamp::from_second(seconds).unwrap_or_default())
 }
 
 #[cfg(test)]

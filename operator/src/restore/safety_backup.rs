@@ -91,12 +91,11 @@ async fn take(
         ..backup.metadata
     };
     crate::act::metadata::add_to_backup(cluster, &mut backup.metadata);
-    match backups.insert(&backup).await {
-        Err(kube::Error::Api(status)) if status.is_already_exists() => (),
+    match backups.ensure(&backup).await {
         Err(error) if crate::kubernetes::is_denial(&error) => {
             return Ok((Phase::Pending, format!("cannot create the safety backup {name}: {}", crate::kubernetes::message(&error))));
         }
-        other => drop(other?),
+        other => other?,
     }
     status.safety_backup = Some(name.clone());
     status.safety_backup_at = None;

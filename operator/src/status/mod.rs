@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::build;
@@ -13,7 +13,7 @@ use crate::crd::cluster::TlsMode;
 use crate::crd::status::{ClusterStatus, MemberStatus, OperationStatus, SecretsStatus, VolumeStatus};
 use crate::member_client::ClusterProbe;
 use crate::names::{DataStep, EventReason, ImportPhase, MemberPhase, MemberRole, Reason};
-use crate::observe::start_failure::StartFailure;
+use crate::observe::{start_failure::StartFailure, time};
 use crate::pki::secrets::CertificateStatus;
 use crate::plan::{self, Plan};
 use crate::spec::ValidatedCluster;
@@ -509,11 +509,6 @@ fn size_text(bytes: i64) -> String {
         1_048_576..1_073_741_824 => format!("{} MiB", bytes >> 20),
         _ => format!("{}.{} GiB", bytes >> 30, ((bytes % (1 << 30)) * 10) >> 30),
     }
-}
-
-/// Seconds as Kubernetes writes times.
-pub fn time(seconds: Seconds) -> Time {
-    Time(Timestamp::from_second(seconds).unwrap_or(Timestamp::UNIX_EPOCH))
 }
 
 /// The pod role that a member's place in the list gives.

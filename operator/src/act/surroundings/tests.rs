@@ -190,8 +190,8 @@ async fn import_is_on_record_before_members_start_in_place_of_deleted_claims() {
     let setup = Setup::new(spec, vec![earlier_claim(0, Some("Data"))]).await;
     let is_importing = async || {
         let (objects, survey) = (&setup.observe().await.0, &ClusterProbe::default());
-        let view = super::super::import::ImportView { cluster: &setup.cluster, objects, survey, status: &setup.status, now: 0 };
-        super::super::import::observe(&setup.context.client, &view).await.unwrap().0.is_some()
+        let view = crate::observe::import::ImportView { cluster: &setup.cluster, objects, survey, status: &setup.status, now: 0 };
+        crate::observe::import::observe(&setup.context.client, &view).await.unwrap().0.is_some()
     };
     assert!(!is_importing().await);
     setup.keep_up().await.unwrap();

@@ -2,6 +2,7 @@
 //!
 //! The agent has no rights in Kubernetes: the operator reads its page.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::Deployment;
@@ -76,7 +77,10 @@ pub async fn read<T: DeserializeOwned>(
         };
         return Ok(Err(why.map_or(NoReport::Starting, NoReport::Blocked)));
     };
-    Ok(report(&address).await.map_err(NoReport::Unreachable))
+    Ok(match address.parse::<IpAddr>() {
+        Ok(ip) => report((ip, PORT).into()).await.map_err(NoReport::Unreachable),
+        Err(error) => Err(NoReport::Unreachable(format!("{address}: {error}"))),
+    })
 }
 
 /// Why an agent's status page was not read.
@@ -93,9 +97,8 @@ pub enum NoReport {
     Unreachable(String),
 }
 
-async fn report<T: DeserializeOwned>(address: &str) -> Result<T, String> {
-    let address: std::net::IpAddr = address.parse().map_err(|error| format!("{address}: {error}"))?;
-    let response = crate::pod_page::get((address, PORT).into(), "/status", PATIENCE).await;
+async fn report<T: DeserializeOwned>(address: SocketAddr) -> Result<T, String> {
+    let response = crate::pod_page::get(address, "/status", PATIENCE).await;
     let response = response.map_err(|error| format!("cannot reach the agent: {error}"))?;
     if !response.status().is_success() {
         return Err(format!("the agent responded with {}", response.status()));
@@ -106,7 +109,14 @@ async fn report<T: DeserializeOwned>(address: &str) -> Result<T, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pod_page::serve;
     use quorate_backup::Report;
+
+    #[tokio::test]
+    async fn error_status_is_no_report() {
+        assert_eq!(report(serve("7").await).await, Ok(7));
+        assert!(report::<u8>(serve((axum::http::StatusCode::NOT_FOUND, "7")).await).await.unwrap_err().contains("404"));
+    }
 
     #[tokio::test]
     async fn crashing_agent_is_reported_although_a_sidecar_gives_its_pod_an_address() {

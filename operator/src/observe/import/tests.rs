@@ -1,51 +1,9 @@
 //! Imports by what the agent tells and what people ask for.
 
 use super::*;
-use crate::build::tests::is_known;
-use crate::spec::tests::sample;
-use crate::spec::validate;
-
-fn cluster(import: Value) -> ValidatedCluster {
-    let mut object = sample();
-    object.spec = serde_json::from_value(json!({"bootstrap": {"importFrom": import}})).unwrap();
-    validate(&object, Some("q:1")).unwrap()
-}
 
 fn report(phase: &str, revision: i64, behind: i64) -> Result<ImportReport, NoReport> {
     Ok(ImportReport { phase: phase.into(), revision: Some(revision), behind: Some(behind), ..ImportReport::default() })
-}
-
-/// The agent is known to Kubernetes, gets the Secrets that are named and no more, and is none of the members that Services lead to.
-#[test]
-fn the_agent() {
-    let named = json!({"endpoints": ["https://a:2379", "https://b:2379"], "tlsSecretRef": {"name": "old"}, "credentialsSecretRef": {"name": "root"}});
-    let valid = cluster(named);
-    let object = agent(&valid, source(&valid).unwrap(), Some("--cutover"), Some("own:2"));
-    is_known::<Deployment>(&object);
-    let (pod, text) = (&object["spec"]["template"], object.to_string());
-    assert_eq!(
-        (&pod["metadata"]["labels"]["app.kubernetes.io/name"], &pod["spec"]["containers"][0]["image"]),
-        (&json!("quorate-agent"), &json!("own:2"))
-    );
-    for word in [
-        "--from=https://b:2379",
-        "--endpoint=https://kv-2.kv-peer.ns.svc:2379",
-        "--from-tls=/etc/quorate/source/tls",
-        "--from-credentials=/etc/quorate/source/credentials",
-        "--tls=/etc/quorate/tls",
-        "--cutover",
-        r#""secretName":"old""#,
-        r#""secretName":"root""#,
-    ] {
-        assert!(text.contains(word), "{word}: {text}");
-    }
-    let plain = cluster(json!({"endpoints": ["http://a:2379"]}));
-    let text = agent(&plain, source(&plain).unwrap(), None, None).to_string();
-    assert!(!text.contains("--from-") && !text.contains("--cutover") && !text.contains("source-"), "{text}");
-    for (field, flag) in [("discardV2Keys", "--discard-v2-keys"), ("acceptUnverifiedCopy", "--accept-unverified-copy")] {
-        let accepting = cluster(json!({"endpoints": ["http://a:2379"], field: true}));
-        assert!(!text.contains(flag) && agent(&accepting, source(&accepting).unwrap(), None, None).to_string().contains(flag));
-    }
 }
 
 /// After a failover the agent stays until the source is closed, or a week has passed.
