@@ -137,7 +137,7 @@ impl PeerReports {
 
     /// Returns true unless `id` is silent, or reports a fault that can keep it from storing entries.
     pub fn can_store_entries(&self, id: MemberId, max_age: Duration) -> bool {
-        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block || report.is_empty())
+        self.find(id, max_age).is_some_and(|report| report.is_healthy || report.has_corrupt_block)
     }
 
     fn find(&self, id: MemberId, max_age: Duration) -> Option<Report> {
@@ -161,7 +161,7 @@ mod tests {
         for (peer, report, expected) in [
             ("healthy", Report { is_healthy: true, ..current }, true),
             ("corrupt", Report { has_corrupt_block: true, ..current }, true),
-            ("empty", Report::default(), true),
+            ("empty", Report::default(), false),
             ("stalled", current, false),
         ] {
             let mut response = Message { from: 2, ..Message::default() };
