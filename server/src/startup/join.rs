@@ -71,7 +71,7 @@ pub(super) async fn founding(
         if config.discovery.is_some() {
             tracing::info!("skipping discovery: this member has its data and knows the other members");
         }
-        let bootstrap = read_bootstrap_config(config)?;
+        let bootstrap = read_bootstrap_config(config, false)?;
         if let (Some(path), None) = (&config.bootstrap_config, &bootstrap) {
             tracing::warn!(file = %path.display(), "cannot compare the bootstrap config with the data directory: the file is missing");
         }
@@ -143,8 +143,10 @@ pub(super) async fn founding(
 
 /// Durably deletes the bootstrap config's permit. The caller has opened the member's data, and serves
 /// nothing yet, so a crash before this point loses no write.
-pub(super) fn revoke_permit(config: &Config) -> Result<(), ExitError> {
-    let Some(permit) = read_bootstrap_config(config)?.and_then(|bootstrap| bootstrap.new_cluster_permit) else { return Ok(()) };
+pub(super) fn revoke_permit(config: &Config, is_new: bool) -> Result<(), ExitError> {
+    let Some(permit) = read_bootstrap_config(config, is_new)?.and_then(|bootstrap| bootstrap.new_cluster_permit) else {
+        return Ok(());
+    };
     let delete = || {
         if !permit.try_exists()? {
             return Ok(());
@@ -316,9 +318,11 @@ fn take_recovery(config: &Config, settings: &DiskSettings, stamp: &VolumeOwner, 
     Ok(())
 }
 
-/// Reads the bootstrap config of a member that has data. Only a missing file is tolerated, because one
-/// that cannot be read may name a recovery that has left this member behind.
-fn read_bootstrap_config(config: &Config) -> Result<Option<BootstrapConfig>, ExitError> {
-    let path = config.bootstrap_config.as_deref().filter(|path| !matches!(path.try_exists(), Ok(false)));
+/// Reads the bootstrap config of a member that has data. At most a missing file is tolerated, because one
+/// that cannot be read, or a dangling link, may name a recovery that has left this member behind.
+fn read_bootstrap_config(config: &Config, is_required: bool) -> Result<Option<BootstrapConfig>, ExitError> {
+    let is_missing =
+        |path: &std::path::Path| path.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
+    let path = config.bootstrap_config.as_deref().filter(|path| is_required || !is_missing(path));
     path.map(BootstrapConfig::read).transpose().map_err(|error| ExitError::new(exit_code::FAILED, error))
 }

@@ -53,7 +53,7 @@ pub(super) async fn open(
         );
     }
     let mut opened = NodeBuilder::open(settings, joined.as_ref().map(|joined| &joined.founding), RealFiles::shared())?;
-    join::revoke_permit(config)?;
+    join::revoke_permit(config, joined.is_some())?;
     if opened.machine().shared().is_removed(opened.identity().member) {
         return Err(ExitError::new(exit_code::REMOVED, removal::notice(&config.data_dir)));
     }

@@ -51,9 +51,8 @@ fn member_with_data_starts_without_the_file_but_not_with_an_unreadable_one() {
     member.start();
     member.assert_ready();
     member.kill();
-    // Unlike missing permissions, a loop of links also stops root.
-    std::os::unix::fs::symlink(&directory, &directory).unwrap();
+    std::fs::create_dir(&directory).unwrap();
+    std::os::unix::fs::symlink(directory.join("unmounted"), &file).unwrap();
     member.start();
-    assert_eq!(member.wait().code(), Some(1));
-    assert!(member.log().contains("Too many levels of symbolic links"), "{}", member.log());
+    assert_eq!(member.wait().code(), Some(1), "{}", member.log());
 }
