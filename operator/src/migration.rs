@@ -14,7 +14,7 @@ const MANAGER: &str = "quorate-migration";
 pub async fn apply<K: Renamed + Object>(api: &Api<K>, mut object: K) -> kube::Result<K> {
     match migrate(api, &mut object).await {
         Err(error) if is_denial(&error) => {
-            tracing::warn!(object = object.name_any(), error = message(&error), "cannot move a renamed field of the spec");
+            tracing::warn!(object = object.name_any(), error = message(&error), "cannot complete the migration of a renamed field");
         }
         result => result?,
     }

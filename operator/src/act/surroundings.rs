@@ -182,6 +182,7 @@ async fn surround(
         failures.lacks_pod_dependency |= is_for_pods && exists != Some(true);
         failures.lacks_client_service |= is_for_clients && exists == Some(false);
         if object["kind"] == "ConfigMap" {
+            failures.lacks_pod_dependency |= !objects.is_ticket_current;
             let is_equivalent = |stored: &build::BootstrapConfig| (stored.form, &stored.recover) == (ticket.form, &ticket.recover);
             failures.is_bootstrap_config_stale = !objects.ticket.as_ref().is_some_and(is_equivalent);
         }

@@ -175,7 +175,8 @@ async fn prepare(
         Err(why) => return Ok(Err((Reason::Waiting, format!("QuorateCluster {cluster}: {why}")))),
     };
     // Full backups also work with an unsupported server, and help to upgrade it safely.
-    if let Some(Err(why)) = object.status.as_ref().and_then(|status| status.version.as_deref()).map(check_supported) {
+    let running = object.status.as_ref().filter(|_| !schedule.spec.suspend && cluster.replicas() > 0);
+    if let Some(Err(why)) = running.and_then(|status| status.version.as_deref()).map(check_supported) {
         return Ok(Err((Reason::Waiting, format!("QuorateCluster {}: {why}", cluster.name))));
     }
     let (_, _, operator_secret) = cluster.secrets();

@@ -31,6 +31,8 @@ pub struct ObservedObjects {
     pub claims: BTreeMap<Ordinal, PersistentVolumeClaim>,
     /// The boot ticket as it stands.
     pub ticket: Option<BootstrapConfig>,
+    /// False if the stored text is not in the form that this operator writes. A server may refuse to start with it.
+    pub is_ticket_current: bool,
     /// Slots whose pod cannot be placed since the node of its volume is missing.
     pub nodes_lost: Vec<Ordinal>,
     /// Why it cannot be told of one whether its volume's node is gone.
@@ -79,11 +81,13 @@ impl ObservedObjects {
                 claims.insert(slot, claim);
             }
         }
-        let ticket = boot
-            .filter(|map| map.labels().get(UID_LABEL) == Some(&cluster.uid))
-            .and_then(|map| serde_json::from_str(map.data?.get("ticket.json")?).ok())
+        let stored =
+            boot.filter(|map| map.labels().get(UID_LABEL) == Some(&cluster.uid)).and_then(|map| map.data?.remove("ticket.json"));
+        let ticket: Option<BootstrapConfig> = stored.as_ref().and_then(|text| serde_json::from_str(text).ok());
+        let is_ticket_current = ticket.as_ref().and_then(|ticket| serde_json::to_string(ticket).ok()) == stored;
+        let ticket = ticket
             // One without members was made for a cluster that began asleep, and binds nobody.
-            .filter(|ticket: &BootstrapConfig| !ticket.members.is_empty());
+            .filter(|ticket| !ticket.members.is_empty());
         let (mut nodes_lost, mut node_untold) = (Vec::new(), None);
         for (slot, pod) in pods.iter().filter(|(_, pod)| unschedulable(pod)) {
             tracing::debug!(slot, pod = pod.name_any(), "pod cannot be placed");
@@ -113,7 +117,20 @@ impl ObservedObjects {
         if cluster.replicas() == 0 && !schedules.is_empty() {
             backups = list_readable(Api::namespaced(client.clone(), namespace), &any).await?;
         }
-        Ok(Self { set, pods, claims, ticket, nodes_lost, node_untold, nodes_off, retained, abandoned, schedules, backups })
+        Ok(Self {
+            set,
+            pods,
+            claims,
+            ticket,
+            is_ticket_current,
+            nodes_lost,
+            node_untold,
+            nodes_off,
+            retained,
+            abandoned,
+            schedules,
+            backups,
+        })
     }
 
     /// What the disks of these volume claims are stamped with, for a cluster that is to go on with those of a deleted namesake.

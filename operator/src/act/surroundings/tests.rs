@@ -85,6 +85,20 @@ async fn rejected_update_of_an_existing_service_holds_up_no_restart() {
 }
 
 #[tokio::test]
+async fn no_pod_restarts_while_the_bootstrap_config_has_its_old_names() {
+    const BOOT: &str = "/api/v1/namespaces/ns/configmaps/kv-boot";
+    for (name, is_held) in [("allowNewCluster", false), ("form", true)] {
+        let mut setup = Setup::new(json!({}), Vec::new()).await;
+        setup.status.cluster_id = Some("1".into());
+        setup.keep_up().await.unwrap();
+        setup.fake.put(BOOT, setup.fake.get(BOOT).unwrap().to_string().replace("allowNewCluster", name).parse().unwrap());
+        setup.context = setup.fake.context().await;
+        setup.fake.reject("configmaps", 403);
+        assert_eq!(setup.keep_up().await.unwrap().failures.lacks_pod_dependency, is_held, "{name}");
+    }
+}
+
+#[tokio::test]
 async fn new_cluster_starts_without_its_budget_but_not_without_its_bootstrap_config() {
     for (path, starts) in [("poddisruptionbudgets", true), ("configmaps", false)] {
         let setup = Setup::new(json!({}), Vec::new()).await;
