@@ -5,7 +5,7 @@
 # The namespace enforces the Pod Security Standard `restricted`. Each check continues from the
 # state that the previous one left, so the first failure ends the run.
 #
-#   BIN        directory of quorate, quoratectl, quorate-operator and e2e (default target/debug)
+#   BIN        directory of quorate, quoratectl, quorate-operator and operator-load (default target/debug)
 #   OLDER      an older release: its programs in bin/, its charts in charts/
 #   E2E_KEEP   1 leaves the lab running at the end; LAB_RUN=... tests/kubernetes/lab.sh down ends it
 # Needs root, containerd, runc and Go.
@@ -78,7 +78,7 @@ as() {
 # ctl_as USER ORDINAL ARGUMENT...: runs quoratectl against one member.
 ctl_as() { as "$1" quoratectl --endpoints "$(url "$2")" "${@:3}"; }
 ctl() { ctl_as root "$@"; }
-e2e() { as root e2e "$@" --endpoints "$(url 0),$(url 1),$(url 2)" --history "$work/history"; }
+e2e() { as root operator-load "$@" --endpoints "$(url 0),$(url 1),$(url 2)" --history "$work/history"; }
 start_load() { e2e load --period 100 --stop "$work/stop" >"$work/load.log" 2>&1 & }
 writes() { grep -c '"end":"ok"' "$work/history"; }
 has_more_writes() { [ "$(writes)" -gt "$1" ]; }

@@ -8,7 +8,7 @@
 # short (make test-system) includes scaling, a rollout, a repair, quorum recovery and a restore in place. full runs every step.
 # cert-manager, upgrade, endurance and quick-start each run one scenario, without those clients.
 #
-#   BIN            folder of the release programs (default target/release), quorate-operator and e2e among them
+#   BIN            folder of the release programs (default target/release), quorate-operator and operator-load among them
 #   E2E_KEEP       1 leaves the lab running at the end; LAB_RUN=... tests/kubernetes/lab.sh down ends it
 #   CERT_MANAGER, CERT_MANAGER_CRDS   cert-manager's controller, and the folder of its definitions, for cert-manager and upgrade
 #   OLDER          an older release: its programs in bin/, its charts in charts/, for upgrade and endurance
