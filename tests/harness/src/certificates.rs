@@ -24,7 +24,7 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.distinguished_name.push(DnType::CommonName, name);
         if !certificate_file.exists() {
-            let key = KeyPair::generate()?;
+            let key = new_key()?;
             fs::create_dir_all(dir)?;
             fs::write(&key_file, key.serialize_pem())?;
             fs::write(certificate_file, params.self_signed(&key)?.pem())?;
@@ -45,8 +45,13 @@ impl Authority {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         // Python 3.13 and later reject a certificate without this extension.
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         fs::write(self.dir.join(format!("{stem}.crt")), params.signed_by(&key, &self.issuer)?.pem())?;
         Ok(fs::write(self.dir.join(format!("{stem}.key")), key.serialize_pem())?)
     }
+}
+
+/// Uses the curve of the product's certificates. Over TLS 1.2, gRPC's C core rejects rcgen's default, P-384.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
