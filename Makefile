@@ -87,6 +87,7 @@ bench: ## measures the Dockerfile's build alongside etcd, and rewrites the table
 	@BIN=$(DIST) bench/full-store.sh
 	@BIN=$(DIST) bench/recovery.sh
 	@BIN=$(DIST) bench/headline.sh --objects 30000 --pairs 3
+	@BIN=$(DIST) bench/traffic.sh
 	@BIN=$(DIST) bench/memory-limit.sh --objects 30000
 	@BIN=$(DIST) bench/large.sh --pairs 1
 	@BIN=$(DIST) bench/scale.sh

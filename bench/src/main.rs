@@ -4,6 +4,7 @@
 //! load     one workload against running endpoints; prints one JSON line
 //! compare  starts both servers itself, alternates runs, keeps raw results as JSON lines
 //! objects  the life of real Kubernetes objects, phase by phase, in several servers
+//! traffic  sparse requests and streamed lists, as a control plane sends them, in several servers
 //! steady   disk writes, disk use and CPU of an old store under updates and compactions
 //! scale    the same work on a small and on a large Quorate store
 //! sizing   the cost of a pod update for each thread and the disk of a Quorate member
@@ -41,6 +42,7 @@ mod sizing;
 mod steady;
 mod summary;
 mod table;
+mod traffic;
 
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
@@ -66,6 +68,8 @@ enum BenchCommand {
     Compare(compare::Options),
     /// Creates, updates, lists, watches and compacts real Kubernetes objects in each server
     Objects(objects::Options),
+    /// Measures sparse requests and streamed lists in each server
+    Traffic(traffic::Options),
     /// Measures an old store over cycles of updates and compactions in each server
     Steady(steady::Options),
     /// Measures the same work on Quorate stores of several sizes
@@ -97,6 +101,7 @@ fn main() -> ExitCode {
         BenchCommand::Load(plan) => load::run(&plan, &mut ()).map(|report| println!("{}", report.line())),
         BenchCommand::Compare(options) => compare::run(&options),
         BenchCommand::Objects(options) => objects::run(&options),
+        BenchCommand::Traffic(options) => traffic::run(&options),
         BenchCommand::Steady(options) => steady::run(&options),
         BenchCommand::Scale(options) => scale::run(&options),
         BenchCommand::Sizing(options) => sizing::run(&options),

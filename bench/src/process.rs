@@ -10,7 +10,7 @@ use std::path::Path;
 /// Counters that only grow, of one process or summed over several.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
-    /// User and system time, in microseconds. The kernel counts run time exactly; only the split is sampled.
+    /// User and system time, in microseconds.
     pub cpu_us: f64,
     /// Bytes read that were not in the page cache.
     pub read_bytes: u64,
@@ -73,9 +73,22 @@ pub fn thread_times(pids: &[u32]) -> Result<ThreadTimes, Failure> {
     Ok(threads)
 }
 
+/// Returns the CPU time of `pids` in µs. Unlike `/proc`, their clocks do not round it to 10 ms.
+pub fn cpu_us(pids: &[u32]) -> Result<f64, Failure> {
+    pids.iter().map(|pid| read_cpu_clock(pid.cast_signed()).ok_or_else(|| format!("process {pid} has ended").into())).sum()
+}
+
+#[expect(unsafe_code, reason = "rustix has no clock of another process")]
+fn read_cpu_clock(pid: libc::pid_t) -> Option<f64> {
+    let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    // SAFETY: both calls write only to the values that they are given.
+    let is_read = unsafe { libc::clock_getcpuclockid(pid, &raw mut clock) == 0 && libc::clock_gettime(clock, &raw mut time) == 0 };
+    is_read.then_some(time.tv_sec as f64 * 1e6 + time.tv_nsec as f64 / 1e3)
+}
+
 /// Reads a process's counters.
 pub fn usage(pid: u32) -> Result<Usage, Failure> {
-    let (_, cpu_us) = parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat"))?)?;
+    let cpu_us = cpu_us(&[pid])?;
     let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
     let mut switches = 0;
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {

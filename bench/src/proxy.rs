@@ -11,7 +11,7 @@ use quorate_proto::etcdserverpb::{
     self as pb, kv_client::KvClient, lease_client::LeaseClient, watch_client::WatchClient, watch_request::RequestUnion,
 };
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -61,7 +61,25 @@ struct Counts {
     renewals: AtomicU64,
 }
 
-struct Proxy(Child);
+pub struct Proxy(Child);
+
+impl Proxy {
+    /// Starts the gRPC proxy of `server` for the cluster's first member. It may not listen yet.
+    pub fn start(server: &Path, cluster: &Cluster, port: u16) -> Result<(Self, Link), Failure> {
+        let (direct, listen, data) = (cluster.link(), format!("127.0.0.1:{port}"), cluster.data(0));
+        let child = Command::new(std::path::absolute(server)?)
+            .args(["grpc-proxy", "start", "--listen-addr", &listen, "--endpoints", &direct.endpoints[0]])
+            .current_dir(data.with_file_name(""))
+            .stdin(Stdio::null())
+            .stderr(fs::File::create(data.with_file_name("proxy.log"))?)
+            .spawn()?;
+        Ok((Self(child), Link { endpoints: vec![format!("http://{listen}")], ..direct }))
+    }
+
+    pub fn pid(&self) -> u32 {
+        self.0.id()
+    }
+}
 
 impl Drop for Proxy {
     fn drop(&mut self) {
@@ -77,15 +95,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
     let program = Program { name: "quorate".to_owned(), path: options.server.clone(), extra: Vec::new() };
     let cluster = Cluster::start(&program, &dir, 1, options.port, None)?;
     let direct = cluster.link();
-    let listen = format!("127.0.0.1:{}", options.port + 5);
-    let through = Link { endpoints: vec![format!("http://{listen}")], ..direct.clone() };
-    let log = fs::File::create(dir.join("proxy.log"))?;
-    let proxy = Command::new(&options.server)
-        .args(["grpc-proxy", "start", "--listen-addr", &listen, "--endpoints", &direct.endpoints[0]])
-        .stdin(Stdio::null())
-        .stderr(log)
-        .spawn()?;
-    let proxy = Proxy(proxy);
+    let (proxy, through) = Proxy::start(&options.server, &cluster, options.port + 5)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let part = |link: &Link, clients: usize| runtime.block_on(measure(options, &cluster, link, clients));
     let idle = part(&direct, 0)?;

@@ -18,7 +18,7 @@ const CLIENTS: u64 = 64;
 const CONNECTIONS: usize = 3;
 const PAGE: i64 = 500;
 const NAMESPACES: u64 = 200;
-/// How long a phase repeats a short request. The kernel reports CPU time in steps of 10 ms.
+/// How long a phase repeats a short request.
 const REPEAT_FOR: Duration = Duration::from_secs(1);
 const PODS: &str = "/registry/pods/";
 /// The interval of the puts whose latency is measured during the compaction.
