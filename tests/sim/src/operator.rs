@@ -433,7 +433,8 @@ impl Simulation {
         let members = running.node.handle().shared().members();
         let voters = running.node.handle().shared().voters();
         let scene = ClusterView { own, members: &members, voters: &voters, connected: &connected, steady: &steady };
-        if self.operator.strict && scene.judge(&change).is_err() {
+        let may_lose_quorum = change.kind() == MemberChangeKind::Remove && self.has_member_behind_the_epochs();
+        if may_lose_quorum || (self.operator.strict && scene.judge(&change).is_err()) {
             return self.tell_operator(number, false);
         }
         let removes_us = change.kind() == MemberChangeKind::Remove && change.member.as_ref().is_some_and(|m| m.id == own);
