@@ -42,6 +42,8 @@ pub(crate) struct Failures {
     pub lacks_client_service: bool,
     /// The stored bootstrap config allows another formation or recovery than the desired one.
     pub is_bootstrap_config_stale: bool,
+    /// A new server may refuse the stored bootstrap config, so an existing pod template must not change.
+    keeps_template: bool,
 }
 
 impl Failures {
@@ -83,7 +85,7 @@ pub(crate) async fn keep_up(
         failures.note(volume_retention::sweep_jobs(&context.client, cluster, restore_job(cluster, observed).as_deref()).await)?;
     }
     let outside = failures.note(task_outside(context, cluster, observed, asked).await)?.flatten();
-    if matches!(stage, restore::RestoreStage::Filled) && !has_abandoned_claims {
+    if matches!(stage, restore::RestoreStage::Filled) && !has_abandoned_claims && !failures.keeps_template {
         failures.note(keep_set(context, cluster, objects, observed).await)?;
     }
     let trouble = tend_pods_and_volumes(context, cluster, objects, observed, status).await;
@@ -183,6 +185,7 @@ async fn surround(
         failures.lacks_client_service |= is_for_clients && exists == Some(false);
         if object["kind"] == "ConfigMap" {
             failures.lacks_pod_dependency |= !objects.is_ticket_current;
+            failures.keeps_template = !objects.is_ticket_current && objects.set.is_some();
             let is_equivalent = |stored: &build::BootstrapConfig| (stored.form, &stored.recover) == (ticket.form, &ticket.recover);
             failures.is_bootstrap_config_stale = !objects.ticket.as_ref().is_some_and(is_equivalent);
         }

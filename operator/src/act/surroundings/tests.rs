@@ -94,7 +94,9 @@ async fn no_pod_restarts_while_the_bootstrap_config_has_its_old_names() {
         setup.fake.put(BOOT, setup.fake.get(BOOT).unwrap().to_string().replace("allowNewCluster", name).parse().unwrap());
         setup.context = setup.fake.context().await;
         setup.fake.reject("configmaps", 403);
+        setup.cluster.image = "q:next".into();
         assert_eq!(setup.keep_up().await.unwrap().failures.lacks_pod_dependency, is_held, "{name}");
+        assert_eq!(setup.fake.get(SET).unwrap().to_string().contains("q:next"), !is_held, "{name}");
     }
 }
 
