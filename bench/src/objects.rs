@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::Args;
 
-pub use self::phases::Workload;
 use self::phases::{PHASES, Suite};
+pub use self::phases::{Workload, all, check};
 use crate::member::{Cluster, Program};
 use crate::sampler::MemorySampler;
 use crate::summary::median;

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
 use crate::member::{Cluster, Program};
-use crate::objects::{Figures, name_of, print_medians, read_corpus, wait_until_idle};
+use crate::objects::{Figures, all, check, name_of, print_medians, read_corpus, wait_until_idle};
 use crate::{Failure, certificates, keys, process};
 
 #[derive(Args, Debug)]
@@ -33,7 +33,7 @@ pub struct Options {
     /// Requests per second of the sparse rows
     #[arg(long, value_delimiter = ',', default_value = "50,200", value_parser = clap::value_parser!(u32).range(1..=1000))]
     rates: Vec<u32>,
-    /// The pods of the long list; the list of small values has five times as many
+    /// The pods of the large list; the list of small values has five times as many
     #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1000..))]
     pods: u64,
     /// Measure only the rows whose label contains one of these texts
@@ -136,10 +136,6 @@ fn key(prefix: &str, n: u64) -> Bytes {
     keys::key(prefix, keys::scatter(n), 60)
 }
 
-fn all(prefix: &'static str) -> pb::RangeRequest {
-    pb::RangeRequest { key: prefix.into(), range_end: keys::prefix_end(prefix.as_bytes()), ..Default::default() }
-}
-
 /// Writes `count` objects under `prefix`, and returns the revision of each.
 async fn fill(channel: &Channel, prefix: &'static str, count: u64, values: &[Bytes]) -> Result<Vec<i64>, Failure> {
     let (mut revisions, mut puts) = (vec![0; count as usize], JoinSet::new());
@@ -160,8 +156,4 @@ fn load(cluster: &Cluster, prefix: &'static str, count: u64, values: &[Bytes]) -
     let revisions = block_on(async { fill(&cluster.link().connect(0).await?, prefix, count, values).await })?;
     wait_until_idle(cluster)?;
     Ok(revisions)
-}
-
-fn ensure(is_right: bool, what: &str) -> Result<(), Failure> {
-    is_right.then_some(()).ok_or_else(|| format!("wrong response: {what}").into())
 }

@@ -82,7 +82,8 @@ phases! {
     SHAPES, "First page of a range of tombstones", "request", |w| w.repeat(pb::RangeRequest { limit: PAGE, ..all("/leased/") });
 }
 
-fn all(prefix: &str) -> pb::RangeRequest {
+/// Returns the range of all keys under `prefix`, which ends with a slash.
+pub fn all(prefix: &str) -> pb::RangeRequest {
     let range_end = format!("{}0", prefix.trim_end_matches('/'));
     pb::RangeRequest { key: prefix.to_owned().into(), range_end: range_end.into(), ..Default::default() }
 }
@@ -97,7 +98,7 @@ fn shuffled(n: u64, count: u64) -> u64 {
     n * 2_147_483_647 % count
 }
 
-fn check(is_right: bool, what: &str) -> Result<(), Failure> {
+pub fn check(is_right: bool, what: &str) -> Result<(), Failure> {
     is_right.then_some(()).ok_or_else(|| format!("wrong response: {what}").into())
 }
 

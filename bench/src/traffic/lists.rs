@@ -7,7 +7,7 @@ use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tonic::transport::Channel;
 
-use super::{Run, all, block_on, ensure, load};
+use super::{Run, all, block_on, check, load};
 use crate::member::Cluster;
 use crate::objects::wait_until_idle;
 use crate::proxy::Proxy;
@@ -55,7 +55,7 @@ fn pods(run: &mut Run<'_>) -> Result<(), Failure> {
         let mut kv = client(link.connect(0).await?);
         let range = async || {
             let response = kv.range(pb::RangeRequest { limit: PAGE, ..all(PODS) }).await?;
-            ensure(response.get_ref().kvs.len() as i64 == PAGE, "a page is short")
+            check(response.get_ref().kvs.len() as i64 == PAGE, "a page is short")
         };
         run.repeat(&proxy, &[server.pid()], range).await
     })?;
@@ -103,9 +103,9 @@ fn range_stream(run: &mut Run<'_>, cluster: &Cluster, label: &str, first: pb::Ra
                     }
                     (left, total) = (left - chunk.kvs.len() as i64, chunk.count);
                 }
-                ensure(total == expected && left < expected, "a list has the wrong count")?;
+                check(total == expected && left < expected, "a list has the wrong count")?;
             }
-            ensure(left == 0, "a list has too many keys")
+            check(left == 0, "a list has too many keys")
         };
         run.repeat(label, &cluster.pids(), list).await
     })
@@ -116,6 +116,6 @@ fn cpu_us_of(command: &mut Command) -> Result<f64, Failure> {
     // The clock of a process is readable until it is reaped.
     waitid(WaitId::Pid(Pid::from_child(&child)), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT)?;
     let cpu = process::cpu_us(&[child.id()]);
-    ensure(child.wait()?.success(), "the command failed")?;
+    check(child.wait()?.success(), "the command failed")?;
     cpu
 }

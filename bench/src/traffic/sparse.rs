@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use tonic::{Streaming, transport::Channel};
 
-use super::{Run, all, block_on, ensure, key, load};
+use super::{Run, all, block_on, check, key, load};
 use crate::keys::{Random, random_value};
 use crate::member::Cluster;
 use crate::summary::median;
@@ -40,7 +40,7 @@ pub(super) fn measure(run: &mut Run<'_>) -> Result<(), Failure> {
         for &rate in &run.options.rates {
             let get = async |n: usize| {
                 let request = pb::RangeRequest { key: key(PODS, (n % OBJECTS) as u64), ..Default::default() };
-                ensure(KvClient::new(channels[n % MEMBERS].clone()).range(request).await?.get_ref().count == 1, "a key is missing")
+                check(KvClient::new(channels[n % MEMBERS].clone()).range(request).await?.get_ref().count == 1, "a key is missing")
             };
             send_sparse(run, &format!("Get at {rate} per second"), &cluster, rate, get).await?;
         }
@@ -122,7 +122,7 @@ async fn update(
         let request = update_request(key, revisions.borrow()[object], value);
         let response = KvClient::new(channels[n % MEMBERS].clone()).txn(request).await?.into_inner();
         revisions.borrow_mut()[object] = response.header.unwrap_or_default().revision;
-        ensure(response.succeeded, "a comparison failed")
+        check(response.succeeded, "a comparison failed")
     };
     let receive = async |mut responses: Streaming<pb::WatchResponse>| {
         let mut delays = Vec::new();
@@ -163,7 +163,7 @@ async fn watch(channel: &Channel) -> Result<Streaming<pb::WatchResponse>, Failur
     let request = pb::WatchRequest { request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)) };
     let requests = tokio_stream::once(request).chain(tokio_stream::pending());
     let mut responses = WatchClient::new(channel.clone()).watch(requests).await?.into_inner();
-    ensure(responses.message().await?.is_some_and(|response| response.created), "the watch was not created")?;
+    check(responses.message().await?.is_some_and(|response| response.created), "the watch was not created")?;
     Ok(responses)
 }
 
@@ -182,7 +182,7 @@ async fn keep_alive(run: &mut Run<'_>, pids: &[u32], channels: &[Channel]) -> Re
         streams.rotate_left(1);
         let (sender, responses) = &mut streams[0];
         sender.send(pb::LeaseKeepAliveRequest { id }).await?;
-        ensure(responses.message().await?.is_some_and(|response| response.ttl > 0), "the lease was not renewed")
+        check(responses.message().await?.is_some_and(|response| response.ttl > 0), "the lease was not renewed")
     };
     run.repeat("Keep-alive", pids, renew).await
 }
