@@ -7,4 +7,5 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/lib.sh
 . bench/lib.sh
 need_corpus
-"$bin/quorate-bench" traffic "$etcd/etcd" "$bin/quorate" --corpus "$data/corpus" --data "$data" "$@"
+"$bin/quorate-bench" traffic "$etcd/etcd" "$bin/quorate" --corpus "$data/corpus" --data "$data" "$@" | tee "$data/traffic.md"
+publish traffic

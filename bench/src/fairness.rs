@@ -142,7 +142,7 @@ fn measure(options: &Options, cluster: &Cluster, burden: Burden) -> Result<(Repo
         load::run(&puts, &mut ())
     });
     std::thread::sleep(LATER);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = crate::runtime()?;
     let began = Instant::now();
     let until = began + Duration::from_secs_f64(options.seconds);
     let client = || {

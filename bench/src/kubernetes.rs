@@ -17,8 +17,9 @@ use clap::{Args, value_parser};
 use self::api_server::ApiServer;
 use self::recorder::Recorder;
 use self::workload::Workload;
+use crate::medians::{Figures, name_of, print_medians, read_corpus};
 use crate::member::{Cluster, Program};
-use crate::objects::{Figures, name_of, print_medians, read_corpus, wait_until_idle};
+use crate::objects::wait_until_idle;
 use crate::{Failure, certificates};
 
 #[derive(Args, Debug)]

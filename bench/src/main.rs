@@ -28,6 +28,7 @@ mod kube;
 mod kubernetes;
 mod link;
 mod load;
+mod medians;
 mod member;
 mod memory;
 mod objects;
@@ -94,6 +95,11 @@ enum BenchCommand {
     Size(size::Options),
     /// Prints the longest time without an acknowledged write while a command runs, in seconds
     Pause(pause::Options),
+}
+
+/// Returns a runtime on the calling thread.
+fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()
 }
 
 fn main() -> ExitCode {

@@ -127,7 +127,7 @@ impl Cluster {
     /// The same with the leader first: who leads is chance, and a follower's answer takes longer.
     pub fn link_from_leader(&self) -> Result<Link, Failure> {
         let mut link = self.link();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = crate::runtime()?;
         for i in 0..link.endpoints.len() {
             let ask = async { Ok::<_, Failure>(MaintenanceClient::new(link.connect(i).await?).status(StatusRequest {}).await?) };
             let status = runtime.block_on(ask)?.into_inner();
@@ -145,7 +145,7 @@ impl Cluster {
     }
 
     fn wait_ready(&mut self) -> Result<(), Failure> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = crate::runtime()?;
         (0..self.members.len()).try_for_each(|i| self.wait_for(&runtime, i))
     }
 
@@ -193,13 +193,13 @@ impl Cluster {
     /// Starts a member on its data and waits until it has caught up.
     pub fn start_one(&mut self, i: usize) -> Result<(), Failure> {
         self.members[i] = Some(self.command(i)?.spawn()?);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = crate::runtime()?;
         self.wait_for(&runtime, i)
     }
 
     /// Adds a member with an empty data directory, and waits until it has caught up.
     pub fn add_member(&mut self) -> Result<(), Failure> {
-        let (i, runtime) = (self.members.len(), tokio::runtime::Builder::new_current_thread().enable_all().build()?);
+        let (i, runtime) = (self.members.len(), crate::runtime()?);
         let request = MemberAddRequest { peer_urls: vec![self.peer_url(i)], is_learner: false };
         runtime.block_on(ClusterClient::new(runtime.block_on(self.link().connect(0))?).member_add(request))?;
         self.members.push(None);

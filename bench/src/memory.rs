@@ -177,7 +177,7 @@ fn watched_deletion(_: &Options, cluster: &Cluster) -> Result<(), Failure> {
 fn fill(cluster: &Cluster) -> Result<tokio::runtime::Runtime, Failure> {
     let plan = member::plan(Workload::Fill, cluster.link());
     load::run(&Plan { value_size: 1_000, key_space: LISTED * 1_000, ..plan }, &mut ())?.flawless()?;
-    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?)
+    Ok(crate::runtime()?)
 }
 
 /// Fills the store, and runs all clients that list at once.

@@ -27,7 +27,7 @@ pub struct Options {
 
 /// Prints the pause in seconds. Fails if the command fails or writes do not resume.
 pub fn run(options: &Options) -> Result<(), Failure> {
-    let pause = tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(options))?;
+    let pause = crate::runtime()?.block_on(measure(options))?;
     println!("{:.1}", pause.as_secs_f64());
     Ok(())
 }

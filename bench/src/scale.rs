@@ -21,8 +21,9 @@ use tonic::transport::Channel;
 
 use crate::Failure;
 use crate::keys::{self, Random, scatter};
+use crate::medians::{Figures, name_of, print_medians};
 use crate::member::{Cluster, Program};
-use crate::objects::{Figures, name_of, print_medians, wait_until_idle};
+use crate::objects::wait_until_idle;
 use crate::process::{Usage, device_writes, evict};
 use crate::sampler::MemorySampler;
 use crate::summary::median;
@@ -208,7 +209,7 @@ impl Bench {
         let program = Program { name: name_of(&options.server), path: options.server.clone(), extra };
         let directory = std::path::absolute(&options.data)?.join(format!("scale-{number}"));
         let _ = fs::remove_dir_all(&directory);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = crate::runtime()?;
         let cluster = Cluster::start(&program, &directory, 1, options.port + PORTS_PER_STORE * number, None)?;
         let kv = KvClient::new(runtime.block_on(cluster.link().connect(0))?);
         Ok(Self { cluster, directory, runtime, kv, keys: 0, random: Random::new(1), figures: Figures::new() })
@@ -290,7 +291,7 @@ impl Bench {
 
     /// Closes the connections, for which a stopping member would wait.
     fn disconnect(&mut self) -> Result<(), Failure> {
-        self.runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        self.runtime = crate::runtime()?;
         Ok(())
     }
 

@@ -8,8 +8,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::medians::{name_of, read_corpus};
 use crate::member::{Cluster, Program};
-use crate::objects::{Workload, name_of, read_corpus, wait_until_idle};
+use crate::objects::{Workload, wait_until_idle};
 use crate::process::{self, ThreadTimes};
 use crate::{Failure, certificates};
 
@@ -47,7 +48,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
         Ok::<_, Failure>((process::thread_times(&cluster.pids())?, process::device_writes(&options.data)?))
     };
 
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = crate::runtime()?;
     let mut workload = runtime.block_on(Workload::connect(&cluster.link(), &corpus, options.objects))?;
     runtime.block_on(workload.create())?;
     let (threads_before, written_before) = sample()?;

@@ -14,8 +14,9 @@ use tonic::transport::Channel;
 
 use crate::Failure;
 use crate::keys::{self, Random, scatter};
+use crate::medians::{Figures, name_of, print_medians};
 use crate::member::{Cluster, Program};
-use crate::objects::{Figures, name_of, print_medians, wait_until_idle};
+use crate::objects::wait_until_idle;
 use crate::process::device_writes;
 
 #[derive(Args, Debug)]
@@ -58,8 +59,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
             let directory = std::path::absolute(&options.data)?.join("steady");
             let _ = std::fs::remove_dir_all(&directory);
             let cluster = Cluster::start(&program, &directory, 1, options.port, None)?;
-            let figures =
-                tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(measure(options, &cluster, *mib))?;
+            let figures = crate::runtime()?.block_on(measure(options, &cluster, *mib))?;
             eprintln!("{}, {mib} MiB: {figures:.1?}", program.name);
             runs[0].extend(figures.map(|(label, value)| (format!("{mib} MiB: {label}"), value)));
             cluster.remove()?;

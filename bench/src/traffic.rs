@@ -1,9 +1,9 @@
 //! Measures requests that arrive one at a time, as those of a control plane do, and the lists of kube-apiserver.
+//! Each server needs its `NAMEctl` in the same directory.
 
 mod lists;
 mod sparse;
 
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -12,21 +12,15 @@ use quorate_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
+use crate::medians::{Comparison, Figures, read_corpus};
 use crate::member::{Cluster, Program};
-use crate::objects::{Figures, all, check, name_of, print_medians, read_corpus, wait_until_idle};
+use crate::objects::{all, check, wait_until_idle};
 use crate::{Failure, certificates, keys, process};
 
 #[derive(Args, Debug)]
 pub struct Options {
-    /// Server binaries, each with its `NAMEctl` in the same directory; ratios are relative to the first
-    #[arg(required = true)]
-    servers: Vec<PathBuf>,
-    /// Directory with one stored object per file, from bench/corpus.sh
-    #[arg(long)]
-    corpus: PathBuf,
-    /// Runs of each server
-    #[arg(long, default_value_t = 3)]
-    pairs: usize,
+    #[command(flatten)]
+    comparison: Comparison,
     /// The duration of each row of repeated requests
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
@@ -39,29 +33,18 @@ pub struct Options {
     /// Measure only the rows whose label contains one of these texts
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    #[arg(long, default_value = "bench.data")]
-    data: PathBuf,
-    #[arg(long, default_value_t = 23_880)]
-    port: u16,
 }
 
 const WRITERS: u64 = 64;
 
 pub fn run(options: &Options) -> Result<(), Failure> {
-    let corpus = read_corpus(&options.corpus, 0)?;
-    let mut runs = vec![Vec::new(); options.servers.len()];
-    for _ in 0..options.pairs {
-        for (path, runs) in options.servers.iter().zip(&mut runs) {
-            let extra = vec![format!("--quota-backend-bytes={}", 8_u64 << 30)];
-            let program = Program { name: name_of(path), path: path.clone(), extra };
-            let mut run = Run { options, program, corpus: &corpus, figures: Figures::new() };
-            sparse::measure(&mut run)?;
-            lists::measure(&mut run)?;
-            runs.push(run.figures);
-        }
-    }
-    print_medians(&options.servers, &runs);
-    Ok(())
+    let corpus = read_corpus(&options.comparison.corpus, 0)?;
+    options.comparison.run(8 << 30, |program| {
+        let mut run = Run { options, program, corpus: &corpus, figures: Figures::new() };
+        sparse::measure(&mut run)?;
+        lists::measure(&mut run)?;
+        Ok(run.figures)
+    })
 }
 
 /// One run of one server.
@@ -88,10 +71,11 @@ impl Run<'_> {
 
     /// Starts a new cluster, with mutual TLS if it has several members.
     fn cluster(&self, members: usize) -> Result<Cluster, Failure> {
-        let directory = std::path::absolute(&self.options.data)?.join(format!("traffic-{}", self.options.port));
+        let directory =
+            std::path::absolute(&self.options.comparison.data)?.join(format!("traffic-{}", self.options.comparison.port));
         let _ = std::fs::remove_dir_all(&directory);
         let tls = (members > 1).then(|| certificates::make(&directory.join("tls"))).transpose()?;
-        Cluster::start(&self.program, &directory, members, self.options.port, tls.as_ref())
+        Cluster::start(&self.program, &directory, members, self.options.comparison.port, tls.as_ref())
     }
 
     /// Starts a new cluster, and records its cost until the first put.
@@ -128,7 +112,7 @@ impl Run<'_> {
 }
 
 fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
+    crate::runtime()?.block_on(work)
 }
 
 /// Returns the key of object `n`. Consecutive objects are far apart in key order.

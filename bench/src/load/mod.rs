@@ -237,7 +237,7 @@ where
     for thread in 0..threads {
         let (plan, tickets, gate) = (plan.clone(), tickets.clone(), gate.clone());
         joins.push(std::thread::spawn(move || -> Result<Tally, Failure> {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let runtime = crate::runtime()?;
             let ready = runtime.block_on(async {
                 let mut channels = Vec::new();
                 for c in (thread..plan.connections).step_by(threads) {

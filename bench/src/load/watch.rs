@@ -29,7 +29,7 @@ struct Shared {
 }
 
 pub fn run(plan: &Plan, probe: &mut dyn Probe) -> Result<Report, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = crate::runtime()?;
     runtime.block_on(fan_out(Arc::new(plan.clone()), probe))
 }
 

@@ -46,7 +46,7 @@ fn pods(run: &mut Run<'_>) -> Result<(), Failure> {
     let cluster = run.cluster(1)?;
     load(&cluster, PODS, pods, run.corpus)?;
     range_stream(run, &cluster, &stream, all(PODS), pods)?;
-    let (server, link) = Proxy::start(&run.program.path, &cluster, run.options.port + 5)?;
+    let (server, link) = Proxy::start(&run.program.path, &cluster, run.options.comparison.port + 5)?;
     block_on(async {
         let began = Instant::now();
         while link.connect(0).await.is_err() && began.elapsed() < MAX_PROXY_START {
