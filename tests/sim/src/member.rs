@@ -188,6 +188,8 @@ pub struct Member {
     pub election_timeout: Time,
     pub has_pre_vote: bool,
     pub max_epochs: usize,
+    /// The term of its last commit when it last stopped.
+    pub term_at_stop: Option<u64>,
     pub catch_up_entries: u64,
     pub names_epochs: bool,
     /// A bit that was flipped and must be flipped back before the member can start.
@@ -290,6 +292,7 @@ impl Member {
             leader_priority: 0,
             election_timeout: ELECTION,
             has_pre_vote: true,
+            term_at_stop: None,
             max_epochs: crate::thresholds::max_epochs(&mut crate::rng::Rng::new(seed)),
             catch_up_entries: settings().catch_up_entries,
             names_epochs: true,
@@ -378,8 +381,14 @@ impl Member {
         Ok(())
     }
 
+    /// Returns the term of its last commit, if it runs.
+    pub fn committed_term(&self) -> Option<u64> {
+        self.running.as_ref().map(|running| running.node.committed_ancestry().position().term)
+    }
+
     /// Ends the process. With `power` the disk forgets what was not synced, or keeps some of it, as its seed says.
     pub fn stop(&mut self, power: bool, chance: &mut crate::rng::Rng, net: &mut Net, at: usize) {
+        self.term_at_stop = self.committed_term().or(self.term_at_stop);
         self.running = None;
         self.paused_until = None;
         self.deferred.clear();

@@ -125,7 +125,7 @@ impl Simulation {
                 self.members[at].held = false;
                 self.after(MS, Event::Mend { at });
             }
-            Step::LoseDisk(_) if self.has_member_behind_the_epochs() => return self.operate_in(100 * MS),
+            Step::LoseDisk(at) if self.has_member_behind_the_epochs(self.members[at].id) => return self.operate_in(100 * MS),
             Step::LoseDisk(at) => {
                 self.note(&format!("operator: the disk of member {at} is lost"));
                 self.take_down(at);
@@ -138,13 +138,15 @@ impl Simulation {
 
     /// Returns true if one member's last commit is in a term that another member may have forgotten. Those two form no
     /// quorum by design. It takes 1,024 elections in a real cluster, but a simulated member may record only one.
-    fn has_member_behind_the_epochs(&self) -> bool {
+    /// A stopped member counts too, unless it is `leaving`.
+    fn has_member_behind_the_epochs(&self, leaving: u64) -> bool {
         let members = || self.current().into_iter().map(|at| &self.members[at]);
         let newest = self.leaders.iter().map(|(term, _)| term.to_owned()).max().unwrap_or(0);
         let epochs = members().map(|member| member.max_epochs as u64).min().unwrap_or(0);
-        members()
-            .flat_map(|member| &member.running)
-            .any(|running| running.node.committed_ancestry().position().term + epochs <= newest)
+        members().any(|member| {
+            let stopped_term = member.term_at_stop.filter(|_| member.id != leaving);
+            member.committed_term().or(stopped_term).is_some_and(|term| term + epochs <= newest)
+        })
     }
 
     fn take_down(&mut self, at: usize) {
@@ -433,7 +435,8 @@ impl Simulation {
         let members = running.node.handle().shared().members();
         let voters = running.node.handle().shared().voters();
         let scene = ClusterView { own, members: &members, voters: &voters, connected: &connected, steady: &steady };
-        let may_lose_quorum = change.kind() == MemberChangeKind::Remove && self.has_member_behind_the_epochs();
+        let target = change.member.as_ref().map_or(0, |member| member.id);
+        let may_lose_quorum = change.kind() == MemberChangeKind::Remove && self.has_member_behind_the_epochs(target);
         if may_lose_quorum || (self.operator.strict && scene.judge(&change).is_err()) {
             return self.tell_operator(number, false);
         }
