@@ -264,7 +264,7 @@ impl RaftDriver {
         message.set_entries(vec![entry]);
         let taken = self.raw.step(message).is_ok();
         if taken {
-            self.notice.told(self.committed());
+            self.notice.record_entry(self.committed(), self.now);
         }
         taken
     }
@@ -272,18 +272,18 @@ impl RaftDriver {
     /// A client of the follower `by` waits for the newest entry: that it is committed is told there at once.
     pub fn is_awaited(&mut self, by: u64) {
         let last = self.last().0;
-        self.notice.awaits(by, last);
+        self.notice.record_waiter(by, last);
     }
 
     /// Tells the followers what is committed, unless the next entries may do so in time.
     fn tell_committed(&mut self) {
         let committed = self.committed();
         if !self.is_leader() {
-            return self.notice.told(committed);
+            return self.notice.mark_sent(committed);
         }
         let raft = &mut self.raw.raft;
         let followers = raft.prs().iter().map(|(id, _)| *id).filter(|id| *id != raft.id);
-        for id in self.notice.owed(followers, committed, self.now) {
+        for id in self.notice.take_due(followers, committed, self.now) {
             raft.send_append(id);
         }
     }

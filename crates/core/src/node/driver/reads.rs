@@ -45,7 +45,7 @@ impl RaftDriver {
         if !self.may_serve_reads() {
             return;
         }
-        self.notice.awaits(request.from, self.committed());
+        self.notice.record_waiter(request.from, self.committed());
         paths::hit(paths::Path::ReadIndexWithoutRound);
         let mut answer = Message { from: self.raw.raft.id, to: request.from, ..Default::default() };
         (answer.term, answer.index, answer.entries) = (self.term(), self.committed(), request.entries);
@@ -55,7 +55,7 @@ impl RaftDriver {
 
     pub(super) fn confirm(&mut self, request: Message) {
         // Its readers wait until their member has applied what is committed now.
-        self.notice.awaits(request.from, self.committed());
+        self.notice.record_waiter(request.from, self.committed());
         if let Err(e) = self.raw.raft.step(request) {
             tracing::debug!(error = %e, "raft rejected a read request");
         }
