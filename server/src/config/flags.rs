@@ -55,6 +55,8 @@ pub(super) fn nearest(name: &str) -> Option<&'static str> {
 /// The name among `known` that is nearest, at most two letters away.
 pub(super) fn nearest_of<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let name = name.replace('_', "-");
+    let length = name.chars().count();
+    let known = known.filter(|known| known.len().abs_diff(length) <= 2);
     let (best, distance) = known.map(|known| (known, edits(&name, known))).min_by_key(|(_, distance)| *distance)?;
     (distance <= 2).then_some(best)
 }

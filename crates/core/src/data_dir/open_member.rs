@@ -31,7 +31,8 @@ pub fn open_member(
     founding: Option<&BootstrapPlan>,
     files: &Arc<dyn Files>,
 ) -> Result<OpenMember, StartError> {
-    if read_identity(&settings.data_dir)?.is_none() {
+    let is_new = read_identity(&settings.data_dir)?.is_none();
+    if is_new {
         let Some(founding) = founding else {
             return Err(StartError::Raft("the data directory is empty, and no cluster to form or join was named".into()));
         };
@@ -43,7 +44,8 @@ pub fn open_member(
     // Whatever is damaged is found before anything is changed, the log's torn tail included. The log takes its lock for good below;
     // here it only tells a folder in use from a damaged one.
     drop(take_lock(&paths.wal, files.as_ref()).map_err(|e| no_log(e, &paths.wal))?);
-    let (wal, replay) = open_log(&paths, settings, identity, files)?;
+    let (wal, replay) =
+        open_log(&paths, &DiskSettings { is_fresh: settings.is_fresh || is_new, ..settings.clone() }, identity, files)?;
     keep_private(&settings.data_dir, &paths);
     kept_databases::list(&paths.dir).iter().for_each(|path| kept_databases::report(path));
     if let Some(torn) = &replay.torn {

@@ -154,4 +154,6 @@ pub(super) fn limit_open_files(options: &mut Options, o: &RocksOptions) {
     options.set_max_open_files(o.max_open_files);
     // Each shard evicts by itself, so the default of 64 closes files long before the limit is reached.
     options.set_table_cache_num_shard_bits(2);
+    // With a limit on open files, RocksDB opens only a few at startup. By default it starts 15 threads per column family for that.
+    options.set_max_file_opening_threads(1);
 }
