@@ -63,6 +63,12 @@ paths! {
     /// The count of a later page came from the count of the page before it.
     CountOfNextPage,
     CountFromIntervals,
+    /// A count at a revision before the last checkpoint used the recent creations and deletions.
+    CountFromRecentChanges,
+    /// A list took a small value from `latest`.
+    ValueListedFromIndex,
+    /// A scan skipped intervals without live keys.
+    DeletedKeysSkipped,
     IntervalSplit,
     IntervalMerged,
     WatchQueueOverflow,

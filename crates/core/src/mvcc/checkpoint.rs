@@ -2,13 +2,13 @@
 //!
 //! Order of the rows: `log`, `hist`, then `latest`, and `sys` with the applied position last. A `latest` row must not become durable
 //! before the `hist` row that remembers what it replaced, and a flush may cut in between any two batches. Whatever prefix survives
-//! a crash, replaying from the durable applied position reads around the newer rows and writes the same bytes again.
+//! a crash, replaying from the durable applied position reads around the newer rows and writes the same versions again.
 
 use super::interval_counts::IntervalCounts;
 use super::memtable::{Memtable, Row};
 use super::old_versions::OldVersions;
 use super::{StoreVersion, corrupt, detachments};
-use crate::engine::schema::latest::Latest;
+use crate::engine::schema::latest::{Latest, MAX_COPY_BYTES};
 use crate::engine::schema::{hist, kv_bytes, log, sys};
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
 use crate::env::failpoint::{self, Failpoint};
@@ -32,13 +32,19 @@ fn reach(base: &dyn Engine, place: Failpoint) -> Result<(), EngineError> {
 impl StoreVersion {
     /// Writes the oldest frozen delta to the durable rows and returns the revision they now reach; `None` when there is no delta.
     /// With `flush` it is durable on return. `wrote` is told how long the store held up the last batch, and how long changes waited for the whole.
+    /// Small values are also copied to `latest` if a copy for each key would fit in `max_copy_bytes`.
     /// Only one thread may call this and the compaction's steps.
-    pub fn checkpoint(&self, flush: bool, wrote: &mut dyn FnMut(Duration)) -> Result<Option<i64>, EngineError> {
+    pub fn checkpoint(
+        &self,
+        flush: bool,
+        max_copy_bytes: u64,
+        wrote: &mut dyn FnMut(Duration),
+    ) -> Result<Option<i64>, EngineError> {
         let Some(delta) = self.layers.read().frozen.first().cloned() else {
             return Ok(None);
         };
         failpoint::visit(Failpoint::CheckpointBegin);
-        let counts = self.write_rows(&delta, wrote)?;
+        let counts = self.write_rows(&delta, max_copy_bytes, wrote)?;
         failpoint::visit(Failpoint::CheckpointWritten);
         if flush {
             self.base.flush()?;
@@ -46,10 +52,12 @@ impl StoreVersion {
         }
         // A key without an earlier version cannot be cached.
         self.pairs.invalidate(delta.newest_rows(b"").filter(|row| row.prev.is_some()).map(|row| &row.key[..]));
+        let recent = self.layers.read().recent.clone();
+        let recent = Arc::new(recent.with(&delta));
         {
             let mut layers = self.layers.write();
             layers.frozen.remove(0);
-            layers.counts = Arc::new(counts);
+            (layers.counts, layers.recent) = (Arc::new(counts), recent);
             layers.dropped += 1;
             self.base_usage.fetch_add(delta.usage(), Ordering::Relaxed);
             self.base_live.fetch_add(delta.live(), Ordering::Relaxed);
@@ -64,7 +72,12 @@ impl StoreVersion {
     }
 
     /// Gives the counts of keys with this delta's.
-    fn write_rows(&self, delta: &Memtable, wrote: &mut dyn FnMut(Duration)) -> Result<IntervalCounts, EngineError> {
+    fn write_rows(
+        &self,
+        delta: &Memtable,
+        max_copy_bytes: u64,
+        wrote: &mut dyn FnMut(Duration),
+    ) -> Result<IntervalCounts, EngineError> {
         let base = self.base.as_ref();
         let counts = self.counts_with(delta)?;
         let mut history =
@@ -77,12 +90,12 @@ impl StoreVersion {
         });
         base.write_sorted(ColumnFamilyId::Hist, &mut superseded)?;
         reach(base, Failpoint::CheckpointHist)?;
+        let has_room = self.live_keys() <= max_copy_bytes / MAX_COPY_BYTES as u64;
         let mut latest = delta.newest_rows(b"").map(|row| {
             let Row { rev, tombstone, create, version, lease, .. } = *row;
-            (
-                Cow::from(&row.key[..]),
-                Latest { rev, tombstone, create, version, lease, kv_bytes: kv_bytes(&row.kv) }.encode().into(),
-            )
+            let copy = if has_room && !tombstone && row.kv.len() <= MAX_COPY_BYTES { &row.kv[..] } else { &[] };
+            let latest = Latest { rev, tombstone, create, version, lease, kv_bytes: kv_bytes(&row.kv) };
+            (Cow::from(&row.key[..]), latest.encode_with_copy(copy).into())
         });
         base.write_sorted(ColumnFamilyId::Latest, &mut latest)?;
         reach(base, Failpoint::CheckpointLatest)?;

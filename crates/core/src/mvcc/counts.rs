@@ -1,8 +1,8 @@
 //! Counts the live keys of a range. Every page of a list reports the count of its whole range.
 //!
 //! A page continues from the count that an earlier page left in [`CountCache`], even if other members
-//! served the pages between. Any other count adds up [`super::interval_counts`] if the revision is
-//! recent enough, and otherwise walks the keys. A member thus walks a list's range at most three times.
+//! served the pages between. Any other count adds up [`super::interval_counts`] if
+//! [`super::recent_changes`] reaches its revision, and otherwise walks the keys. A member thus walks a list's range at most three times.
 
 use super::scan::Scan;
 use super::{Caches, ReadError, StoreVersion};
@@ -83,18 +83,20 @@ impl StoreVersion {
 
     /// By what is known of whole intervals of keys; `None` when nothing is.
     pub(super) fn counted(&self, range: &KeyRange, at: i64) -> Result<Option<i64>, ReadError> {
-        let (joined, newer) = {
+        let (joined, newer, recent) = {
             let layers = self.layers.read();
-            let is_known = at >= layers.counts.revision();
-            let Some(joined) = layers.counts.inside(range).filter(|_| is_known) else { return Ok(None) };
+            let Some(joined) = layers.counts.inside(range) else { return Ok(None) };
             let newer: i64 = layers.deltas().map(|delta| delta.live_in(&joined.range, at)).sum();
-            (joined, newer)
+            (joined, newer, (at < layers.counts.revision()).then(|| layers.recent.clone()))
         };
+        let later = recent
+            .map_or(Some(0), |recent| recent.growth_after(&joined.range, at).inspect(|_| paths::hit(Path::CountFromRecentChanges)));
+        let Some(later) = later else { return Ok(None) };
         paths::hit(Path::CountFromIntervals);
         let before = KeyRange { start: range.start.clone(), end: RangeEnd::Before(joined.range.start.clone()) };
         let after = joined.range.upper().map(|start| KeyRange { start, end: range.end.clone() });
         let after = after.map_or(Ok(0), |after| self.walk(&after, at))?;
-        Ok(Some(self.walk(&before, at)? + joined.keys + newer + after))
+        Ok(Some(self.walk(&before, at)? + joined.keys + newer - later + after))
     }
 
     fn walk(&self, range: &KeyRange, at: i64) -> Result<i64, ReadError> {

@@ -15,8 +15,8 @@ use quorate_proto::state as rows;
 
 /// In a large store there are about so many intervals, and they grow with it.
 const MOST: i64 = 4096;
-/// Keys that are counted for the first time at once: some 30 ms.
-const AT_ONCE: i64 = 100_000;
+/// A checkpoint counts the keys of this many smallest intervals for the first time, which takes about 30 ms.
+const AT_ONCE: i64 = 400;
 /// The longest bound of an interval, in bytes.
 const LONGEST: usize = 512;
 
@@ -71,7 +71,7 @@ impl IntervalCounts {
         rows::IntervalCounts { revision, start, keys, end: self.end.clone() }.encode_to_vec().into()
     }
 
-    /// From which revision on sums may be asked for.
+    /// Returns the revision of the counts.
     pub fn revision(&self) -> i64 {
         self.revision
     }
@@ -97,13 +97,16 @@ impl IntervalCounts {
     /// of the uncounted keys. `walk` reads as of the revision.
     pub fn tend(&mut self, min_keys: i64, walk: Walk) -> Result<(), EngineError> {
         let size = min_keys.max(self.intervals.iter().map(|interval| interval.keys).sum::<i64>() / MOST);
+        // Scans skip the empty intervals, so those stay separate unless there are too many intervals.
+        let is_crowded = self.intervals.len() as i64 > MOST;
+        let can_merge = |a: &Interval, b: &Interval| a.keys + b.keys <= size / 2 && (is_crowded || (a.keys == 0) == (b.keys == 0));
         let mut tended: Vec<Interval> = Vec::with_capacity(self.intervals.len() + 1);
         let ends: Vec<_> = self.intervals.iter().skip(1).map(|next| Some(next.start.clone())).chain([self.end.clone()]).collect();
         for (old, end) in std::mem::take(&mut self.intervals).into_iter().zip(ends) {
             if old.keys > 2 * size {
                 paths::hit(Path::IntervalSplit);
                 divide(&interval(&old.start, end.as_ref()), size, i64::MAX, walk, &mut tended)?;
-            } else if let Some(last) = tended.last_mut().filter(|last| last.keys + old.keys <= size / 2) {
+            } else if let Some(last) = tended.last_mut().filter(|last| can_merge(last, &old)) {
                 paths::hit(Path::IntervalMerged);
                 last.keys += old.keys;
             } else {
@@ -111,7 +114,7 @@ impl IntervalCounts {
             }
         }
         if let Some(start) = self.end.take() {
-            self.end = divide(&interval(&start, None), size, AT_ONCE, walk, &mut tended)?;
+            self.end = divide(&interval(&start, None), size, AT_ONCE * min_keys, walk, &mut tended)?;
         }
         self.intervals = tended;
         Ok(())
@@ -136,6 +139,30 @@ impl IntervalCounts {
         let end = self.intervals.get(past).map(|next| &next.start);
         let keys = self.intervals[first..past].iter().map(|interval| interval.keys).sum();
         Some(Joined { range: interval(&self.intervals[first].start, end), keys })
+    }
+
+    /// Returns the runs of intervals that overlap `range` and have no key after `changes`, in order.
+    pub fn empty_ranges<'a>(&self, range: &KeyRange, changes: impl Iterator<Item = &'a Row>) -> Vec<KeyRange> {
+        let upper = range.upper();
+        let first = self.intervals.partition_point(|interval| interval.start <= range.start).saturating_sub(1);
+        let past = self.intervals.partition_point(|interval| upper.as_ref().is_none_or(|upper| interval.start < upper));
+        if first >= past || self.end.as_ref().is_some_and(|end| range.start >= end) {
+            return Vec::new();
+        }
+        let joined = |first: usize, past: usize| {
+            interval(&self.intervals[first].start, self.intervals.get(past).map(|next| &next.start).or(self.end.as_ref()))
+        };
+        let (intervals, all) = (&self.intervals[first..past], joined(first, past));
+        let mut keys: Vec<_> = intervals.iter().map(|interval| interval.keys).collect();
+        for row in changes.filter(|row| all.contains(&row.key)) {
+            keys[intervals.partition_point(|interval| interval.start <= row.key) - 1] += row.live();
+        }
+        let mut end = first;
+        let runs = keys.chunk_by(|a, b| (*a == 0) == (*b == 0)).filter_map(|run| {
+            end += run.len();
+            (run[0] == 0).then(|| joined(end - run.len(), end))
+        });
+        runs.collect()
     }
 }
 
@@ -166,6 +193,7 @@ fn divide(range: &KeyRange, size: i64, most: i64, walk: Walk, into: &mut Vec<Int
 #[cfg(test)]
 mod tests {
     use crate::engine::{Engine, MemEngine};
+    use crate::env::paths::{self, Path};
     use crate::mvcc::{FlushPolicy, Store};
     use crate::types::{KeyRange, RangeEnd};
     use quorate_proto::entry::Range;
@@ -189,6 +217,86 @@ mod tests {
         store.put_sys(crate::engine::schema::sys::single(crate::engine::schema::sys::APPLIED), Some(row.into()));
         store.freeze();
         while store.checkpoint(true).unwrap().is_some() {}
+    }
+
+    #[test]
+    fn lists_skip_deleted_intervals_and_miss_no_key() {
+        let store = Store::open(Arc::new(MemEngine::new()), FlushPolicy { freeze_bytes: 64 << 20, has_keeper: false }).unwrap();
+        let (name, mut alive) = (|n: u32| format!("{n:05}"), std::collections::BTreeSet::new());
+        let mut states = Vec::new();
+        // The keys to delete, the keys to put, whether a checkpoint follows, and whether the newest list skips keys.
+        let steps = [
+            (0..0, 0..9000, true, false),
+            (5..3000, 0..0, false, true),
+            (4000..9000, 1500..1501, false, true),
+            (0..0, 0..0, true, true),
+            (0..0, 8999..9001, false, true),
+            (0..9001, 0..0, true, true),
+            (0..0, 0..9000, false, false),
+        ];
+        for (deleted, put, is_saved, skips) in steps {
+            let mut write = store.write();
+            write
+                .delete_range(&KeyRange { start: name(deleted.start).into(), end: RangeEnd::Before(name(deleted.end).into()) })
+                .unwrap();
+            write.finish();
+            alive.retain(|n| !deleted.contains(n));
+            let mut write = store.write();
+            put.clone().for_each(|n| drop(write.put(name(n).as_bytes(), b"", 0).unwrap()));
+            write.finish();
+            alive.extend(put);
+            if is_saved {
+                save(&store);
+            }
+            states.push((store.revision(), alive.clone()));
+            let mut has_skipped = false;
+            for (at, alive) in &states {
+                for (start, end) in [(2000, Some(8000)), (0, None)] {
+                    let range = KeyRange {
+                        start: name(start).into(),
+                        end: end.map_or(RangeEnd::Unbounded, |end| RangeEnd::Before(name(end).into())),
+                    };
+                    let before = paths::hits(Path::DeletedKeysSkipped);
+                    let listed = store.reader_at(*at).unwrap().page(&store, &range, usize::MAX, usize::MAX, true).unwrap().kvs;
+                    has_skipped = paths::hits(Path::DeletedKeysSkipped) > before;
+                    let expected = alive.range(start..end.unwrap_or(u32::MAX)).map(|n| name(*n));
+                    assert!(listed.iter().map(|kv| kv.decode().unwrap().key).eq(expected), "revision {at} from {start}");
+                }
+            }
+            assert_eq!(has_skipped, skips, "revision {}", store.revision());
+        }
+    }
+
+    #[test]
+    fn list_beyond_the_counted_keys_stays_in_its_range() {
+        let (base, name) = (Arc::<MemEngine>::default(), |n: u32| bytes::Bytes::from(format!("{n:05}")));
+        let between = |start, end| KeyRange { start: name(start), end: RangeEnd::Before(name(end)) };
+        let open = || {
+            let thresholds = crate::mvcc::Thresholds { interval_keys: 2, ..crate::mvcc::Thresholds::DEFAULT };
+            Store::open_with(Arc::new(base.clone()), FlushPolicy { freeze_bytes: 64 << 20, has_keeper: false }, thresholds).unwrap()
+        };
+        let store = open();
+        let mut write = store.write();
+        (0..2000).for_each(|n| drop(write.put(&name(n), b"", 0).unwrap()));
+        write.finish();
+        save(&store);
+        // As after an import, the next checkpoint counts only the first 800 keys.
+        let (mut batch, row) = (crate::engine::Batch::default(), crate::engine::schema::sys::INTERVAL_COUNTS);
+        batch.delete(crate::engine::ColumnFamilyId::Sys, crate::engine::schema::sys::single(row));
+        base.write(batch).unwrap();
+        let store = open();
+        save(&store);
+        let mut write = store.write();
+        for deleted in [between(700, 900), between(1500, 1600)] {
+            write.delete_range(&deleted).unwrap();
+        }
+        write.finish();
+        for (range, skips) in [(between(1490, 1700), false), (between(690, 1700), true)] {
+            let before = paths::hits(Path::DeletedKeysSkipped);
+            let listed = store.reader_at(0).unwrap().page(&store, &range, usize::MAX, usize::MAX, true).unwrap().kvs;
+            assert!(listed == store.page(&range, 0, usize::MAX, usize::MAX, true).unwrap().kvs);
+            assert_eq!(paths::hits(Path::DeletedKeysSkipped) > before, skips);
+        }
     }
 
     /// Counts are those of a walk, whatever was written, deleted and made durable in between, in this life and the next, also where an older

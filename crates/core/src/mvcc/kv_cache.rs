@@ -113,7 +113,7 @@ impl KvCache {
     ) -> Result<Option<VersionRef>, E> {
         if let Some(pair) = self.shard(key).lock().get(key, self.half).filter(|pair| pair.rev.main <= at) {
             let CachedKv { rev, numbers, kv } = pair.clone();
-            return Ok(Some(VersionRef { rev, tombstone: false, numbers: Some(numbers), kv: Some(kv), kv_bytes: None }));
+            return Ok(Some(VersionRef { rev, numbers: Some(numbers), kv: Some(kv), ..Default::default() }));
         }
         let epoch = self.epoch.load(Ordering::Acquire);
         let loaded = load()?;
@@ -203,7 +203,7 @@ mod tests {
     }
 
     fn version(main: i64, kv: Bytes) -> VersionRef {
-        VersionRef { rev: Revision::new(main, 0), tombstone: false, numbers: Some((2, main - 1, 0)), kv: Some(kv), kv_bytes: None }
+        VersionRef { rev: Revision::new(main, 0), numbers: Some((2, main - 1, 0)), kv: Some(kv), ..Default::default() }
     }
 
     fn fill(cache: &KvCache, key: &[u8], found: VersionRef) {

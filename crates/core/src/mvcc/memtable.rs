@@ -39,6 +39,7 @@ impl Row {
             rev: self.rev,
             tombstone: self.tombstone,
             numbers: Some((self.create, self.version, self.lease)),
+            implied_numbers: None,
             kv: Some(self.kv.clone()),
             kv_bytes: kv_bytes(&self.kv),
         }
@@ -250,8 +251,12 @@ impl Memtable {
 
     /// The same of the rows at or before `at` whose keys are in `range`.
     pub fn live_in(&self, range: &KeyRange, at: i64) -> i64 {
-        let turns = self.turns.iter().map(|turn| &self.log[*turn as usize]).take_while(|row| row.rev.main <= at);
-        turns.filter(|row| range.contains(&row.key)).map(Row::live).sum()
+        self.count_changes().take_while(|row| row.rev.main <= at).filter(|row| range.contains(&row.key)).map(Row::live).sum()
+    }
+
+    /// Returns the rows that create or delete a key, oldest first.
+    pub fn count_changes(&self) -> impl ExactSizeIterator<Item = &Row> {
+        self.turns.iter().map(|turn| &self.log[*turn as usize])
     }
 
     /// Returns true if it was frozen in the middle of an entry.

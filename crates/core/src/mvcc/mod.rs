@@ -9,7 +9,7 @@
 //! [`meta_changes`] tells what changed beside them, [`replay`] puts
 //! copied rows back, [`import`] takes up those of another store. [`kv_cache`] caches point reads.
 //! [`read_hold`] delays sweeps for responses in transit and for backups, and [`view`] serves long reads. [`thresholds`] select the code paths.
-//! [`interval_counts`] spares counts most of their walk, [`counts`] carries them from page to page.
+//! [`interval_counts`] spares counts most of their walk, [`recent_changes`] extends that to old revisions, [`counts`] carries them from page to page.
 //! [`selection`] filters, sorts and limits, [`stored_pairs`] lists what memory has no room for. [`checkpoint`] moves frozen deltas to the
 //! durable rows, and [`detachments`] repairs those after a crash; [`compact`] forgets superseded versions; [`hash`] is etcd's HashKV;
 //! [`content_hash`] identifies a restored state; [`survey`] tells what the rows are there for.
@@ -18,6 +18,7 @@ mod changed_revisions;
 mod checkpoint;
 mod compact;
 mod content_hash;
+mod copies;
 mod counts;
 mod detachments;
 pub mod encode;
@@ -35,6 +36,7 @@ mod raise;
 mod range;
 mod read;
 mod read_hold;
+mod recent_changes;
 mod replay;
 mod scan;
 mod seen_keys;
@@ -74,6 +76,7 @@ use bytes::Bytes;
 use interval_counts::IntervalCounts;
 use memtable::Memtable;
 use parking_lot::{Condvar, Mutex, RwLock};
+use recent_changes::RecentChanges;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Instant;
@@ -118,19 +121,21 @@ impl From<EngineError> for ReadError {
 }
 
 /// One version of a key, as a lookup finds it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct VersionRef {
     pub rev: Revision,
     pub tombstone: bool,
     /// (create, version, lease); unknown for a superseded version until its row is read.
     pub numbers: Option<(i64, i64, LeaseId)>,
+    /// (create, version) of a superseded version, if the key's newest version implies them.
+    pub implied_numbers: Option<(i64, i64)>,
     /// The encoded KeyValue when it is in memory.
     pub kv: Option<Bytes>,
     /// The length of the encoded KeyValue, if the lookup found it.
     pub kv_bytes: Option<crate::engine::schema::KvBytes>,
 }
 
-/// Whether a read may use the caches that readers fill: [`kv_cache`] and [`counts`].
+/// Whether a read may use [`kv_cache`], [`counts`] and [`copies`], and skip empty intervals.
 ///
 /// Their contents differ between members, so the state machine always bypasses them. A cache
 /// fault can then never change the result of a replicated command.
@@ -156,6 +161,8 @@ struct Memtables {
     active: Memtable,
     /// How many keys are alive below the deltas.
     counts: Arc<interval_counts::IntervalCounts>,
+    /// Ends at the same row as `counts`.
+    recent: Arc<RecentChanges>,
     /// Oldest first; at most [`MAX_FROZEN`].
     frozen: Vec<Arc<Memtable>>,
     /// Frozen deltas dropped so far: a durable cursor older than the last drop misses rows.
@@ -166,8 +173,8 @@ struct Memtables {
 
 impl Memtables {
     fn new(counts: IntervalCounts) -> Self {
-        let counts = Arc::new(counts);
-        Self { active: Memtable::default(), counts, frozen: Vec::new(), dropped: 0, last_frozen: Revision::default() }
+        let (recent, counts) = (Arc::new(RecentChanges::new(counts.revision())), Arc::new(counts));
+        Self { active: Memtable::default(), counts, recent, frozen: Vec::new(), dropped: 0, last_frozen: Revision::default() }
     }
 
     /// Returns all memtables, oldest first.
@@ -259,6 +266,8 @@ pub(crate) struct StoreVersion {
     /// Newest last.
     hashes: Mutex<std::collections::VecDeque<HashKv>>,
     stats: Arc<Stats>,
+    /// Set by a check that must not keep these rows open.
+    has_wrong_copy: Arc<AtomicBool>,
     /// Other rows took the place of these.
     retired: AtomicBool,
 }
@@ -349,6 +358,7 @@ impl StoreVersion {
             pairs: kv_cache::KvCache::new(policy.freeze_bytes),
             hashes: Mutex::default(),
             stats,
+            has_wrong_copy: Arc::default(),
             retired: AtomicBool::new(false),
         }
     }

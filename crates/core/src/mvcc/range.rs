@@ -1,8 +1,9 @@
 //! Range: etcd's one read, with its options, and pages for streams.
 
+use super::copies::Copies;
 use super::scan::Scan;
 use super::selection::Selection;
-use super::{Caches, ReadError, StoreVersion, StoredPairs, VersionRef, encode};
+use super::{Caches, ReadError, StoreVersion, StoredPairs};
 use crate::env::mutation::{self, Mutation};
 use crate::types::KeyRange;
 use bytes::Bytes;
@@ -124,19 +125,10 @@ impl StoreVersion {
     pub fn page(&self, range: &KeyRange, at: i64, max_keys: usize, max_bytes: usize, keys_only: bool) -> Result<Page, ReadError> {
         let at = if mutation::is(Mutation::PageAtHead) { self.revision() } else { at };
         let at = self.check_revision(at, self.revision())?;
-        let page = self.page_at(range, at, max_keys, max_bytes, keys_only);
+        let page = self.page_at(range, at, max_keys, max_bytes, keys_only, Caches::Bypass);
         // Whatever came of it: a row that a sweep took is no damage.
         self.check_revision(at, self.revision())?;
         page
-    }
-
-    /// The pairs of these keys without their values, which are read only where nothing else tells the rest.
-    fn without_values(&self, keys: &[Bytes], found: &[VersionRef]) -> Result<Vec<RawKv>, ReadError> {
-        let pair = |(key, found): (&Bytes, &VersionRef)| {
-            let (create, version, _) = self.numbers(found)?;
-            Ok(RawKv(encode::key_value(key, create, found.rev.main, version, &[], 0).0))
-        };
-        keys.iter().zip(found).map(pair).collect()
     }
 
     pub(super) fn page_at(
@@ -146,39 +138,44 @@ impl StoreVersion {
         max_keys: usize,
         max_bytes: usize,
         keys_only: bool,
+        caches: Caches,
     ) -> Result<Page, ReadError> {
-        let (mut found, mut next) = (Vec::new(), None);
-        Scan::new(self, range, at).each(|key, f| {
-            if found.len() == max_keys {
+        let (mut versions, mut next, mut copies, mut failure) = (Vec::new(), None, Copies::default(), None);
+        // The first `measured` versions have a known length.
+        let (mut known_bytes, mut measured) = (0, 0);
+        let shown = entry::Range { keys_only, ..entry::Range::default() };
+        Scan::new(self, range, at).with(caches).each_with_copy(|key, found, copy| {
+            let Ok(mut found) = self.as_shown(&shown, key, found).map_err(|error| failure = Some(error)) else { return false };
+            let length = found.kv.as_ref().map(Bytes::len).or(found.kv_bytes.map(|bytes| bytes.get() as usize));
+            known_bytes += length.unwrap_or(0);
+            if versions.len() == max_keys || (known_bytes > max_bytes && !versions.is_empty()) {
                 next = Some(Bytes::copy_from_slice(key));
                 return false;
             }
-            found.push((Bytes::copy_from_slice(key), f));
+            measured += usize::from(length.is_some() && measured == versions.len());
+            found.kv = found.kv.or_else(|| copy.map(|kv| copies.add(kv)));
+            versions.push(found);
             true
         })?;
-        let (keys, found): (Vec<_>, Vec<_>) = found.into_iter().unzip();
-        let mut page = Page { kvs: Vec::with_capacity(found.len()), next };
-        let (mut bytes, mut loaded) = (0, 0);
-        // Sizes are known only once values are in memory, so they are loaded in groups that grow while values are small.
-        let (mut group, max_load_bytes) = (LOAD_FIRST, max_bytes.saturating_mul(2));
-        while loaded < found.len() {
-            let upto = (loaded + group).min(found.len());
-            let (keys, found) = (&keys[loaded..upto], &found[loaded..upto]);
-            let kvs = if keys_only { self.without_values(keys, found)? } else { self.load_prefix(found, max_load_bytes)? };
-            let count = kvs.len();
-            for (key, kv) in keys.iter().zip(kvs) {
+        failure.map_or(Ok(()), Err)?;
+        // Values of unknown length are loaded in groups that grow while the values are small.
+        let (mut kvs, mut bytes, mut group) = (Vec::with_capacity(versions.len()), 0, measured.max(LOAD_FIRST));
+        while kvs.len() < versions.len() {
+            let rest = &versions[kvs.len()..];
+            let loaded = self.load_prefix(&rest[..group.min(rest.len())], max_bytes.saturating_mul(2))?;
+            let count = loaded.len();
+            for kv in loaded {
                 bytes += kv.0.len();
-                if !page.kvs.is_empty() && bytes > max_bytes {
-                    page.next = Some(key.clone());
-                    return Ok(page);
+                if !kvs.is_empty() && bytes > max_bytes {
+                    let key = kv.decode().map_err(|e| ReadError::Corrupt(format!("a KeyValue of the history: {e}")))?.key;
+                    return Ok(Page { kvs, next: Some(Bytes::copy_from_slice(&key)) });
                 }
-                page.kvs.push(kv);
+                kvs.push(kv);
             }
-            loaded += count;
-            let average = (bytes / loaded).max(1);
-            group = ((max_bytes.saturating_sub(bytes) / average) + 1).clamp(1, 8 * count);
+            let average = (bytes / kvs.len()).max(1);
+            group = (max_bytes.saturating_sub(bytes) / average).saturating_add(1).min(8 * count);
         }
-        Ok(page)
+        Ok(Page { kvs, next })
     }
 }
 
@@ -240,6 +237,21 @@ mod tests {
         let (base, store) = filled(1000, 10);
         assert_eq!(store.page(&all(), store.revision(), 1000, 1 << 20, false).unwrap().kvs.len(), 1000);
         assert_eq!(base.asked.load(Ordering::SeqCst), 1000);
+    }
+
+    /// The length of a version that a deletion ended is not stored.
+    #[test]
+    fn pages_of_unknown_lengths_have_the_same_bounds() {
+        let (_, store) = filled(100, 10_000);
+        let at = store.revision();
+        let page = || store.page(&all(), at, 100, 95_000, false).map(|page| (page.kvs, page.next)).unwrap();
+        let expected = page();
+        let mut write = store.write();
+        write.delete_range(&KeyRange { start: "000002".into(), ..all() }).unwrap();
+        write.finish();
+        save(&store);
+        assert_eq!(expected.1, Some("000009".into()));
+        assert!(page() == expected);
     }
 
     /// A page whose rows a sweep takes from under it is told that its revision is compacted, not that the data are damaged.

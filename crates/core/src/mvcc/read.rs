@@ -85,14 +85,28 @@ impl StoreVersion {
         }
         if row.rev <= last {
             let numbers = Some((row.create, row.version, row.lease));
-            return Ok(Some(VersionRef { rev: row.rev, tombstone: row.tombstone, numbers, kv: None, kv_bytes: row.kv_bytes }));
+            return Ok(Some(VersionRef {
+                rev: row.rev,
+                tombstone: row.tombstone,
+                numbers,
+                kv_bytes: row.kv_bytes,
+                ..Default::default()
+            }));
         }
         let Some(old) = old_versions.find(key, last)? else { return Ok(None) };
         // What superseded it has no row any more: it was a deletion, and a sweep that has not come as far as this row removed it.
         if old.next <= last && !mutation::is(Mutation::HalfSweptRead) {
             return Ok(None);
         }
-        Ok(Some(VersionRef { rev: old.rev, tombstone: old.tombstone, numbers: None, kv: None, kv_bytes: old.kv_bytes }))
+        let is_predecessor = old.next == row.rev && !old.tombstone && !row.tombstone && row.version > 1;
+        let implied_numbers = is_predecessor.then(|| (row.create, row.version - 1));
+        Ok(Some(VersionRef {
+            rev: old.rev,
+            tombstone: old.tombstone,
+            implied_numbers,
+            kv_bytes: old.kv_bytes,
+            ..Default::default()
+        }))
     }
 
     /// The encoded KeyValue of a version.
@@ -113,6 +127,11 @@ impl StoreVersion {
             Some(numbers) => Ok(numbers),
             None => self.load_decoded(found).map(|kv| (kv.create_revision, kv.version, kv.lease)),
         }
+    }
+
+    /// Works like [`StoreVersion::numbers`] without the lease, and so reads fewer rows.
+    pub(super) fn create_and_version(&self, found: &VersionRef) -> Result<(i64, i64), EngineError> {
+        found.implied_numbers.map_or_else(|| self.numbers(found).map(|(create, version, _)| (create, version)), Ok)
     }
 
     /// The KeyValues of several versions, in order.

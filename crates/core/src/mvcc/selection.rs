@@ -3,6 +3,7 @@
 //! They are chosen by their numbers, and values are read for those that are chosen. What is held meanwhile grows with the answer, not with the
 //! interval: a few bytes a pair in the order of the keys, about fifty in any other, and the values only where they decide the order.
 
+use super::copies::Copies;
 use super::scan::Scan;
 use super::versions::Versions;
 use super::{Caches, ReadError, StoreVersion, VersionRef, encode};
@@ -14,6 +15,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Larger selections take turns, so that their memory does not add up.
 const MAX_CONCURRENT_BYTES: usize = 1 << 20;
+/// A page of up to this many pairs takes the copies of small values from `latest`, before their memory is charged.
+const MAX_COPIED_PAIRS: usize = 1000;
 /// The memory of a selected version beside its key and value, including the space to sort it.
 const VERSION_BYTES: usize = 64;
 
@@ -136,8 +139,8 @@ impl StoreVersion {
                 self.select_ranked(q, range, at, caches, |_| Ok(keys.next().unwrap_or(u64::MAX)))
             }
             SortTarget::Mod => self.select_ranked(q, range, at, caches, |found| Ok(found.rev.main)),
-            SortTarget::Create => self.select_ranked(q, range, at, caches, |found| Ok(self.numbers(found)?.0)),
-            SortTarget::Version => self.select_ranked(q, range, at, caches, |found| Ok(self.numbers(found)?.1)),
+            SortTarget::Create => self.select_ranked(q, range, at, caches, |found| Ok(self.create_and_version(found)?.0)),
+            SortTarget::Version => self.select_ranked(q, range, at, caches, |found| Ok(self.create_and_version(found)?.1)),
             SortTarget::Value => self.select_ranked(q, range, at, caches, |found| {
                 // A slice would keep the key in memory as well.
                 Ok(Bytes::copy_from_slice(&self.load_decoded(found)?.value))
@@ -147,12 +150,16 @@ impl StoreVersion {
 
     fn select_first(&self, q: &Range, range: &KeyRange, at: i64, caches: Caches) -> Result<Selection, ReadError> {
         let (mut versions, mut more, mut bytes, mut turn) = (Versions::default(), false, 0, None);
-        let count = self.walk_filtered(q, range, at, caches, limit(q).saturating_add(1), |key, found| {
+        let mut copies = Copies::default();
+        let count = self.walk_filtered(q, range, at, caches, limit(q).saturating_add(1), |key, found, copy| {
             more = versions.len() == limit(q);
             if !more {
                 let found = self.as_shown(q, key, found)?;
                 bytes += built_bytes(q, found.kv.as_ref());
-                versions.push(found.rev, found.kv);
+                match copy.filter(|_| found.kv.is_none() && limit(q) <= MAX_COPIED_PAIRS) {
+                    Some(copy) => versions.push_copy(found.rev, copies.add(copy)),
+                    None => versions.push(found.rev, found.kv),
+                }
             }
             self.selections.admit(bytes + versions.bytes(), caches, &mut turn)
         })?;
@@ -172,7 +179,7 @@ impl StoreVersion {
         let descends = q.sort_order() == SortOrder::Descend;
         let mut ranking = Ranking { best: Vec::new(), bytes: 0, query: q, limit: limit(q), descends, more: false };
         let mut turn = None;
-        let count = self.walk_filtered(q, range, at, caches, most, |key, found| {
+        let count = self.walk_filtered(q, range, at, caches, most, |key, found, _| {
             ranking.push(rank(&found)?, self.as_shown(q, key, found)?);
             self.selections.admit(ranking.bytes, caches, &mut turn)
         })?;
@@ -191,10 +198,10 @@ impl StoreVersion {
         at: i64,
         caches: Caches,
         mut most: usize,
-        mut take: impl FnMut(&[u8], VersionRef) -> Result<(), ReadError>,
+        mut take: impl FnMut(&[u8], VersionRef, Option<&[u8]>) -> Result<(), ReadError>,
     ) -> Result<i64, ReadError> {
         let (mut past, mut keys, mut taken) = (None, 0, Ok(()));
-        Scan::new(self, range, at).each(|key, found| {
+        Scan::new(self, range, at).with(caches).each_with_copy(|key, found, copy| {
             if most == 0 {
                 past = Some(Bytes::copy_from_slice(key));
                 return false;
@@ -202,7 +209,7 @@ impl StoreVersion {
             keys += 1;
             taken = self.passes(q, &found).and_then(|passes| {
                 most -= usize::from(passes);
-                if passes { take(key, found) } else { Ok(()) }
+                if passes { take(key, found, copy) } else { Ok(()) }
             });
             taken.is_ok()
         })?;
@@ -215,7 +222,7 @@ impl StoreVersion {
         let within = |v: i64, min: i64, max: i64| (min == 0 || v >= min) && (max == 0 || v <= max);
         let (min, max) = (q.min_create_revision, q.max_create_revision);
         Ok(within(found.rev.main, q.min_mod_revision, q.max_mod_revision)
-            && ((min, max) == (0, 0) || within(self.numbers(found)?.0, min, max)))
+            && ((min, max) == (0, 0) || within(self.create_and_version(found)?.0, min, max)))
     }
 
     /// The version as the answer has it: where only keys are asked for, with a pair that has no value.
@@ -223,9 +230,9 @@ impl StoreVersion {
         if !q.keys_only {
             return Ok(found);
         }
-        let (create, version, lease) = self.numbers(&found)?;
+        let (create, version) = self.create_and_version(&found)?;
         // etcd answers keys only out of its index, which has no lease; to sort by value it must read the rows, lease and all.
-        let lease = if q.sort_target() == SortTarget::Value { lease } else { 0 };
+        let lease = if q.sort_target() == SortTarget::Value { self.numbers(&found)?.2 } else { 0 };
         Ok(VersionRef { kv: Some(encode::key_value(key, create, found.rev.main, version, &[], lease).0), ..found })
     }
 }
@@ -360,6 +367,22 @@ mod tests {
     }
 
     #[test]
+    fn old_keys_need_a_value_only_before_their_last_update() {
+        let (base, store) = open();
+        for _ in 0..3 {
+            let mut write = store.write();
+            write.put(b"k", &[7; 1000], 0).unwrap();
+            write.finish();
+        }
+        save(&store);
+        for (revision, values) in [(2, 1), (3, 0), (4, 0)] {
+            base.asked.store(0, Ordering::SeqCst);
+            let kv = store.range(&Range { keys_only: true, revision, ..all() }).unwrap().kvs[0].decode().unwrap();
+            assert_eq!((kv.create_revision, kv.version, base.asked.load(Ordering::SeqCst)), (2, revision - 1, values));
+        }
+    }
+
+    #[test]
     fn write_selects_while_a_reader_has_the_turn() {
         let (_, store) = open();
         let mut write = store.write();
@@ -379,8 +402,7 @@ mod tests {
         let query = &Range::default();
         let mut ranking = Ranking { best: Vec::new(), bytes: 0, query, limit: 3, descends: true, more: false };
         for main in 0..1000 {
-            ranking
-                .push(main, VersionRef { rev: Revision::new(main, 0), tombstone: false, numbers: None, kv: None, kv_bytes: None });
+            ranking.push(main, VersionRef { rev: Revision::new(main, 0), ..Default::default() });
             assert!(ranking.best.len() < 6);
         }
     }

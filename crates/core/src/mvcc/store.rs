@@ -32,6 +32,8 @@ pub struct Store {
     policy: FlushPolicy,
     thresholds: Thresholds,
     quota: AtomicU64,
+    /// Limits the copies of small values in `latest`. Offline tools set no quota, and so write no copies.
+    max_copy_bytes: AtomicU64,
     journal: Arc<MetaChangeLog>,
     pub stats: Arc<Stats>,
     /// 0: idle. 1: a reclaim is running. 2: another one follows it. The thread that leaves 0 starts the worker.
@@ -67,6 +69,7 @@ impl Store {
             stats: rows.stats.clone(),
             rows: ArcSwap::from_pointee(rows),
             quota: AtomicU64::new(u64::MAX),
+            max_copy_bytes: AtomicU64::new(0),
             journal: Arc::default(),
             reclaims: AtomicU8::new(0),
             reclaim_error: Mutex::default(),
@@ -245,7 +248,8 @@ impl Store {
 
     /// Returns true if a read has found the database corrupt. Installing a snapshot resets this.
     pub fn has_corrupt_block(&self) -> bool {
-        self.rows.load().base.has_corrupt_block()
+        let rows = self.rows.load();
+        rows.base.has_corrupt_block() || rows.has_wrong_copy.load(Ordering::Relaxed)
     }
 
     /// Returns true while reads wait for the disk. An event loop must then read on another thread.
@@ -346,13 +350,22 @@ impl Store {
     }
 
     /// Hashes the history up to `revision` as it was when `compacted` was the compaction mark; `None` if the mark had
-    /// already moved on, or if the view expires.
+    /// already moved on, or if the view expires. It also checks the copies of small values, which no hash covers.
     pub(crate) fn hash_at(&self, revision: i64, compacted: i64) -> Result<Option<u32>, ReadError> {
-        let view = self.rows.load().view(i64::MAX);
+        let rows = self.rows.load();
+        let (view, has_wrong_copy) = (rows.view(i64::MAX), rows.has_wrong_copy.clone());
+        drop(rows);
         if view.compact_revision() != compacted {
             return Ok(None);
         }
-        match view.hash_rows(revision, compacted, &|| self.is_closing()) {
+        let hash = view.find_wrong_copy(&|| self.is_closing()).and_then(|wrong| {
+            if let Some(revision) = wrong {
+                tracing::error!(revision, "the database is corrupt: a value in the index differs from the history");
+                has_wrong_copy.store(true, Ordering::Relaxed);
+            }
+            view.hash_rows(revision, compacted, &|| self.is_closing())
+        });
+        match hash {
             Err(ReadError::Compacted) => Ok(None),
             hash => hash.map(Some),
         }
@@ -462,6 +475,7 @@ impl Store {
     /// Sets the quota in bytes. Sweeps stop waiting for readers and for extra checkpoints before the usage reaches it.
     pub fn set_quota(&self, bytes: u64) {
         self.quota.store(bytes, Ordering::Relaxed);
+        self.max_copy_bytes.store(super::copies::max_bytes(bytes), Ordering::Relaxed);
     }
 
     /// Returns whether at most 5% of the quota is free.
@@ -595,7 +609,7 @@ impl Store {
 
     /// As [`Store::checkpoint`], and tells how long the store took for each batch of rows.
     pub(crate) fn checkpoint_timed(&self, flush: bool, wrote: &mut dyn FnMut(Duration)) -> Result<Option<i64>, EngineError> {
-        self.rows.load_full().checkpoint(flush, wrote)
+        self.rows.load_full().checkpoint(flush, self.max_copy_bytes.load(Ordering::Relaxed), wrote)
     }
 
     /// True while checkpoints wait for space on the disk.

@@ -43,7 +43,7 @@ pub struct StoredPairs {
 enum Listed {
     Selected(Versions),
     /// All keys without values, as the newest versions say: from the next key on, if there is one.
-    KeysOnly(KeyRange, Option<Bytes>),
+    KeysOnly(KeyRange, Option<Bytes>, Caches),
     /// The unread pairs, in memory.
     Buffered(VecDeque<RawKv>),
     /// The list could not be selected.
@@ -122,9 +122,9 @@ impl StoredPairs {
                 versions.load(self.group, |found| Ok(self.store.load_prefix(found, bytes.saturating_mul(MAX_OVERSHOOT))?))
             }
             Listed::Failed(error) => return Err(error.clone()),
-            Listed::KeysOnly(range, next) => next.take().map_or(Ok(Vec::new()), |start| {
+            Listed::KeysOnly(range, next, caches) => next.take().map_or(Ok(Vec::new()), |start| {
                 let rest = KeyRange { start, ..range.clone() };
-                let page = self.store.page_at(&rest, self.at, self.group, usize::MAX, true)?;
+                let page = self.store.page_at(&rest, self.at, self.group, usize::MAX, true, *caches)?;
                 *next = page.next;
                 Ok(page.kvs)
             }),
@@ -203,7 +203,7 @@ impl StoredPairs {
         self.group = self.store.thresholds.first_read_pairs;
         match &mut self.pairs {
             Listed::Selected(versions) => versions.rewind(),
-            Listed::KeysOnly(range, next) => *next = Some(range.start.clone()),
+            Listed::KeysOnly(range, next, _) => *next = Some(range.start.clone()),
             Listed::Buffered(_) => unreachable!("buffered pairs are read once"),
             Listed::Failed(_) => {}
         }
@@ -282,7 +282,7 @@ impl StoreVersion {
         // A transaction that has written sees a revision that is not over: later it is another.
         let published = at.min(self.revision());
         let (pairs, count, more, selected_bytes) = if q.keys_only && selects_all(q) && at == published {
-            (Listed::KeysOnly(range.clone(), Some(range.start.clone())), None, false, 0)
+            (Listed::KeysOnly(range.clone(), Some(range.start.clone()), caches), None, false, 0)
         } else {
             let Selection { versions, count, more, bytes } = self.select(q, &range, at, caches)?;
             (Listed::Selected(versions), Some(count), more, bytes)
@@ -291,6 +291,9 @@ impl StoreVersion {
         stored.selected_bytes = selected_bytes;
         let kvs = stored.load(keep)?;
         if kvs.is_none() {
+            if let Listed::Selected(versions) = &mut stored.pairs {
+                versions.drop_copies();
+            }
             paths::hit(if count.is_some() { Path::ListStored } else { Path::KeysOnlyListStored });
         }
         let count = match count.or(kvs.as_ref().map(|kvs| kvs.len() as i64)) {

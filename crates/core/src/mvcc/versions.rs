@@ -11,6 +11,8 @@ pub(super) struct Versions {
     steps: Vec<u8>,
     /// The pairs that are in memory, for a delta may be gone when they are read: by their place in the list, ascending.
     held: Vec<(usize, Bytes)>,
+    /// The places in `held` whose pairs can also be read from the database, ascending.
+    copies: Vec<usize>,
     len: usize,
     last: i64,
     next: Place,
@@ -34,6 +36,20 @@ impl Versions {
         self.held.extend(kv.map(|kv| (self.len, kv)));
         self.last = main;
         self.len += 1;
+    }
+
+    /// Adds a durable version, with a copy of its pair.
+    pub fn push_copy(&mut self, revision: Revision, kv: Bytes) {
+        self.copies.push(self.len);
+        self.push(revision, Some(kv));
+    }
+
+    /// Frees the copies, also in the middle of a read.
+    pub fn drop_copies(&mut self) {
+        let copies = std::mem::take(&mut self.copies);
+        self.held.retain(|(place, _)| copies.binary_search(place).is_err());
+        self.held.shrink_to_fit();
+        self.next.held = self.held.partition_point(|(place, _)| *place < self.next.read);
     }
 
     pub fn len(&self) -> usize {
@@ -78,7 +94,7 @@ impl Versions {
         next.byte = self.steps.len() - rest.len();
         next.held += usize::from(kv.is_some());
         next.read += 1;
-        Some(VersionRef { rev: Revision { main: next.last, sub }, tombstone: false, numbers: None, kv, kv_bytes: None })
+        Some(VersionRef { rev: Revision { main: next.last, sub }, kv, ..Default::default() })
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::{Mutex, RwLock};
 
 use super::memtable::Memtable;
-use super::{Memtables, Page, ReadError, Store, StoreVersion};
+use super::{Caches, Memtables, Page, ReadError, Store, StoreVersion};
 use crate::types::KeyRange;
 
 impl StoreVersion {
@@ -29,6 +29,7 @@ impl StoreVersion {
             active: if is_needed(&layers.active) { layers.active.clone() } else { Memtable::default() },
             frozen: layers.frozen.iter().filter(|memtable| is_needed(memtable)).cloned().collect(),
             counts: layers.counts.clone(),
+            recent: layers.recent.clone(),
             dropped: 0,
             last_frozen: layers.last_frozen,
         };
@@ -109,7 +110,7 @@ impl RevisionReader {
         max_bytes: usize,
         keys_only: bool,
     ) -> Result<Page, ReadError> {
-        self.read(store, |rows| rows.page_at(range, self.revision, max_keys, max_bytes, keys_only))
+        self.read(store, |rows| rows.page_at(range, self.revision, max_keys, max_bytes, keys_only, Caches::Use))
     }
 
     /// Returns the number of live keys in `range`.

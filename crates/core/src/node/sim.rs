@@ -274,6 +274,10 @@ impl SteppedNode {
         sink: impl FnOnce(&Arc<Store>) -> Box<dyn EventSink>,
     ) -> Result<Self, StartError> {
         let opened = disk.open(settings, identity, life)?;
+        // Only a store with a quota copies small values, so members differ in their copies.
+        if life.seed.count_ones().is_multiple_of(2) {
+            opened.store().set_quota(u64::MAX);
+        }
         let sink = sink(opened.store());
         let surroundings = NodeEnv {
             time: time.clone(),

@@ -77,7 +77,7 @@ pub fn parse(key: &[u8], mut value: &[u8]) -> Option<(Vec<u8>, Superseded)> {
     let (&flags, rest) = value.split_first()?;
     value = rest;
     let next = Revision { main: take_varint(&mut value)? as i64, sub: take_varint(&mut value)? as i64 };
-    Some((user_key, Superseded { rev, tombstone: flags & 1 != 0, next, kv_bytes: take_kv_bytes(value) }))
+    Some((user_key, Superseded { rev, tombstone: flags & 1 != 0, next, kv_bytes: take_kv_bytes(&mut value) }))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! | family | kind | key | value |
 //! |---|---|---|---|
 //! | log | [`log`] | revision, tombstone mark | encoded KeyValue |
-//! | latest | [`latest`] | user key | newest version's numbers |
+//! | latest | [`latest`] | user key | newest version's numbers, and its KeyValue if that is small |
 //! | hist | [`hist`] | user key, superseded revision (newest first) | superseding revision |
 //! | sys | [`sys`] | tag, then the kind's own key | per tag |
 
@@ -28,15 +28,15 @@ pub(crate) fn put_varint(out: &mut Vec<u8>, mut v: u64) {
     out.push(v as u8);
 }
 
-/// Appends the optional last field of a row: the length of an encoded KeyValue.
+/// Appends an optional field: the length of an encoded KeyValue.
 fn put_kv_bytes(out: &mut Vec<u8>, kv_bytes: Option<KvBytes>) {
     if let Some(bytes) = kv_bytes {
         put_varint(out, bytes.get().into());
     }
 }
 
-fn take_kv_bytes(mut rest: &[u8]) -> Option<KvBytes> {
-    KvBytes::new(take_varint(&mut rest)?.try_into().ok()?)
+fn take_kv_bytes(rest: &mut &[u8]) -> Option<KvBytes> {
+    KvBytes::new(take_varint(rest)?.try_into().ok()?)
 }
 
 pub(crate) fn take_varint(input: &mut &[u8]) -> Option<u64> {
