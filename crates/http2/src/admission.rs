@@ -81,11 +81,19 @@ pub struct ResponseTurn {
     _holder: Option<AbortOnDropHandle<()>>,
 }
 
+fn is_filling(connection: &Arc<ConnectionAccount>) -> bool {
+    connection.total().used() > connection.total().limit() / 4
+}
+
+/// Returns true if a response may load a further part without a turn.
+pub fn may_read_ahead() -> bool {
+    current_connection().filter(is_filling).is_none()
+}
+
 /// Makes the large responses of a connection load their parts in turn, if the account is filling up.
 /// A turn lapses after [`MAX_TURN`], so a stream that the client does not read only delays the others.
 /// In an exhausted account it does not lapse, and such a stream is rejected instead.
 pub async fn pace_response() -> ResponseTurn {
-    let is_filling = |connection: &Arc<ConnectionAccount>| connection.total().used() > connection.total().limit() / 4;
     while let Some(connection) = current_connection().filter(is_filling) {
         let (start, started) = tokio::sync::oneshot::channel();
         let holder = AbortOnDropHandle::new(tokio::spawn(async move {

@@ -18,6 +18,7 @@ use tokio::time::{Instant, Sleep};
 use tokio_util::io::poll_read_buf;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
+use super::bandwidth_ping::BandwidthPing;
 use super::frame::{self, FrameHead, HEAD, MAX_PAYLOAD, Reason, kind, setting};
 use super::hpack::Encoder;
 use super::memory::{Charge, ConnectionAccount};
@@ -89,6 +90,7 @@ pub struct Connection<S, A, C> {
     send_window: i64,
     /// The client's SETTINGS_INITIAL_WINDOW_SIZE.
     first_send_window: i64,
+    bandwidth_ping: BandwidthPing,
     phase: Phase,
     /// What the client did that it may not do.
     broken: Option<Reason>,
@@ -181,6 +183,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             returned: 0,
             send_window: i64::from(FIRST_WINDOW),
             first_send_window: i64::from(FIRST_WINDOW),
+            bandwidth_ping: BandwidthPing::default(),
             phase: Phase::Open,
             broken: None,
             own: Own {

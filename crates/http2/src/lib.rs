@@ -15,6 +15,7 @@
 //! ```
 
 pub mod admission;
+mod bandwidth_ping;
 mod body;
 mod buffer;
 mod connection;

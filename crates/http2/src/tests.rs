@@ -266,6 +266,32 @@ async fn small_beside_large() {
     assert_eq!(ended, [3, 1]);
 }
 
+#[tokio::test]
+async fn bandwidth_ping_is_acknowledged_after_half_a_window_or_before_another_ping() {
+    const BANDWIDTH: &[u8] = &[2, 4, 16, 16, 9, 14, 7, 7];
+    let (mut client, _server) = connect(Settings::default(), PIPE);
+    let mut out = BytesMut::from(PREFACE);
+    frame::put_settings(&mut out, &[]);
+    for payload in [BANDWIDTH, b"12345678", BANDWIDTH] {
+        frame::put_ping(&mut out, 0, payload);
+    }
+    get(&mut out, 1, "/large");
+    client.write_all(&out).await.expect("written");
+    let (mut seen, mut data_bytes, mut acknowledged) = (BytesMut::new(), 0, Vec::new());
+    while acknowledged.len() < 3 {
+        assert!(client.read_buf(&mut seen).await.expect("open") > 0);
+        while let Some(head) = FrameHead::peek(&seen).filter(|head| seen.len() >= HEAD + head.length) {
+            let payload = seen.split_to(HEAD + head.length).split_off(HEAD);
+            match head.kind {
+                kind::DATA => data_bytes += head.length,
+                kind::PING => acknowledged.push((payload == BANDWIDTH, data_bytes)),
+                _ => {}
+            }
+        }
+    }
+    assert_eq!(acknowledged, [(true, 0), (false, 0), (true, 32 << 10)]);
+}
+
 /// A client that is silent is asked whether it is there, and left when it does not answer.
 #[tokio::test]
 async fn a_client_that_is_gone() {

@@ -111,7 +111,7 @@ impl<R: Lists> KeyAnswer<R> {
         let selected: usize = self.stored.iter().flatten().map(|pairs| pairs.selected_bytes()).sum();
         memory.set(memory.bytes().max(self.message.encoded_len()) + selected);
         let Parts { parts, length } = self.message.into_parts(&mut self.stored);
-        let rest = generate(|out| async move { send(&ctx, parts, memory, out).await });
+        let rest = generate(|mut out| async move { send(&ctx, Vec::new(), parts, memory, &mut out).await });
         Ok(UnaryAnswer { first: head(length, 0)?.into(), rest: Some(rest) })
     }
 }
@@ -224,10 +224,29 @@ impl Lists for pb::TxnResponse {
     }
 }
 
-async fn send(ctx: &ApiContext, parts: Vec<Part>, mut memory: Charge, out: Yielder<Bytes>) -> Result<(), Status> {
-    let mut pieces = Pieces { piece: Vec::new(), out };
+/// Sends `chunk` as a whole message of a RangeStream call. `memory` covers its pairs.
+pub(super) async fn send_chunk(
+    ctx: &ApiContext,
+    chunk: pb::RangeResponse,
+    memory: Charge,
+    out: &mut Yielder<Bytes>,
+) -> Result<(), Status> {
+    let Parts { parts, length } = Parts::default().nested(1, chunk.into_parts(&mut Stored::new()));
+    send(ctx, head(length, (length as usize).min(PIECE + PIECE / 8))?, parts, memory, out).await
+}
+
+/// Sends `parts` after the bytes in `piece`.
+async fn send(
+    ctx: &ApiContext,
+    piece: Vec<u8>,
+    parts: Vec<Part>,
+    mut memory: Charge,
+    out: &mut Yielder<Bytes>,
+) -> Result<(), Status> {
+    let mut pieces = Pieces { piece, out };
     for part in parts {
         match part {
+            Part::Encoded(bytes) if bytes.is_empty() => {}
             Part::Encoded(bytes) => pieces.put(None, bytes.into(), &mut memory).await,
             Part::Held(field, pairs) => pieces.put_pairs(field, pairs, &mut memory).await,
             Part::Stored(field, mut stored) => {
@@ -258,12 +277,12 @@ async fn send(ctx: &ApiContext, parts: Vec<Part>, mut memory: Charge, out: Yield
 }
 
 /// Gathers bytes until they make a piece.
-struct Pieces {
+struct Pieces<'a> {
     piece: Vec<u8>,
-    out: Yielder<Bytes>,
+    out: &'a mut Yielder<Bytes>,
 }
 
-impl Pieces {
+impl Pieces<'_> {
     async fn put_pairs(&mut self, field: u32, pairs: Vec<RawKv>, charge: &mut Charge) {
         for RawKv(pair) in pairs {
             self.put(Some(field), pair, charge).await;

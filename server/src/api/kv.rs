@@ -5,10 +5,9 @@
 
 use std::{future::Future, sync::Arc};
 
-use bytes::Bytes;
 use prost::Message;
-use quorate_http2::{Charge, admission};
-use quorate_proto::{RawKv, entry, etcdserverpb as pb, mvccpb::KeyValue};
+use quorate_http2::Charge;
+use quorate_proto::{entry, etcdserverpb as pb};
 use tonic::{Request, Response, Status};
 
 use super::unsettled_writes::Proposed;
@@ -17,22 +16,17 @@ use super::{
     activity::Touches,
     authz::Caller,
     call_info::CallInfo,
-    context::{CountingSender, LearnerPolicy, mismatched},
+    context::{LearnerPolicy, mismatched},
     decode,
     key_answer::{KeyAnswer, Lists, PIECE, Stored},
-    kv_wire, quota,
-    status::read_status,
+    kv_wire, quota, range_stream,
     stream::GeneratorStream,
 };
 use crate::{
-    mvcc::{Page, RangeResult, Store},
+    mvcc::{RangeResult, Store},
     state::{self, ApplyResult, Deleted, TxnOpOutcome, TxnOutcome},
-    telemetry::{Read, trace::within},
-    types::KeyRange,
+    telemetry::Read,
 };
-
-/// Keys in the first chunk of a streamed range, as in etcd.
-const FIRST_CHUNK_KEYS: i64 = 10;
 
 /// The service.
 pub struct Kv(pub Arc<ApiContext>);
@@ -124,15 +118,8 @@ impl pb::kv_server::Kv for Kv {
     type RangeStreamStream = GeneratorStream<pb::RangeStreamResponse>;
 
     async fn range_stream(&self, request: Request<pb::RangeRequest>) -> Result<Response<Self::RangeStreamStream>, Status> {
-        self.0
-            .stream(Method::RangeStream, request, LearnerPolicy::Refuses, |ctx, caller, request, out| async move {
-                out.received();
-                match out.trace() {
-                    None => range_stream(&ctx, caller, request, out).await,
-                    Some(trace) => within(trace, range_stream(&ctx, caller, request, out)).await,
-                }
-            })
-            .await
+        let chunks = self.0.stream(Method::RangeStream, request, LearnerPolicy::Refuses, range_stream::serve).await?;
+        Ok(kv_wire::stand_in_stream(range_stream::encode(self.0.clone(), chunks.into_inner())))
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
@@ -318,106 +305,6 @@ pub async fn compact(ctx: &ApiContext, caller: Caller, request: pb::CompactionRe
     Ok(pb::CompactionResponse { header: Some(ctx.header_now()) })
 }
 
-/// A target other than the key sorts within each chunk, even though no order was asked for: an old habit of etcd's ranges, which its stream
-/// applies to a chunk at a time.
-fn sorted_chunk(kvs: Vec<RawKv>, target: entry::SortTarget, keys_only: bool) -> Result<Vec<RawKv>, Status> {
-    if target == entry::SortTarget::Key {
-        return Ok(kvs);
-    }
-    let decoded: Result<Vec<_>, _> = kvs.into_iter().map(|raw| raw.decode().map(|kv| (kv, raw))).collect();
-    let mut rows = decoded.map_err(|error| Status::data_loss(format!("a stored key-value pair cannot be read: {error}")))?;
-    rows.sort_by(|(a, _), (b, _)| match target {
-        entry::SortTarget::Version => a.version.cmp(&b.version),
-        entry::SortTarget::Create => a.create_revision.cmp(&b.create_revision),
-        entry::SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
-        entry::SortTarget::Value => a.value.cmp(&b.value),
-        entry::SortTarget::Key => a.key.cmp(&b.key),
-    });
-    let strip = |(mut kv, raw): (KeyValue, RawKv)| {
-        if !keys_only {
-            return raw;
-        }
-        (kv.value, kv.lease) = (Bytes::new(), 0);
-        RawKv::from(&kv)
-    };
-    Ok(rows.into_iter().map(strip).collect())
-}
-
-/// Streams a range in chunks, in memory bounded by one chunk however large the range is. All chunks are read at the revision the stream began
-/// with, even if it is compacted meanwhile; header, `more` and `count` come with the last.
-async fn range_stream(
-    ctx: &ApiContext,
-    caller: Caller,
-    request: pb::RangeRequest,
-    mut out: CountingSender<pb::RangeStreamResponse>,
-) -> Result<(), Status> {
-    let mut query = decode::range_stream(request)?;
-    let _span = ctx.range_span("range_streaming", &query);
-    if !query.serializable {
-        ctx.barrier().await?;
-        query.serializable = true;
-    }
-    let allowed = ctx.allow_reads(&caller, [(&query.key[..], &query.range_end[..])]).await?;
-    if query.count_only {
-        let result = ctx.range(&caller, query).await?;
-        let response = pb::RangeResponse { header: Some(ctx.header(result.revision)), count: result.count, ..Default::default() };
-        out.send(pb::RangeStreamResponse { range_response: Some(response) }).await;
-        return Ok(());
-    }
-    let reader = ctx.context.store.reader_at(query.revision).map_err(read_status)?;
-    let header_revision = if query.revision > 0 { ctx.context.store.revision() } else { reader.revision() };
-    let total = if query.limit > 0 { query.limit } else { i64::MAX };
-    let target = ctx.limits.max_request_bytes;
-    // Values that decide the order are read even when only keys are sent.
-    let keys_only = query.keys_only && query.sort_target() == entry::SortTarget::Key;
-    let mut chunk_keys = FIRST_CHUNK_KEYS.min(total);
-    let mut range = KeyRange::from_request(&query.key, &query.range_end);
-    let mut sent = 0;
-    loop {
-        let _turn = admission::pace_response().await;
-        // Without an estimate, a burst of streams would all start to read before the first chunk is charged.
-        let mut estimate = Charge::current();
-        estimate.try_add(target);
-        let (from, keys, pages) = (range, chunk_keys as usize, reader.clone());
-        let Page { kvs, next } =
-            ctx.read(chunk_keys <= FIRST_CHUNK_KEYS, move |store| pages.page(store, &from, keys, 2 * target, keys_only)).await?;
-        drop(estimate);
-        ctx.still_allowed(&allowed)?;
-        let kvs = sorted_chunk(kvs, query.sort_target(), query.keys_only)?;
-        sent += kvs.len() as i64;
-        let bytes = kvs.iter().map(|kv| kv.0.len()).sum();
-        let mut response = pb::RangeResponse { kvs, ..Default::default() };
-        let rest = next.map(|key| KeyRange::from_request(&key, &query.range_end));
-        let rest = match rest {
-            Some(rest) if sent < total => rest,
-            over => {
-                response.header = Some(ctx.header(header_revision));
-                response.more = over.is_some();
-                response.count = sent;
-                if let Some(rest) = over {
-                    response.count += ctx.read(false, move |store| reader.count(store, &rest)).await?;
-                }
-                out.send(pb::RangeStreamResponse { range_response: Some(response) }).await;
-                return Ok(());
-            }
-        };
-        range = rest;
-        out.send(pb::RangeStreamResponse { range_response: Some(response) }).await;
-        chunk_keys = next_chunk_keys(chunk_keys, bytes, target).min(total - sent);
-    }
-}
-
-/// Keys for the next chunk, so that chunks come near `target` bytes: twice as many below half of it, half as many above twice.
-fn next_chunk_keys(keys: i64, bytes: usize, target: usize) -> i64 {
-    if bytes < target / 2 {
-        keys.saturating_mul(2)
-    } else if bytes > target * 2 {
-        (keys / 2).max(1)
-    } else {
-        keys
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -437,16 +324,5 @@ mod tests {
         assert!(reads_single_keys(&txn("", "")));
         assert!(!reads_single_keys(&txn("b", "")));
         assert!(!reads_single_keys(&txn("", "b")));
-    }
-
-    /// Chunks grow while they are small, shrink while they are large, rest between, and never reach zero keys.
-    #[test]
-    fn chunk_size_follows_bytes() {
-        let target = 1000;
-        assert_eq!(next_chunk_keys(10, 499, target), 20);
-        assert_eq!(next_chunk_keys(10, 500, target), 10);
-        assert_eq!(next_chunk_keys(10, 2000, target), 10);
-        assert_eq!(next_chunk_keys(10, 2001, target), 5);
-        assert_eq!(next_chunk_keys(1, 5000, target), 1);
     }
 }

@@ -7,6 +7,7 @@ use std::{
     task::{Context, Poll},
 };
 
+use bytes::Bytes;
 use futures::{FutureExt, future::Map};
 use http::{HeaderMap, Request, Response};
 use http_body::Frame;
@@ -14,18 +15,48 @@ use http_body_util::StreamBody;
 use parking_lot::Mutex;
 use quorate_http2::UnaryAnswer;
 use tokio_stream::StreamExt;
-use tonic::{Code, Status, body::Body, server::NamedService};
+use tonic::{Status, body::Body, server::NamedService};
 use tower::Service;
 
-/// An extension of a response: what is sent instead of its message.
-#[derive(Clone)]
-struct Instead(Arc<Mutex<Option<UnaryAnswer>>>);
+use super::stream::GeneratorStream;
 
-/// What a handler behind [`LongAnswers`] returns for `answer` to be sent.
-pub fn stand_in<R: Default>(answer: UnaryAnswer) -> tonic::Response<R> {
-    let mut response = tonic::Response::new(R::default());
-    response.extensions_mut().insert(Instead(Arc::new(Mutex::new(Some(answer)))));
+/// An extension of a response: the body that is sent instead of its messages.
+#[derive(Clone)]
+struct Instead(Arc<Mutex<Option<Body>>>);
+
+fn with_body<R>(mut response: tonic::Response<R>, body: Body) -> tonic::Response<R> {
+    response.extensions_mut().insert(Instead(Arc::new(Mutex::new(Some(body)))));
     response
+}
+
+/// Returns a placeholder response, which [`LongAnswers`] replaces with the given one. An error in the middle of the message resets the stream.
+pub fn stand_in<R: Default>(UnaryAnswer { first, rest }: UnaryAnswer) -> tonic::Response<R> {
+    let pieces = tokio_stream::once(Ok(first)).chain(rest.unwrap_or_else(|| Box::pin(tokio_stream::empty())));
+    let frames = pieces.map(|piece| piece.map(Frame::data)).chain(tokio_stream::once(Ok(trailers(&Status::ok("")))));
+    with_body(tonic::Response::new(R::default()), Body::new(StreamBody::new(frames)))
+}
+
+/// Works like [`stand_in`] for a stream. `pieces` are encoded messages, and may fail only between two of them.
+pub fn stand_in_stream<R: Send + 'static>(pieces: GeneratorStream<Bytes>) -> tonic::Response<GeneratorStream<R>> {
+    let frames = futures::stream::unfold(Some(pieces), async |pieces| {
+        let mut pieces = pieces?;
+        let (frame, rest) = match pieces.next().await {
+            Some(Ok(piece)) => (Frame::data(piece), Some(pieces)),
+            Some(Err(status)) => (trailers(&status), None),
+            None => (trailers(&Status::ok("")), None),
+        };
+        Some((Ok::<_, Infallible>(frame), rest))
+    });
+    with_body(tonic::Response::new(Box::pin(tokio_stream::empty())), Body::new(StreamBody::new(futures::StreamExt::fuse(frames))))
+}
+
+/// Returns the frame that ends a response with `status`.
+pub(super) fn trailers(status: &Status) -> Frame<Bytes> {
+    let mut trailers = HeaderMap::new();
+    if status.add_header(&mut trailers).is_err() {
+        trailers.insert(Status::GRPC_STATUS, (status.code() as i32).into());
+    }
+    Frame::trailers(trailers)
 }
 
 /// A service whose handlers may answer with [`stand_in`].
@@ -53,10 +84,8 @@ impl<S: Service<Request<B>, Response = Response<Body>, Error = Infallible>, B> S
 }
 
 fn replace(mut response: Response<Body>) -> Response<Body> {
-    let answer = response.extensions_mut().remove::<Instead>().and_then(|instead| instead.0.lock().take());
-    let Some(UnaryAnswer { first, rest }) = answer else { return response };
-    let pieces = tokio_stream::once(Ok(first)).chain(rest.unwrap_or_else(|| Box::pin(tokio_stream::empty())));
-    let ok = HeaderMap::from_iter([(Status::GRPC_STATUS, (Code::Ok as i32).into())]);
-    let frames = pieces.map(|piece| piece.map(Frame::data)).chain(tokio_stream::once(Ok(Frame::trailers(ok))));
-    response.map(|_| Body::new(StreamBody::new(frames)))
+    match response.extensions_mut().remove::<Instead>().and_then(|instead| instead.0.lock().take()) {
+        Some(body) => response.map(|_| body),
+        None => response,
+    }
 }

@@ -37,6 +37,7 @@ pub mod migration;
 mod outage;
 mod overlap;
 pub mod quota;
+mod range_stream;
 pub mod snapshot;
 mod standby;
 pub mod status;

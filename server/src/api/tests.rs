@@ -433,6 +433,31 @@ async fn leases() {
     world.stop().await;
 }
 
+#[tokio::test]
+async fn fence_ends_a_stalled_range_stream_between_two_messages() {
+    let world = World::alone().await;
+    let mut kv = world.kv();
+    for key in 0..60 {
+        kv.put(pb::PutRequest { key: format!("k{key}").into(), value: vec![7; 300_000].into(), ..Default::default() })
+            .await
+            .unwrap();
+    }
+    let all = pb::RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
+    let mut stream = kv.range_stream(all).await.unwrap().into_inner();
+    stream.message().await.unwrap().unwrap();
+    let (node, fence) = (world.node.handle().clone(), entry::Fence { member: MEMBER, ..Default::default() });
+    tokio::spawn(async move { node.propose(entry::Command { op: Some(entry::command::Op::Fence(fence)) }).await });
+    world.node.handle().fenced().wait_for(|is_fenced| *is_fenced).await.unwrap();
+    let status = loop {
+        match stream.message().await {
+            Ok(chunk) => assert!(chunk.is_some(), "the stream ended without an error"),
+            Err(status) => break status,
+        }
+    };
+    assert_eq!((status.code(), status.message()), (Code::DataLoss, "etcdserver: corrupt cluster"));
+    world.stop().await;
+}
+
 /// A member that the cluster set aside shows nobody what it holds, ends its watches, says so in its alarms and hashes on; a disarm
 /// takes it back.
 #[tokio::test]

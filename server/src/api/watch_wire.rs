@@ -9,7 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{HeaderMap, Request, Response};
+use http::{Request, Response};
 use http_body::Frame;
 use parking_lot::Mutex;
 use quorate_proto::etcdserverpb as pb;
@@ -22,7 +22,7 @@ use tonic::{
 use tonic_prost::ProstCodec;
 use tower::Service;
 
-use super::{stream::GeneratorStream, watch::Watch, watch_frame::Frames};
+use super::{kv_wire::trailers, stream::GeneratorStream, watch::Watch, watch_frame::Frames};
 
 /// The watch service for the router. It stands where a generated one would, for the sake of the codec.
 #[derive(Clone)]
@@ -91,11 +91,7 @@ impl http_body::Body for Answers {
             None => Status::ok(""),
         };
         self.stream = None;
-        let mut trailers = HeaderMap::new();
-        if end.add_header(&mut trailers).is_err() {
-            trailers.insert(Status::GRPC_STATUS, (end.code() as i32).into());
-        }
-        Poll::Ready(Some(Ok(Frame::trailers(trailers))))
+        Poll::Ready(Some(Ok(trailers(&end))))
     }
 }
 

@@ -5,6 +5,7 @@
 //! On a small machine the first thread can have other work beside ([`NetThreads::share`]), which decides whether it takes connections. The last
 //! one never has: there plain connections are accepted.
 
+use std::cell::Cell;
 use std::future::Future;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 use tokio::runtime::{Builder, Handle};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use crate::env::{memory, scheduling};
@@ -22,6 +24,9 @@ const MOST_BESIDE: usize = 32;
 const FIRST_BESIDE: usize = 16;
 /// Threads of a machine that is small: there a change of threads costs more than they do side by side.
 const FEW: usize = 2;
+
+/// The threads of all blocking pools together that have an allocator cache, of about 1 MiB each.
+const CACHING_BULK_THREADS: usize = 4;
 
 /// The pool. Dropping it stops the threads and whatever still runs on them.
 pub struct NetThreads {
@@ -57,9 +62,10 @@ impl NetThreads {
 
     /// Starts `count` threads named `NAME-0`, `NAME-1`, ...
     pub fn start(name: &str, count: usize) -> io::Result<Self> {
-        let stop = CancellationToken::new();
-        let threads =
-            (0..count.max(1)).map(|i| NetThread::start(format!("{name}-{i}"), stop.clone())).collect::<io::Result<_>>()?;
+        let (stop, caches) = (CancellationToken::new(), Arc::new(Semaphore::new(CACHING_BULK_THREADS)));
+        let threads = (0..count.max(1))
+            .map(|i| NetThread::start(format!("{name}-{i}"), stop.clone(), caches.clone()))
+            .collect::<io::Result<_>>()?;
         Ok(Self { threads, stop, has_time: OnceLock::new() })
     }
 
@@ -113,9 +119,10 @@ impl NetThreads {
 }
 
 impl NetThread {
-    fn start(name: String, stop: CancellationToken) -> io::Result<Self> {
+    fn start(name: String, stop: CancellationToken, caches: Arc<Semaphore>) -> io::Result<Self> {
         // Name and hook are for the threads of its blocking pool, which do the long reads.
-        let runtime = Builder::new_current_thread().enable_all().thread_name("bulk").on_thread_start(set_up_bulk_thread).build()?;
+        let set_up = move || set_up_bulk_thread(&caches);
+        let runtime = Builder::new_current_thread().enable_all().thread_name("bulk").on_thread_start(set_up).build()?;
         let handle = runtime.handle().clone();
         let join = std::thread::Builder::new().name(name).spawn(move || runtime.block_on(stop.cancelled()))?;
         Ok(Self { handle, open: Arc::default(), join: Some(join) })
@@ -126,10 +133,17 @@ impl NetThread {
 ///
 /// A pool can have many more threads than admitted reads, because tokio starts another whenever
 /// none is idle, and a preempted thread is not idle yet. Their allocator caches could exceed the
-/// memory limit. A smaller pool would let slow DNS lookups and file operations block the reads.
-fn set_up_bulk_thread() {
+/// memory limit, so a thread keeps its cache only with a permit of `caches`. A smaller pool would
+/// let slow DNS lookups and file operations block the reads.
+fn set_up_bulk_thread(caches: &Arc<Semaphore>) {
+    thread_local! {
+        static CACHE_PERMIT: Cell<Option<OwnedSemaphorePermit>> = const { Cell::new(None) };
+    }
     scheduling::run_as_batch();
-    memory::disable_thread_cache();
+    match caches.clone().try_acquire_owned() {
+        Ok(permit) => CACHE_PERMIT.set(Some(permit)),
+        Err(_) => _ = memory::disable_thread_cache(),
+    }
 }
 
 impl Drop for NetThreads {
@@ -164,9 +178,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_bulk_threads_have_no_allocator_cache() {
-        let net = NetThreads::start("t", 1).expect("threads");
-        assert!(!net.last().spawn_blocking(memory::disable_thread_cache).await.expect("a bulk thread"));
+    async fn few_bulk_threads_have_an_allocator_cache() {
+        let (net, all_started) = (NetThreads::start("t", 1).expect("threads"), Arc::new(std::sync::Barrier::new(6)));
+        let has_cache = (0..6).map(|_| {
+            let all_started = all_started.clone();
+            net.last().spawn_blocking(move || (all_started.wait(), memory::disable_thread_cache()).1)
+        });
+        let has_cache = futures::future::try_join_all(has_cache).await.expect("bulk threads");
+        assert_eq!(has_cache.into_iter().filter(|has| *has).count(), CACHING_BULK_THREADS);
         assert!(net.last().spawn(async { memory::disable_thread_cache() }).await.expect("a network thread"));
     }
 

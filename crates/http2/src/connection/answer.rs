@@ -177,7 +177,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             }
             self.send_window -= part.len() as i64;
             *share = share.saturating_sub(part.len());
+            let (bytes, window) = (part.len(), self.first_send_window);
             self.output.put(part);
+            self.update_bandwidth_ping(|ping| ping.record_data(bytes, window));
+            if bytes as i64 == stream_window || self.send_window == 0 {
+                self.update_bandwidth_ping(|ping| ping.record_full_window(std::time::Instant::now()));
+            }
         }
         true
     }

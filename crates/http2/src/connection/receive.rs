@@ -5,6 +5,7 @@ use bytes::Buf;
 use http::{Response, StatusCode};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::super::bandwidth_ping::{self, BandwidthPing};
 use super::super::frame::{self, FrameHead, MAX_PAYLOAD, Reason, flag, kind, setting};
 use super::super::request::{Refused, RequestHead};
 use super::super::stream::{Ended, Stream, Work};
@@ -257,11 +258,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin, A: Answers, C> Connection<S, A, C> {
             return Err(Reason::FrameSize);
         }
         if !head.has(flag::ACK) {
-            frame::put_ping(self.output.tail(), flag::ACK, payload);
+            self.update_bandwidth_ping(BandwidthPing::take);
+            if payload == bandwidth_ping::PAYLOAD {
+                self.update_bandwidth_ping(|ping| ping.receive(std::time::Instant::now()));
+            } else {
+                frame::put_ping(self.output.tail(), flag::ACK, payload);
+            }
         } else if payload == LEAVING && self.phase == Phase::Leaving {
             self.stop_accepting_streams();
         }
         Ok(())
+    }
+
+    /// Acknowledges the bandwidth ping if `update` returns true.
+    pub(super) fn update_bandwidth_ping(&mut self, update: impl FnOnce(&mut BandwidthPing) -> bool) {
+        if update(&mut self.bandwidth_ping) {
+            frame::put_ping(self.output.tail(), flag::ACK, &bandwidth_ping::PAYLOAD);
+        }
     }
 
     fn window(&mut self, head: FrameHead, mut payload: &[u8]) -> Result<(), Reason> {
