@@ -9,8 +9,10 @@ use prost::Message;
 use quorate_proto::etcdserverpb::{self as pb, response_op::Response};
 
 use super::schema::{Schema, text};
-use super::{From, Health, Printer, line};
+use super::{From, Health, Printer, line, write};
 use crate::failure::CommandResult;
+
+const MAX_BUFFERED_BYTES: usize = 64 << 10;
 
 /// The printer.
 pub struct Json {
@@ -110,6 +112,30 @@ impl Printer for Json {
         let mut out = String::new();
         self.schema.object(name, encoded, &mut out)?;
         line(out)
+    }
+
+    /// Prints the pairs as they are converted, so that a large list is never in memory as text.
+    fn get(&self, answer: &pb::RangeResponse, _values_only: bool) -> CommandResult {
+        const NAME: &str = "etcdserverpb.RangeResponse";
+        let pb::RangeResponse { header, ref kvs, more, count } = *answer;
+        if kvs.is_empty() {
+            return self.message(NAME, &answer.encode_to_vec());
+        }
+        let mut out = String::from("{");
+        self.schema.members(NAME, &pb::RangeResponse { header, ..Default::default() }.encode_to_vec(), &mut out)?;
+        let mut separator = if header.is_some() { ",\"kvs\":[" } else { "\"kvs\":[" };
+        for kv in kvs {
+            out.push_str(std::mem::replace(&mut separator, ","));
+            self.schema.object("mvccpb.KeyValue", &kv.0, &mut out)?;
+            if out.len() >= MAX_BUFFERED_BYTES {
+                write(&out)?;
+                out.clear();
+            }
+        }
+        let end = pb::RangeResponse { more, count, ..Default::default() }.encode_to_vec();
+        out.push_str(if end.is_empty() { "]" } else { "]," });
+        self.schema.members(NAME, &end, &mut out)?;
+        line(out + "}")
     }
 
     fn txn(&self, answer: &pb::TxnResponse) -> CommandResult {

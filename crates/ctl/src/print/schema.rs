@@ -8,7 +8,6 @@ use std::fmt::Write;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use bytes::{Buf, Bytes};
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_types::field_descriptor_proto::{Label, Type};
@@ -26,9 +25,10 @@ pub struct Schema {
 }
 
 /// A field as it stands on the wire.
-enum Raw {
+#[derive(Clone, Copy)]
+enum Raw<'a> {
     Varint(u64),
-    Bytes(Bytes),
+    Bytes(&'a [u8]),
 }
 
 impl Schema {
@@ -56,20 +56,19 @@ impl Schema {
     /// Appends the message's fields without the braces.
     pub fn members(&self, name: &str, encoded: &[u8], out: &mut String) -> CommandResult {
         let message = self.messages.get(name).ok_or_else(|| failure::error(format!("no descriptor of {name}")))?;
-        let mut fields = read(encoded).ok_or_else(|| failure::error(format!("unreadable {name}")))?;
-        let mut comma = "";
+        let fields = read(encoded).ok_or_else(|| failure::error(format!("unreadable {name}")))?;
+        let mut opening = "\"";
         for field in &message.field {
-            let values = fields.remove(&field.number()).unwrap_or_default();
+            let mut values = fields.iter().filter(|(number, _)| *number == field.number()).map(|(_, value)| *value).peekable();
             let id = self.hex_ids && is_id(name, field.name());
             let list = field.label() == Label::Repeated;
-            if values.is_empty() && !id && !(self.hex_ids && list && field.name() == "members") {
+            if values.peek().is_none() && !id && !(self.hex_ids && list && field.name() == "members") {
                 continue;
             }
-            write!(out, "{comma}\"{}\":", field.name()).expect("writing to a string");
-            comma = ",";
+            out.extend([std::mem::replace(&mut opening, ",\""), field.name(), "\":"]);
             if list {
                 out.push('[');
-                for (at, value) in values.iter().enumerate() {
+                for (at, value) in values.enumerate() {
                     if at > 0 {
                         out.push(',');
                     }
@@ -77,23 +76,27 @@ impl Schema {
                 }
                 out.push(']');
             } else if id || (self.hex_leases && (name, field.name()) == ("mvccpb.KeyValue", "lease")) {
-                let value = if let Some(Raw::Varint(value)) = values.last() { *value } else { 0 };
+                let value = if let Some(Raw::Varint(value)) = values.next_back() { value } else { 0 };
                 write!(out, "\"{value:x}\"").expect("writing to a string");
-            } else if let Some(value) = values.last() {
+            } else if let Some(value) = values.next_back() {
                 self.value(field, value, out)?;
             }
         }
         Ok(())
     }
 
-    fn value(&self, field: &FieldDescriptorProto, value: &Raw, out: &mut String) -> CommandResult {
+    fn value(&self, field: &FieldDescriptorProto, value: Raw<'_>, out: &mut String) -> CommandResult {
         match (field.r#type(), value) {
             (Type::Message, Raw::Bytes(bytes)) => return self.object(field.type_name().trim_start_matches('.'), bytes, out),
             (Type::String, Raw::Bytes(bytes)) => text(&String::from_utf8_lossy(bytes), out),
-            (_, Raw::Bytes(bytes)) => write!(out, "\"{}\"", STANDARD.encode(bytes)).expect("writing to a string"),
-            (Type::Bool, Raw::Varint(value)) => out.push_str(if *value == 0 { "false" } else { "true" }),
+            (_, Raw::Bytes(bytes)) => {
+                out.push('"');
+                STANDARD.encode_string(bytes, out);
+                out.push('"');
+            }
+            (Type::Bool, Raw::Varint(value)) => out.push_str(if value == 0 { "false" } else { "true" }),
             (Type::Uint64 | Type::Uint32, Raw::Varint(value)) => write!(out, "{value}").expect("writing to a string"),
-            (_, Raw::Varint(value)) => write!(out, "{}", *value as i64).expect("writing to a string"),
+            (_, Raw::Varint(value)) => write!(out, "{}", value as i64).expect("writing to a string"),
         }
         Ok(())
     }
@@ -103,22 +106,21 @@ fn is_id(message: &str, field: &str) -> bool {
     matches!((message, field), ("etcdserverpb.ResponseHeader", "cluster_id" | "member_id") | ("etcdserverpb.Member", "ID"))
 }
 
-fn read(mut encoded: &[u8]) -> Option<HashMap<i32, Vec<Raw>>> {
-    let mut fields: HashMap<i32, Vec<Raw>> = HashMap::new();
-    while encoded.has_remaining() {
+/// Returns the fields with their numbers.
+fn read(mut encoded: &[u8]) -> Option<Vec<(i32, Raw<'_>)>> {
+    let mut fields = Vec::with_capacity(8);
+    while !encoded.is_empty() {
         let (number, wire_type) = decode_key(&mut encoded).ok()?;
         let value = match wire_type {
             WireType::Varint => Raw::Varint(decode_varint(&mut encoded).ok()?),
             WireType::LengthDelimited => {
                 let length = usize::try_from(decode_varint(&mut encoded).ok()?).ok()?;
-                let (value, rest) = encoded.split_at_checked(length)?;
-                encoded = rest;
-                Raw::Bytes(Bytes::copy_from_slice(value))
+                Raw::Bytes(encoded.split_off(..length)?)
             }
             // The protocol's answers hold no other kinds.
             _ => return None,
         };
-        fields.entry(i32::try_from(number).ok()?).or_default().push(value);
+        fields.push((i32::try_from(number).ok()?, value));
     }
     Some(fields)
 }
