@@ -61,7 +61,10 @@ impl<B: Deref<Target: Engine>> HistoryImport<B> {
     pub fn row(&mut self, row: HistoryRow, found: &KeyValue) -> Result<(), EngineError> {
         let HistoryRow { revision, tombstone, kv } = row;
         let latest = self.before(&found.key)?;
-        let prev_bytes = latest.filter(|latest| !latest.tombstone && !tombstone).and_then(|latest| latest.kv_bytes);
+        // A salvaged history may lack versions.
+        let is_next = |latest: &Latest| (latest.create, latest.version) == (found.create_revision, found.version.wrapping_sub(1));
+        let prev_bytes =
+            latest.filter(|latest| !latest.tombstone && !tombstone && is_next(latest)).and_then(|latest| latest.kv_bytes);
         let before = latest.map(|latest| (latest.rev, latest.tombstone)).or(tombstone.then_some((UNKNOWN, false)));
         if let Some((rev, was_tombstone)) = before {
             self.batch.put(ColumnFamilyId::Hist, hist::key(&found.key, rev), hist::value(was_tombstone, revision, prev_bytes));

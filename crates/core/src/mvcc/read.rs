@@ -98,7 +98,7 @@ impl StoreVersion {
         if old.next <= last && !mutation::is(Mutation::HalfSweptRead) {
             return Ok(None);
         }
-        let is_predecessor = old.next == row.rev && !old.tombstone && !row.tombstone && row.version > 1;
+        let is_predecessor = old.next == row.rev && old.kv_bytes.is_some() && row.version > 1;
         let implied_numbers = is_predecessor.then(|| (row.create, row.version - 1));
         Ok(Some(VersionRef {
             rev: old.rev,

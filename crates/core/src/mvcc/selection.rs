@@ -383,6 +383,24 @@ mod tests {
     }
 
     #[test]
+    fn old_key_keeps_its_version_before_a_gap_in_an_imported_history() {
+        use crate::engine::MemEngine;
+        use crate::mvcc::{HistoryImport, HistoryRow};
+        let base = Arc::new(MemEngine::new());
+        let mut import = HistoryImport::new(base.clone());
+        for (main, version) in [(2, 1), (4, 3)] {
+            let kv = encode::key_value(b"k", 2, main, version, b"v", 0).0;
+            let found = quorate_proto::RawKv(kv.clone()).decode().unwrap();
+            import.row(HistoryRow { revision: Revision::new(main, 0), tombstone: false, kv }, &found).unwrap();
+        }
+        import.flush().unwrap();
+        let store = Store::open(base, FlushPolicy { freeze_bytes: 1 << 20, has_keeper: false }).unwrap();
+        store.replayed(4);
+        let old = store.range(&Range { keys_only: true, revision: 2, ..all() }).unwrap().kvs[0].decode().unwrap();
+        assert_eq!((old.mod_revision, old.version), (2, 1));
+    }
+
+    #[test]
     fn write_selects_while_a_reader_has_the_turn() {
         let (_, store) = open();
         let mut write = store.write();

@@ -11,7 +11,7 @@ pub struct Superseded {
     pub rev: Revision,
     pub tombstone: bool,
     pub next: Revision,
-    /// The length of the superseded KeyValue. Stored only if both versions are puts: a row that
+    /// The length of the superseded KeyValue. Stored only if both versions are consecutive puts, which reads rely on. A row that
     /// leads to a deletion can outlive its KeyValue, whose bytes a sweep would then free twice.
     pub kv_bytes: Option<KvBytes>,
 }
