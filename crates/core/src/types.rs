@@ -1,6 +1,10 @@
 //! Types that every module shares: revisions, key intervals, ids; and how the files are read that people write.
 
+mod crc;
+
 use bytes::Bytes;
+
+pub use crc::{crc32c, crc32c_append};
 
 /// Identifies a lease; 0 means "no lease". Negative ids are legal, as in etcd.
 pub type LeaseId = i64;

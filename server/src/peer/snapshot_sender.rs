@@ -10,7 +10,7 @@ use super::refusal::text_of;
 use super::{Inner, MAX_MESSAGE};
 use crate::node::NodeHandle;
 use crate::snapshot::{PinnedSnapshot, ReadCursor};
-use crate::types::MemberId;
+use crate::types::{MemberId, crc32c, crc32c_append};
 use prost::Message as _;
 use quorate_proto::peer::peer_client::PeerClient;
 use quorate_proto::peer::{SnapshotChunk, SnapshotEnd, SnapshotOffer, SnapshotReceipt};
@@ -116,8 +116,8 @@ impl SnapshotTarget {
                     continue;
                 }
                 end.rows += chunk.count;
-                end.crc32c = crc32c::crc32c_append(end.crc32c, &chunk.rows);
-                let crc32c = crc32c::crc32c(&chunk.rows);
+                end.crc32c = crc32c_append(end.crc32c, &chunk.rows);
+                let checksum = crc32c(&chunk.rows);
                 let compressed = tokio::task::spawn_blocking(|| compress_chunk(chunk.rows)).await;
                 let (rows, decompressed_bytes) = compressed.map_err(|e| e.to_string())?;
                 self.count.sent(rows.len());
@@ -125,7 +125,8 @@ impl SnapshotTarget {
                     tokio::time::sleep_until(pace.due()).await;
                     pace.sent(rows.len());
                 }
-                let chunk = SnapshotChunk { family: chunk.family, rows, crc32c, decompressed_bytes, ..Default::default() };
+                let chunk =
+                    SnapshotChunk { family: chunk.family, rows, crc32c: checksum, decompressed_bytes, ..Default::default() };
                 // A closed channel says that the call is over; the receipts say why.
                 if tokio::time::timeout(SILENCE, chunks.send(chunk)).await.is_err() {
                     return Err("the peer stopped receiving".into());

@@ -4,6 +4,7 @@
 //! Invariant: the file is replaced in one step, and is durable when the call returns.
 
 use super::start_error::{StartError, io};
+use crate::types::crc32c;
 use crate::wal::Identity;
 use std::path::Path;
 
@@ -42,14 +43,14 @@ fn identity_text(id: Identity, stamp: &VolumeOwner) -> String {
     for id in &stamp.recovered {
         body += &format!("recovered {}\n", serde_json::Value::from(id.as_str()));
     }
-    let sum = crc32c::crc32c(body.as_bytes());
+    let sum = crc32c(body.as_bytes());
     format!("{body}crc32c {sum:08x}\n")
 }
 
 fn parse_identity(text: &str) -> Option<(Identity, VolumeOwner)> {
     let (body, sum) = text.strip_suffix('\n')?.rsplit_once("\ncrc32c ")?;
     let body = format!("{body}\n");
-    if format!("{:08x}", crc32c::crc32c(body.as_bytes())) != sum {
+    if format!("{:08x}", crc32c(body.as_bytes())) != sum {
         return None;
     }
     let mut lines = body.lines();
@@ -75,7 +76,7 @@ fn is_newer(text: &str) -> bool {
     let sound = text
         .strip_suffix('\n')
         .and_then(|t| t.rsplit_once("\ncrc32c "))
-        .is_some_and(|(body, sum)| format!("{:08x}", crc32c::crc32c(format!("{body}\n").as_bytes())) == sum);
+        .is_some_and(|(body, sum)| format!("{:08x}", crc32c(format!("{body}\n").as_bytes())) == sum);
     let version = text.lines().next().and_then(|head| head.strip_prefix("quorate member "));
     sound && version.and_then(|v| v.parse::<u32>().ok()).is_some_and(|v| v > IDENTITY_VERSION)
 }

@@ -10,6 +10,7 @@
 //! the files of the shorter list are all there, and that the log has every entry since, is for the caller to look at, in the view,
 //! before the cut.
 
+use crate::types::crc32c;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -38,7 +39,7 @@ pub fn manifest_record_ends(list: &[u8]) -> Vec<usize> {
         let size = usize::from(u16::from_le_bytes([head[4], head[5]]));
         let crc = u32::from_le_bytes([head[0], head[1], head[2], head[3]]);
         let Some(body) = list.get(at + HEAD - 1..at + HEAD + size) else { return ends };
-        if crc32c::crc32c(body).rotate_right(15).wrapping_add(0xa282_ead8) != crc {
+        if crc32c(body).rotate_right(15).wrapping_add(0xa282_ead8) != crc {
             return ends;
         }
         at += HEAD + size;
@@ -313,7 +314,7 @@ mod tests {
         let mut list = Vec::new();
         let piece = |list: &mut Vec<u8>, kind: u8, size: usize| {
             let body = [vec![kind], vec![7; size]].concat();
-            let crc = crc32c::crc32c(&body).rotate_right(15).wrapping_add(0xa282_ead8);
+            let crc = crc32c(&body).rotate_right(15).wrapping_add(0xa282_ead8);
             list.extend([&crc.to_le_bytes()[..], &(size as u16).to_le_bytes(), &body].concat());
         };
         piece(&mut list, 1, 100);

@@ -9,7 +9,7 @@ use super::scan::Scan;
 use super::{ReadError, StoreVersion};
 use crate::engine::schema::log;
 use crate::engine::{ColumnFamilyId, EngineError};
-use crate::types::{KeyRange, RangeEnd, Revision};
+use crate::types::{KeyRange, RangeEnd, Revision, crc32c, crc32c_append};
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::mvccpb::KeyValue;
@@ -49,7 +49,7 @@ impl StoreVersion {
         }
         if rev < 0 {
             // No row is that old. etcd hashes the nothing that there is and names the revision asked for.
-            let hash = crc32c::crc32c(b"key");
+            let hash = crc32c(b"key");
             return Ok(HashKv { hash, hash_revision: rev, compact_revision: compacted, current_revision: current });
         }
         let upto = if rev == 0 { current } else { rev };
@@ -90,7 +90,7 @@ impl StoreVersion {
     }
 
     pub(super) fn hash_rows(&self, upto: i64, compacted: i64, is_cancelled: &dyn Fn() -> bool) -> Result<u32, ReadError> {
-        let mut crc = crc32c::crc32c(b"key");
+        let mut crc = crc32c(b"key");
         // With no key alive at the hashed revision etcd leaves nothing out, so what counts is what the compaction kept.
         let kept_at = if self.any_live(upto)? { upto } else { compacted };
         self.each_row(i64::MIN, upto, |rev, tombstone, kv| {
@@ -100,8 +100,8 @@ impl StoreVersion {
             if rev.main <= compacted && !self.counts_below(rev, tombstone, kv, kept_at)? {
                 return Ok(());
             }
-            crc = crc32c::crc32c_append(crc, &log::key(rev, tombstone));
-            crc = crc32c::crc32c_append(crc, kv);
+            crc = crc32c_append(crc, &log::key(rev, tombstone));
+            crc = crc32c_append(crc, kv);
             Ok(())
         })?;
         Ok(crc)

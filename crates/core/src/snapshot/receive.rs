@@ -11,6 +11,7 @@ use super::rows::{self, ReadCursor};
 use crate::engine::schema::sys;
 use crate::engine::{Batch, ColumnFamilyId, Engine, EngineError};
 use crate::env::mutation::{self, Mutation};
+use crate::types::{crc32c, crc32c_append};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use prost::Message;
@@ -202,7 +203,7 @@ impl Staging {
     /// `Damaged` when the chunk is not what was sent or not what follows; the rows before it stay. A no-space error when it does not fit.
     pub fn write(&self, attempt: u64, number: u32, chunk: &Bytes, checksum: u32) -> Result<ReadCursor, SnapshotError> {
         let mut state = self.writable(attempt)?;
-        if crc32c::crc32c(chunk) != checksum {
+        if crc32c(chunk) != checksum {
             return Err(SnapshotError::Damaged("the checksum of a chunk is wrong".into()));
         }
         let family = rows::family(number)
@@ -229,7 +230,7 @@ impl Staging {
         self.store(&mut state, |base| base.load(batch))?;
         self.chunks.fetch_add(1, Ordering::Relaxed);
         state.rows += count;
-        state.checksum = crc32c::crc32c_append(state.checksum, chunk);
+        state.checksum = crc32c_append(state.checksum, chunk);
         // A copy, so that one key does not hold a whole chunk in memory.
         state.place = ReadCursor { family: number, after: Bytes::copy_from_slice(&last) };
         Ok(state.place.clone())
@@ -353,8 +354,8 @@ mod tests {
         rows::put(&mut chunk, &sys::single(sys::APPLIED), &applied);
         let (chunk, family) =
             (Bytes::from(chunk), ColumnFamilyId::ALL.iter().position(|f| *f == ColumnFamilyId::Sys).unwrap() as u32);
-        staging.write(attempt, family, &chunk, crc32c::crc32c(&chunk))?;
-        staging.finish(attempt, 1, crc32c::crc32c(&chunk))
+        staging.write(attempt, family, &chunk, crc32c(&chunk))?;
+        staging.finish(attempt, 1, crc32c(&chunk))
     }
 
     /// A disk that cannot mark a complete folder fails that transfer and not those after it.

@@ -8,6 +8,7 @@
 //! is what separates a torn tail from rot: a bad record at offset X can be torn only if nothing written later was
 //! written knowing X to be durable.
 
+use crate::types::{crc32c, crc32c_append};
 use bytes::{Bytes, BytesMut};
 
 use super::{Group, HardState, LogEntry, SnapshotMark};
@@ -61,7 +62,7 @@ impl RecordPosition {
         bytes[..8].copy_from_slice(&self.salt.to_le_bytes());
         bytes[8..16].copy_from_slice(&self.sequence.to_le_bytes());
         bytes[16..].copy_from_slice(&self.offset.to_le_bytes());
-        crc32c::crc32c(&bytes)
+        crc32c(&bytes)
     }
 }
 
@@ -298,15 +299,15 @@ pub(super) fn u64_at(bytes: &[u8], offset: usize) -> u64 {
 
 /// Covers the head but for the two checksums.
 fn head_checksum(place: RecordPosition, record: &[u8]) -> u32 {
-    let checksum = crc32c::crc32c_append(place.checksum(), &record[..4]);
-    let checksum = crc32c::crc32c_append(checksum, &record[8..12]);
-    crc32c::crc32c_append(checksum, &record[16..HEAD_SIZE])
+    let checksum = crc32c_append(place.checksum(), &record[..4]);
+    let checksum = crc32c_append(checksum, &record[8..12]);
+    crc32c_append(checksum, &record[16..HEAD_SIZE])
 }
 
 /// Covers everything but itself, the padding included, so that no bit of a record is unwatched.
 fn body_checksum(place: RecordPosition, record: &[u8]) -> u32 {
-    let checksum = crc32c::crc32c_append(place.checksum(), &record[..4]);
-    crc32c::crc32c_append(checksum, &record[8..])
+    let checksum = crc32c_append(place.checksum(), &record[..4]);
+    crc32c_append(checksum, &record[8..])
 }
 
 /// Copies a body out of a larger image, so that entries kept for long do not pin a whole segment.

@@ -6,6 +6,7 @@
 
 use super::Identity;
 use super::record::{u32_at, u64_at};
+use crate::types::{crc32c, crc32c_append};
 
 /// Bytes before the first record.
 pub const HEADER_SIZE: usize = 4096;
@@ -108,7 +109,7 @@ impl Header {
 }
 
 fn header_checksum(block: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&block[..12]), &block[16..])
+    crc32c_append(crc32c(&block[..12]), &block[16..])
 }
 
 /// What a name in the log's directory stands for.

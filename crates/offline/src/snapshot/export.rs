@@ -2,6 +2,7 @@
 
 use super::file::{ALIGN, FRAME_HEAD, HEADER_KIND, ROWS_KIND, TRAILER, TRAILER_KIND, frame, preamble};
 use super::{PinnedSnapshot, ReadCursor, SnapshotError};
+use crate::types::crc32c_append;
 use bytes::Bytes;
 use prost::Message;
 use quorate_proto::state::{SnapshotHeader, SnapshotSummary};
@@ -84,7 +85,7 @@ async fn write(mut writer: ExportWriter, view: &PinnedSnapshot, header: &[u8]) -
         from = chunk.next;
         if chunk.count > 0 {
             rows += chunk.count;
-            checksum = crc32c::crc32c_append(checksum, &chunk.rows);
+            checksum = crc32c_append(checksum, &chunk.rows);
             writer.put(frame(ROWS_KIND, &[&[chunk.family as u8], &chunk.rows])).await?;
         }
     }

@@ -12,6 +12,7 @@
 
 use super::rows::{self, ReadCursor};
 use super::{SnapshotError, count_read};
+use crate::types::{crc32c, crc32c_append};
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use prost::Message;
@@ -48,7 +49,7 @@ pub(super) fn preamble() -> Vec<u8> {
 
 pub(super) fn frame(kind: u8, body: &[&[u8]]) -> Vec<u8> {
     let length: usize = body.iter().map(|b| b.len()).sum();
-    let crc = body.iter().fold(crc32c::crc32c(&[kind]), |crc, part| crc32c::crc32c_append(crc, part));
+    let crc = body.iter().fold(crc32c(&[kind]), |crc, part| crc32c_append(crc, part));
     let mut out = Vec::with_capacity(length + FRAME_HEAD as usize);
     out.push(kind);
     out.extend_from_slice(&(length as u32).to_le_bytes());
@@ -74,7 +75,7 @@ impl Head {
 
     /// Whether a body is the one that was written behind it.
     fn is_of(&self, body: &[u8]) -> bool {
-        crc32c::crc32c_append(crc32c::crc32c(&[self.kind]), body) == self.crc
+        crc32c_append(crc32c(&[self.kind]), body) == self.crc
     }
 }
 
@@ -244,7 +245,7 @@ fn read_frames(
                     count += 1;
                     Ok(())
                 })?;
-                checksum = crc32c::crc32c_append(checksum, &chunk);
+                checksum = crc32c_append(checksum, &chunk);
                 visit(header, number, &chunk)?;
             }
             (TRAILER_KIND, Some(_)) => {

@@ -22,7 +22,7 @@ fn new_transfer_never_discards_a_finished_snapshot() {
         let (staging, attempt, _) = receiver.begin(1, INDEX).unwrap();
         let mut chunk = Vec::new();
         rows::put(&mut chunk, &sys::single(sys::APPLIED), &Applied { index: INDEX, ..Applied::default() }.encode_to_vec());
-        let checksum = crc32c::crc32c(&chunk);
+        let checksum = quorate_core::types::crc32c(&chunk);
         staging.write(attempt, ColumnFamilyId::Sys as u32, &Bytes::from(chunk), checksum).unwrap();
 
         let finishing = spawn(move || staging.finish(attempt, 1, checksum).is_ok());

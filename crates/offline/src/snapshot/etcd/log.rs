@@ -10,6 +10,7 @@
 //! ```
 
 use super::SnapshotError;
+use crate::types::crc32c_append;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -216,7 +217,7 @@ pub(super) fn first_file(ids: Metadata, term: u64, index: u64, changes: &[Member
     records.extend([(STATE, State { term, commit: index }.encode_to_vec()), (SNAPSHOT, snapshot)]);
     let (mut file, mut crc) = (Vec::new(), 0);
     for (kind, data) in records {
-        crc = crc32c::crc32c_append(crc, &data);
+        crc = crc32c_append(crc, &data);
         let record = Record { kind, crc, data: data.into() }.encode_to_vec();
         let padding = record.len().next_multiple_of(8) - record.len();
         let flags = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
@@ -271,7 +272,7 @@ pub(super) fn records(
             crc = match record.kind {
                 CRC if crc == 0 => record.crc,
                 CRC => crc,
-                _ => crc32c::crc32c_append(crc, &record.data),
+                _ => crc32c_append(crc, &record.data),
             };
             record.crc == crc
         });

@@ -3,6 +3,7 @@
 //! The database holds data that no log entry created. etcd sends its database to a new member only
 //! if its log starts after a snapshot. Otherwise it replicates the log, and that member stays empty.
 
+use crate::types::crc32c;
 use prost::Message;
 use serde_json::{Value, json};
 
@@ -67,7 +68,7 @@ pub(super) fn newest(dir: &std::path::Path) -> Option<Snapshot> {
         let file = SnapFile::decode(bytes::Bytes::from(std::fs::read(path).ok()?)).ok()?;
         Snapshot::decode(file.snapshot.clone())
             .ok()
-            .filter(|snapshot| snapshot.position.is_some() && crc32c::crc32c(&file.snapshot) == file.crc)
+            .filter(|snapshot| snapshot.position.is_some() && crc32c(&file.snapshot) == file.crc)
     })
 }
 
@@ -101,6 +102,6 @@ pub(super) fn file(cluster: &EtcdCluster) -> (String, Vec<u8>) {
         position: Some(Position { conf_state: conf_state(cluster), index, term }),
     };
     let encoded = snapshot.encode_to_vec();
-    let file = SnapFile { crc: crc32c::crc32c(&encoded), snapshot: encoded.into() };
+    let file = SnapFile { crc: crc32c(&encoded), snapshot: encoded.into() };
     (format!("{term:016x}-{index:016x}.snap"), file.encode_to_vec())
 }

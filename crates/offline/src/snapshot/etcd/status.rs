@@ -4,6 +4,7 @@ use super::schema;
 use super::{SnapshotError, Source};
 use crate::engine::schema::log;
 use crate::snapshot::FileStatus;
+use crate::types::crc32c_append;
 use prost::Message;
 use quorate_proto::mvccpb::KeyValue;
 use std::collections::HashSet;
@@ -17,10 +18,10 @@ pub fn status(source: &Source) -> Result<FileStatus, SnapshotError> {
     let (mut hash, mut revision) = (0, 0);
     let mut alive = HashSet::new();
     for name in source.buckets.keys() {
-        hash = crc32c::crc32c_append(hash, name);
+        hash = crc32c_append(hash, name);
         let name = String::from_utf8_lossy(name);
         source.each(&name, |key, value| {
-            hash = crc32c::crc32c_append(crc32c::crc32c_append(hash, key), value);
+            hash = crc32c_append(crc32c_append(hash, key), value);
             if name != schema::KEY {
                 return Ok(());
             }
