@@ -135,6 +135,13 @@ pub struct VersionRef {
     pub kv_bytes: Option<crate::engine::schema::KvBytes>,
 }
 
+impl VersionRef {
+    /// Returns the length of the encoded KeyValue, if that needs no read.
+    fn pair_bytes(&self) -> Option<usize> {
+        self.kv.as_ref().map(Bytes::len).or(self.kv_bytes.map(|bytes| bytes.get() as usize))
+    }
+}
+
 /// Whether a read may use [`kv_cache`], [`counts`] and [`copies`], and skip empty intervals.
 ///
 /// Their contents differ between members, so the state machine always bypasses them. A cache

@@ -146,7 +146,7 @@ impl StoreVersion {
         let shown = entry::Range { keys_only, ..entry::Range::default() };
         Scan::new(self, range, at).with(caches).each_with_copy(|key, found, copy| {
             let Ok(mut found) = self.as_shown(&shown, key, found).map_err(|error| failure = Some(error)) else { return false };
-            let length = found.kv.as_ref().map(Bytes::len).or(found.kv_bytes.map(|bytes| bytes.get() as usize));
+            let length = found.pair_bytes();
             known_bytes += length.unwrap_or(0);
             if versions.len() == max_keys || (known_bytes > max_bytes && !versions.is_empty()) {
                 next = Some(Bytes::copy_from_slice(key));

@@ -61,6 +61,8 @@ pub(super) struct Selection {
     pub more: bool,
     /// The memory of the pairs without values in `versions`.
     pub bytes: usize,
+    /// The length of all selected pairs, if it is known before they are read.
+    pub pair_bytes: Option<usize>,
 }
 
 fn limit(q: &Range) -> usize {
@@ -150,12 +152,13 @@ impl StoreVersion {
 
     fn select_first(&self, q: &Range, range: &KeyRange, at: i64, caches: Caches) -> Result<Selection, ReadError> {
         let (mut versions, mut more, mut bytes, mut turn) = (Versions::default(), false, 0, None);
-        let mut copies = Copies::default();
+        let (mut copies, mut pair_bytes) = (Copies::default(), Some(0));
         let count = self.walk_filtered(q, range, at, caches, limit(q).saturating_add(1), |key, found, copy| {
             more = versions.len() == limit(q);
             if !more {
                 let found = self.as_shown(q, key, found)?;
                 bytes += built_bytes(q, found.kv.as_ref());
+                pair_bytes = pair_bytes.zip(found.pair_bytes()).map(|(sum, length)| sum + length);
                 match copy.filter(|_| found.kv.is_none() && limit(q) <= MAX_COPIED_PAIRS) {
                     Some(copy) => versions.push_copy(found.rev, copies.add(copy)),
                     None => versions.push(found.rev, found.kv),
@@ -163,7 +166,7 @@ impl StoreVersion {
             }
             self.selections.admit(bytes + versions.bytes(), caches, &mut turn)
         })?;
-        Ok(Selection { versions, count, more, bytes })
+        Ok(Selection { versions, count, more, bytes, pair_bytes })
     }
 
     fn select_ranked<R: Rank>(
@@ -187,7 +190,7 @@ impl StoreVersion {
         let bytes = ranking.best.iter().map(|(.., kv)| built_bytes(q, kv.as_deref())).sum();
         let mut versions = Versions::default();
         ranking.best.into_iter().for_each(|(_, rev, kv)| versions.push(rev, kv.map(|kv| *kv)));
-        Ok(Selection { versions, count, more: ranking.more, bytes })
+        Ok(Selection { versions, count, more: ranking.more, bytes, pair_bytes: None })
     }
 
     /// Gives the first `most` versions that pass the filters to `take`, in the order of their keys, and counts all keys.
