@@ -36,7 +36,8 @@ pub(super) fn of_variable(key: &str) -> Option<&'static Flag> {
     if key == "ETCD_ENABLE_V2" {
         return find("enable-v2");
     }
-    FLAGS.iter().find(|flag| flag.env_name() == key)
+    let (_, name) = key.split_once('_')?;
+    find(&name.replace('_', "-").to_ascii_lowercase()).filter(|flag| flag.env_name() == key)
 }
 
 /// What to say about a flag of an older release; `None` if there never was such a flag.

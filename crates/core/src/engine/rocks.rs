@@ -46,7 +46,7 @@ fn read_only(dir: &Path, o: RocksOptions) -> Result<(DB, Option<ManifestPreview>
     options.set_paranoid_checks(true);
     let view = rocksdb_manifest::torn(dir).map_err(fail_io(dir))?.map(|torn| torn.view()).transpose().map_err(fail_io(dir))?;
     let at = view.as_ref().map_or(dir, |view| &view.path);
-    let db = DB::open_cf_descriptors_read_only(&options, at, families(&o, &BlockCaches::new(o.block_cache)), false)
+    let db = DB::open_cf_descriptors_read_only(&options, at, families(&o, &BlockCaches::new(o.block_cache), true), false)
         .map_err(|e| in_dir(e, dir, view.as_ref()))?;
     Ok((db, view))
 }
@@ -136,8 +136,8 @@ impl RocksEngine {
         // Nothing is written to this one. After a full disk RocksDB waits for as much free space as the largest write buffer takes.
         let mut unused = Options::default();
         unused.set_write_buffer_size(64 << 10);
-        let caches = BlockCaches::new(o.block_cache);
-        let families = std::iter::once(ColumnFamilyDescriptor::new("default", unused)).chain(families(&o, &caches));
+        let (caches, is_paused) = (BlockCaches::new(o.block_cache), !reclaim::is_small(dir));
+        let families = std::iter::once(ColumnFamilyDescriptor::new("default", unused)).chain(families(&o, &caches, is_paused));
         if rocksdb_manifest::torn(dir).map_err(fail_io(dir))?.is_some() {
             let locked = || EngineError::Locked(format!("{}: another process has this database open", dir.display()));
             let _alone = rocksdb_manifest::alone(dir).map_err(fail_io(dir))?.ok_or_else(locked)?;
@@ -149,7 +149,7 @@ impl RocksEngine {
         let db = DB::open_cf_descriptors(&db, dir, families).map_err(fail)?;
         let (db, staging) = (Database::new(db, Some(caches), dir, None), Staging::open(dir));
         let engine = Self { db, options: o, staging, bulk_load: Mutex::default(), snapshot: None };
-        engine.start_compactions();
+        engine.start_compactions(is_paused);
         Ok(engine)
     }
 

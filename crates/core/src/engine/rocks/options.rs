@@ -80,12 +80,11 @@ pub(super) fn family_options(family: ColumnFamilyId, o: &RocksOptions, cache: &C
             opts.set_compression_type(DBCompressionType::Lz4);
             opts.set_bottommost_compression_type(DBCompressionType::Lz4);
             // A tombstone file then covers about one file of values. `reclaim` adapts the sizes to
-            // the store, and enables compactions.
+            // the store.
             let file_bytes = crate::engine::reclaim_plan::target_file_bytes(0);
             opts.set_target_file_size_base(file_bytes);
             opts.set_max_compaction_bytes(file_bytes);
             opts.set_max_bytes_for_level_base(file_bytes);
-            opts.set_disable_auto_compactions(true);
             // This turns off RocksDB's search for trivial moves out of level 0 (11.8.1, `TryPickL0TrivialMove`).
             // If such a move is impossible after all, RocksDB writes one tombstone file that spans all files below.
             opts.set_compression_per_level(&[DBCompressionType::Lz4; 7]);
@@ -124,10 +123,16 @@ pub(super) fn file_options(family: ColumnFamilyId, o: &RocksOptions, writer: Wri
     family_options(family, o, &Cache::new_lru_cache(0), writer)
 }
 
-/// Returns the column families with their block caches.
-pub(super) fn families(o: &RocksOptions, caches: &BlockCaches) -> impl Iterator<Item = ColumnFamilyDescriptor> {
+/// Returns the column families with their block caches. `is_log_paused` disables the automatic compactions of `log`.
+pub(super) fn families(
+    o: &RocksOptions,
+    caches: &BlockCaches,
+    is_log_paused: bool,
+) -> impl Iterator<Item = ColumnFamilyDescriptor> {
     let describe = |family: ColumnFamilyId| {
-        ColumnFamilyDescriptor::new(family.name(), family_options(family, o, caches.of(family), Writer::Database))
+        let mut options = family_options(family, o, caches.of(family), Writer::Database);
+        options.set_disable_auto_compactions(is_log_paused && family == ColumnFamilyId::Log);
+        ColumnFamilyDescriptor::new(family.name(), options)
     };
     ColumnFamilyId::ALL.map(describe).into_iter()
 }

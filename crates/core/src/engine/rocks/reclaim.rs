@@ -1,6 +1,8 @@
 //! Frees the disk space of deleted rows, a few SST files at a time. [`Ledger::plan`] chooses the files.
 
 use std::collections::HashSet;
+use std::io;
+use std::path::Path;
 
 use bytes::Bytes;
 use prost::Message;
@@ -21,6 +23,12 @@ pub(super) struct Reclaimer {
     is_idle: bool,
     /// The sizes that RocksDB is configured with.
     sizes: FileSizes,
+}
+
+/// Returns true if `dir` holds less than one compaction may rewrite, so that none has to wait for [`RocksEngine::start_compactions`].
+pub(super) fn is_small(dir: &Path) -> bool {
+    let bytes = std::fs::read_dir(dir).and_then(|files| files.map(|file| Ok(file?.metadata()?.len())).sum::<io::Result<u64>>());
+    bytes.map_or_else(|_| !dir.exists(), |bytes| bytes <= FileSizes::of_store(0).span_bytes)
 }
 
 impl RocksEngine {
@@ -101,9 +109,13 @@ impl RocksEngine {
         }
     }
 
-    /// Prepares a database that was opened with automatic compactions disabled.
-    pub(super) fn start_compactions(&self) {
+    /// Prepares the compactions of a database that was just opened, and resumes them if `is_paused`.
+    pub(super) fn start_compactions(&self, is_paused: bool) {
         let sizes = FileSizes::of_store(self.property(ColumnFamilyId::Log, "rocksdb.live-sst-files-size"));
+        if !is_paused {
+            // It was opened with these sizes. Setting an option would write and parse RocksDB's options file again.
+            self.db.reclaimer.lock().sizes = sizes;
+        }
         if let Err(error) = self.split_wide_tables(2 * sizes.span_bytes) {
             tracing::warn!(%error, "cannot split the tombstone files of an older release");
         }
