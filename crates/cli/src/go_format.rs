@@ -14,12 +14,16 @@ pub fn quote(text: &[u8]) -> String {
         for c in chunk.valid().chars() {
             quote_char(c, &mut out);
         }
-        for byte in chunk.invalid() {
-            write!(out, "\\x{byte:02x}").expect("writing to a string");
-        }
+        out.extend(chunk.invalid().iter().flat_map(|byte| escape(*byte)).map(char::from));
     }
     out.push('"');
     out
+}
+
+/// Returns `byte` as `\xNN`.
+pub fn escape(byte: u8) -> [u8; 4] {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    [b'\\', b'x', DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]
 }
 
 fn quote_char(c: char, out: &mut String) {
@@ -34,7 +38,7 @@ fn quote_char(c: char, out: &mut String) {
         '\t' => "\\t",
         '\x0b' => "\\v",
         c if (c as u32) < 0x20 || c as u32 == 0x7f => {
-            write!(out, "\\x{:02x}", c as u32).expect("writing to a string");
+            out.extend(escape(c as u8).map(char::from));
             return;
         }
         ' '..='~' => {

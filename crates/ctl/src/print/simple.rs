@@ -1,5 +1,6 @@
 //! `-w simple`: lines for people, and for the many scripts that read them.
 
+use quorate_cli::go_format;
 use quorate_client::{FROM_KEY_END, prefix_end};
 use quorate_proto::RawKv;
 use quorate_proto::authpb::{self, permission::Type};
@@ -27,7 +28,7 @@ impl Simple {
 
     fn bytes(&self, bytes: &[u8], out: &mut Vec<u8>) {
         if self.hex {
-            bytes.iter().for_each(|byte| out.extend_from_slice(format!("\\x{byte:02x}").as_bytes()));
+            out.extend(bytes.iter().flat_map(|byte| go_format::escape(*byte)));
         } else {
             out.extend_from_slice(bytes);
         }
