@@ -18,6 +18,10 @@ use crate::exit::ExitError;
 use crate::startup::notify_ready;
 use quorate_cli::exit_code;
 
+/// The buffers of each connection. A small one costs a large list many system calls.
+const REQUEST_BUFFER_BYTES: usize = 16 << 10;
+const RESPONSE_BUFFER_BYTES: usize = 128 << 10;
+
 pub const FLAGS: &[Flag] = &[
     flag("endpoints", Kind::List, "Client endpoints of the members, comma-separated").or("127.0.0.1:2379"),
     flag("listen-addr", Kind::Text, "Address to listen on for clients").or("127.0.0.1:23790"),
@@ -157,7 +161,14 @@ impl Gateway {
             match connect(member).await {
                 Ok(mut stream) => {
                     self.turns.lock().refused[at] = false;
-                    let joined = client.set_nodelay(true).map(|()| tokio::io::copy_bidirectional(&mut client, &mut stream));
+                    let joined = client.set_nodelay(true).map(|()| {
+                        tokio::io::copy_bidirectional_with_sizes(
+                            &mut client,
+                            &mut stream,
+                            REQUEST_BUFFER_BYTES,
+                            RESPONSE_BUFFER_BYTES,
+                        )
+                    });
                     if let Ok(copying) = joined
                         && let Err(e) = copying.await
                     {
