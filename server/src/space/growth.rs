@@ -13,6 +13,8 @@ use crate::types::Revision;
 /// Revisions that one call of [`Growth::sample`] reads, and bytes of each.
 const MAX_SAMPLES: i64 = 100;
 const MAX_SAMPLE_BYTES: usize = 64 << 10;
+/// A call reads fewer revisions if those of the last call would exceed this size. A large value is read whole.
+const MAX_READ_BYTES: i64 = 1 << 20;
 const MAX_RESOURCES: usize = 256;
 const MAX_NAME_BYTES: usize = 200;
 /// The time constant of the moving average.
@@ -29,6 +31,8 @@ const RENAME_FACTOR: f64 = 1.5;
 pub struct Growth {
     /// The time and the revision of the last sample.
     sampled: Option<(Instant, i64)>,
+    /// The mean size of the revisions in the last sample.
+    revision_bytes: i64,
     /// The compaction revision, and when it was first seen.
     compacted: Option<(i64, Instant)>,
     /// Growth in bytes and the time in seconds. Both decay at the same rate.
@@ -51,25 +55,30 @@ impl Growth {
     /// Samples the revisions since the last call. `is_protected` says that the leader compacts near the quota.
     pub(super) fn sample(growth: &Mutex<Self>, store: &Store, now: Instant, is_protected: bool) {
         let (revision, compacted) = (store.revision(), store.compact_revision());
-        let (previous, is_compacted) = {
+        let (previous, is_compacted, max_samples) = {
             let mut growth = growth.lock();
             let (_, since) = *growth.compacted.take().filter(|(known, _)| *known == compacted).get_or_insert((compacted, now));
             growth.compacted = Some((compacted, since));
-            (growth.sampled.replace((now, revision)), compacted > 0 && now - since < MAX_COMPACTION_AGE)
+            let max_samples = (MAX_READ_BYTES / growth.revision_bytes.max(1)).clamp(1, MAX_SAMPLES);
+            (growth.sampled.replace((now, revision)), compacted > 0 && now - since < MAX_COMPACTION_AGE, max_samples)
         };
         let Some((then, from)) = previous else { return };
         let (grouping, mut samples) =
             (Grouping::new(&quorate_proto::insight::Grouping { depth: 1, ..Default::default() }), Vec::new());
         // One random revision stands for each stratum, so periodic writes cannot skew the sample.
-        let stride = (revision - from) / MAX_SAMPLES + 1;
+        let stride = (revision - from) / max_samples + 1;
+        let mut written_bytes = 0;
         for first in (from + 1..=revision).step_by(stride.max(1) as usize) {
             let weight = stride.min(revision - first + 1);
             let changes = read_revision(store, first + rand::random_range(0..weight), is_protected || is_compacted);
-            samples.extend(
-                changes.into_iter().flatten().map(|(key, bytes)| (resource_name(&grouping, &key), (bytes * weight) as f64)),
-            );
+            for (event, bytes) in changes.into_iter().flatten() {
+                written_bytes += row_bytes(&event.kv.0) * weight;
+                samples.push((resource_name(&grouping, &event.key), (bytes * weight) as f64));
+            }
         }
-        growth.lock().add(now - then, samples);
+        let mut growth = growth.lock();
+        growth.revision_bytes = written_bytes / (revision - from).max(1);
+        growth.add(now - then, samples);
     }
 
     fn add(&mut self, elapsed: Duration, samples: Vec<(String, f64)>) {
@@ -99,13 +108,13 @@ impl Growth {
     }
 }
 
-/// Returns the keys that `revision` changed, each with its growth. `is_history_freed` subtracts the replaced versions.
-fn read_revision(store: &Store, revision: i64, is_history_freed: bool) -> Result<Vec<(bytes::Bytes, i64)>, ReadError> {
+/// Returns the events of `revision`, each with its growth. `is_history_freed` subtracts the replaced versions.
+fn read_revision(store: &Store, revision: i64, is_history_freed: bool) -> Result<Vec<(Event, i64)>, ReadError> {
     let page = store.events(Revision::new(revision, 0), revision, MAX_SAMPLE_BYTES)?;
     let growth = |event: Event| {
         let bytes =
             if is_history_freed { live_bytes(&event) - read_replaced_bytes(store, &event, None)? } else { row_bytes(&event.kv.0) };
-        Ok((event.key, bytes))
+        Ok((event, bytes))
     };
     page.events.into_iter().map(growth).collect()
 }
