@@ -1,5 +1,5 @@
-//! Long answers to calls on keys that came by the router. tonic encodes whole messages only, so it is given an empty one, and the pieces take its
-//! place afterwards.
+//! Sends long responses through tonic, which encodes only whole messages. A handler returns an empty message, and
+//! [`LongAnswers`] replaces the response's body with the encoded pieces.
 
 use std::{
     convert::Infallible,
@@ -22,10 +22,10 @@ use super::stream::GeneratorStream;
 
 /// An extension of a response: the body that is sent instead of its messages.
 #[derive(Clone)]
-struct Instead(Arc<Mutex<Option<Body>>>);
+struct ReplacementBody(Arc<Mutex<Option<Body>>>);
 
 fn with_body<R>(mut response: tonic::Response<R>, body: Body) -> tonic::Response<R> {
-    response.extensions_mut().insert(Instead(Arc::new(Mutex::new(Some(body)))));
+    response.extensions_mut().insert(ReplacementBody(Arc::new(Mutex::new(Some(body)))));
     response
 }
 
@@ -84,7 +84,7 @@ impl<S: Service<Request<B>, Response = Response<Body>, Error = Infallible>, B> S
 }
 
 fn replace(mut response: Response<Body>) -> Response<Body> {
-    match response.extensions_mut().remove::<Instead>().and_then(|instead| instead.0.lock().take()) {
+    match response.extensions_mut().remove::<ReplacementBody>().and_then(|body| body.0.lock().take()) {
         Some(body) => response.map(|_| body),
         None => response,
     }
