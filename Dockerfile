@@ -12,10 +12,12 @@
 # Docker 20.10 needs DOCKER_BUILDKIT=1. --build-context needs Docker 23 or newer.
 
 FROM rust:1.100.1-bookworm AS build
-ARG TARGETPLATFORM
+ARG BUILDPLATFORM TARGETPLATFORM
+# The server is compiled twice, for profile-guided optimization. PGO=no and a build under emulation skip that.
+ARG PGO=yes
 WORKDIR /src
 RUN apt-get update \
- && apt-get install -y --no-install-recommends clang libclang-dev cmake ca-certificates \
+ && apt-get install -y --no-install-recommends clang libclang-dev cmake ca-certificates procps \
  && rm -rf /var/lib/apt/lists/*
 COPY . .
 # Cargo's caches are locked, because its own locks cover neither the registry mount nor dist.sh.
@@ -25,7 +27,10 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry,id=quorate-registry-$TAR
     --mount=type=cache,target=/src/target,id=quorate-target-$TARGETPLATFORM,sharing=locked \
     --mount=type=cache,target=/cache,id=quorate-rocksdb \
     find . -path ./target -prune -o -type f -exec touch {} + \
- && QUORATE_CACHE=/cache scripts/libraries.sh cargo build --profile dist --locked -p quorate -p quoratectl -p quorate-operator --bins \
+ && export QUORATE_CACHE=/cache \
+ && if [ "$BUILDPLATFORM" != "$TARGETPLATFORM" ]; then export PGO=no; fi \
+ && scripts/libraries.sh cargo build --profile dist --locked -p quoratectl -p quorate-operator -p quorate-bench --bins \
+ && scripts/libraries.sh scripts/pgo.sh target/dist \
  && scripts/dist.sh target/dist /dist
 
 # A folder of the caller's takes this stage's place: --build-context dist=FOLDER.

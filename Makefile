@@ -36,8 +36,8 @@ build: tools ## the programs and the test tools, optimised; the server has the s
 	$(CARGO) build --release --workspace --bins
 
 ship: tools ## the programs as they are shipped: optimised across crates, the server by a profile too (PGO=no spares that)
-	$(CARGO) build --profile dist -p quorate -p quoratectl -p quorate-operator -p kubectl-quorate -p quorate-bench --bins
-	$(if $(filter no 0 false,$(PGO)),,scripts/libraries.sh scripts/pgo.sh $(DIST))
+	$(CARGO) build --profile dist -p quoratectl -p quorate-operator -p kubectl-quorate -p quorate-bench --bins
+	PGO=$(PGO) scripts/libraries.sh scripts/pgo.sh $(DIST)
 
 # Selecting a package with -p would leave out tests/feature-pins, and compile other variants of the dependencies.
 programs: setup
@@ -77,10 +77,9 @@ test-full: python ## every stage, at full length (root, Go, Node.js)
 stages: python ## lists the stages with their tiers and prerequisites
 	@$(STAGES) full --list
 
-# The Dockerfile builds without PGO. The text of PAGE states these options.
+# The text of PAGE states these options.
 bench: export PAGE ?= docs/performance.md
-bench: ## measures the Dockerfile's build alongside etcd, and rewrites the tables of docs/performance.md (root, Go, idle cores)
-	@$(MAKE) ship PGO=no
+bench: ship ## measures the image's build alongside etcd, and rewrites the tables of docs/performance.md (root, Go, idle cores)
 	cargo build --bin member
 	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static e2fsprogs strace
 	@BIN=$(DIST) bench/failures.sh
