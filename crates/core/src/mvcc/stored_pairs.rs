@@ -58,8 +58,6 @@ const MAX_OVERSHOOT: usize = 4;
 const MIN_STORED_PAIR_BYTES: usize = 16 << 10;
 /// Bytes that a pair takes beside its own.
 const BESIDE: usize = 64;
-/// The memory of one lookup while a group of pairs is read.
-const LOOKUP_BYTES: usize = 256;
 
 /// Bytes of pairs as a repeated field of a message, whose number is below 16.
 pub fn repeated_len(pairs: &[RawKv]) -> u64 {
@@ -162,7 +160,7 @@ impl StoredPairs {
     /// As [`StoredPairs::read`].
     pub fn measure(&mut self) -> Result<(), ReadError> {
         while !self.is_measured {
-            if self.measure_some(GROUP)?.is_empty() {
+            if self.measure_some()?.is_empty() {
                 self.is_measured = true;
                 self.rewind();
             }
@@ -178,7 +176,7 @@ impl StoredPairs {
     pub fn buffer_or_measure(&mut self, keep: Keep) -> Result<bool, ReadError> {
         self.rewind();
         (self.encoded_len, self.is_measured) = (0, false);
-        let Some(pairs) = self.load(keep, None)? else { return self.measure().map(|()| false) };
+        let Some(pairs) = self.load(keep)? else { return self.measure().map(|()| false) };
         paths::hit(Path::WriteResponseBuffered);
         self.rewind();
         (self.pairs, self.hold, self.is_measured) = (Listed::Buffered(pairs.into()), None, true);
@@ -195,8 +193,8 @@ impl StoredPairs {
         self.encoded_len
     }
 
-    fn measure_some(&mut self, bytes: usize) -> Result<Vec<RawKv>, ReadError> {
-        let pairs = self.read(bytes)?;
+    fn measure_some(&mut self) -> Result<Vec<RawKv>, ReadError> {
+        let pairs = self.read(GROUP)?;
         self.encoded_len += repeated_len(&pairs);
         Ok(pairs)
     }
@@ -211,18 +209,11 @@ impl StoredPairs {
         }
     }
 
-    /// Returns all pairs, or `None` as soon as `keep` has no room. `pair_bytes` is their length, if it is known.
-    fn load(&mut self, keep: Keep, pair_bytes: Option<usize>) -> Result<Option<Vec<RawKv>>, ReadError> {
+    /// All of them, or `None` as soon as `keep` has no room.
+    fn load(&mut self, keep: Keep) -> Result<Option<Vec<RawKv>>, ReadError> {
         let mut all = Vec::new();
-        // One group is read in the order of its revisions, so each block is decompressed about once.
-        if let (Listed::Selected(versions), Some(bytes @ GROUP..)) = (&self.pairs, pair_bytes)
-            && keep(bytes + versions.len() * LOOKUP_BYTES)
-        {
-            self.group = versions.len();
-            all = self.measure_some(bytes)?;
-        }
         loop {
-            let pairs = self.measure_some(GROUP)?;
+            let pairs = self.measure_some()?;
             if pairs.is_empty() {
                 return Ok(Some(all));
             }
@@ -298,7 +289,16 @@ impl StoreVersion {
         };
         let mut stored = StoredPairs::new(self, published, pairs);
         stored.selected_bytes = selected_bytes;
-        let kvs = stored.load(keep, pair_bytes)?;
+        let kvs = match (&mut stored.pairs, pair_bytes.filter(|bytes| *bytes > 0)) {
+            (Listed::Selected(versions), Some(bytes)) if keep(bytes + versions.len() * BESIDE) => {
+                Some(versions.load_by_revision(|found| {
+                    stored.hold.iter().for_each(ReadHold::record_progress);
+                    self.load_all(found)
+                })?)
+            }
+            (_, Some(_)) => None,
+            (_, None) => stored.load(keep)?,
+        };
         if kvs.is_none() {
             if let Listed::Selected(versions) = &mut stored.pairs {
                 versions.drop_copies();
@@ -347,13 +347,9 @@ mod tests {
         write.finish();
         let all = Range { key: "0".into(), range_end: "1".into(), ..Default::default() };
         let expected = store.range(&all).unwrap();
-        let memory = |overhead| expected.kvs.iter().map(|kv| kv.0.len() + overhead).sum::<usize>();
-        for (room, is_one_group) in [(memory(LOOKUP_BYTES), true), (memory(BESIDE), false)] {
-            let mut kept = Vec::new();
-            let mut keep = |bytes| (kept.iter().sum::<usize>() + bytes <= room).then(|| kept.push(bytes)).is_some();
-            assert!(store.range_sparing(&all, &mut keep).unwrap() == expected);
-            assert_eq!((kept.iter().sum(), kept.len() == 1), (room, is_one_group));
-        }
+        let mut asked = 0;
+        assert!(store.range_sparing(&all, &mut |bytes| (asked += bytes, true).1).unwrap() == expected);
+        assert_eq!(asked, expected.kvs.iter().map(|kv| kv.0.len() + BESIDE).sum::<usize>());
 
         // The keys alone, too, now and as they were before.
         let keys = Range { keys_only: true, ..all.clone() };

@@ -4,6 +4,10 @@ use super::VersionRef;
 use crate::types::Revision;
 use bytes::Bytes;
 use prost::encoding::{decode_varint, encode_varint};
+use quorate_proto::RawKv;
+
+/// The versions in one call of [`Versions::load_by_revision`]'s loader.
+const LOAD_GROUP: usize = 256;
 
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Versions {
@@ -80,6 +84,22 @@ impl Versions {
         Ok(loaded)
     }
 
+    /// Returns all unread pairs in the list's order. `load` gets their versions in the order of the database, so
+    /// each block is decompressed about once.
+    pub fn load_by_revision<E>(&mut self, mut load: impl FnMut(&[VersionRef]) -> Result<Vec<RawKv>, E>) -> Result<Vec<RawKv>, E> {
+        let (mut pairs, mut missing) = (Vec::with_capacity(self.len), Vec::with_capacity(self.len - self.held.len()));
+        while let Some(VersionRef { rev, kv, .. }) = self.read_one() {
+            missing.extend(kv.is_none().then_some((rev, pairs.len())));
+            pairs.push(RawKv(kv.unwrap_or_default()));
+        }
+        missing.sort_unstable();
+        for group in missing.chunks(LOAD_GROUP) {
+            let versions: Vec<_> = group.iter().map(|&(rev, _)| VersionRef { rev, ..Default::default() }).collect();
+            group.iter().zip(load(&versions)?).for_each(|(&(_, place), pair)| pairs[place] = pair);
+        }
+        Ok(pairs)
+    }
+
     pub fn rewind(&mut self) {
         self.next = Place::default();
     }
@@ -101,6 +121,20 @@ impl Versions {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pairs_are_loaded_by_revision_and_returned_in_list_order() {
+        let revisions: Vec<i64> = (0..1000).map(|n| n * 37 % 1000).collect();
+        let pair = |main: i64| RawKv(main.to_string().into());
+        let (mut versions, mut asked) = (Versions::default(), Vec::new());
+        revisions.iter().for_each(|&main| versions.push(Revision::new(main, 0), (main % 3 == 0).then(|| pair(main).0)));
+        let pairs = versions.load_by_revision(|group| {
+            asked.extend(group.iter().map(|found| found.rev.main));
+            Ok::<_, ()>(group.iter().map(|found| pair(found.rev.main)).collect())
+        });
+        assert_eq!(pairs, Ok(revisions.into_iter().map(pair).collect()));
+        assert!(asked.into_iter().eq((0..1000).filter(|main| main % 3 != 0)));
+    }
 
     /// Revisions come back as they were put, however far apart and in whatever direction, each with its own pair.
     #[test]
