@@ -19,8 +19,8 @@ use crate::startup::notify_ready;
 use quorate_cli::exit_code;
 
 /// The buffers of each connection. A small one costs a large list many system calls.
-const REQUEST_BUFFER_BYTES: usize = 16 << 10;
-const RESPONSE_BUFFER_BYTES: usize = 128 << 10;
+const REQUEST_BUFFER_BYTES: usize = 8 << 10;
+const RESPONSE_BUFFER_BYTES: usize = 64 << 10;
 
 pub const FLAGS: &[Flag] = &[
     flag("endpoints", Kind::List, "Client endpoints of the members, comma-separated").or("127.0.0.1:2379"),

@@ -77,7 +77,7 @@ impl Growth {
             }
         }
         let mut growth = growth.lock();
-        growth.revision_bytes = written_bytes / (revision - from).max(1);
+        growth.revision_bytes = written_bytes.checked_div(revision - from).unwrap_or(growth.revision_bytes);
         growth.add(now - then, samples);
     }
 
