@@ -1,6 +1,6 @@
 # The image of all three programs: server, command line, operator.
 #
-#   docker build -t quorate .                                     compiles everything (RocksDB's C++ included: tens of minutes)
+#   docker build -t quorate .                                     compiles everything: over an hour on two cores
 #   make dist && docker build --build-context dist=dist .         takes a folder that `make dist` filled; the same for buildah
 #   make image                                                    the same last stage, packed without any container engine
 #   docker build --target etcd -t REPOSITORY/etcd:$(scripts/etcd-tag.sh) .      the drop-in for etcd's image; `make image` packs it too
@@ -17,7 +17,7 @@ ARG BUILDPLATFORM TARGETPLATFORM
 ARG PGO=yes
 WORKDIR /src
 RUN apt-get update \
- && apt-get install -y --no-install-recommends clang libclang-dev cmake ca-certificates procps \
+ && apt-get install -y --no-install-recommends clang libclang-dev cmake ca-certificates curl procps \
  && rm -rf /var/lib/apt/lists/*
 COPY . .
 # Cargo's caches are locked, because its own locks cover neither the registry mount nor dist.sh.

@@ -22,6 +22,8 @@ fi
 STUB
 printf '#!/bin/sh\ncargo metadata && echo library\n' | tee scripts/jemalloc.sh >scripts/rocksdb.sh
 echo '#!/bin/sh' >scripts/dist.sh
+printf '#!/bin/sh\nprintenv PGO >../pgo\n' >scripts/pgo.sh
+export PGO=yes BUILDPLATFORM=linux/amd64 TARGETPLATFORM=linux/amd64
 cp "$repo/scripts/libraries.sh" scripts/
 chmod +x ../bin/cargo scripts/*
 
@@ -32,6 +34,7 @@ compile() {
   PATH=$work/bin:$PATH sh -c "$(sed -E 's/--mount=[^ ]+//g' <<<"$instruction")" && [ -e ../compiled ]
 }
 compiles_older_source() { touch ../installed && compile && grep -x ./main.rs ../compiled; }
+trains_only_natively() { compile && grep -x yes ../pgo && TARGETPLATFORM=linux/arm64 compile && grep -x no ../pgo; }
 cargo_caches_are_locked() {
   [ "$(grep -oE 'target=(/usr/local/cargo/registry|/src/target)[^ ]*' <<<"$instruction" | grep -c sharing=locked)" = 2 ]
 }
@@ -41,6 +44,7 @@ base_image_has_toolchain() {
 
 check "the first cargo call runs alone" compile
 check "a source file that is older than the cache is compiled" compiles_older_source
+check "the server is trained, except under emulation" trains_only_natively
 check "cargo's cache mounts are declared as locked" cargo_caches_are_locked
 check "the base image has the version in rust-toolchain.toml" base_image_has_toolchain
 verdict
