@@ -36,8 +36,8 @@ build: tools ## the programs and the test tools, optimised; the server has the s
 	$(CARGO) build --release --workspace --bins
 
 ship: tools ## the programs as they are shipped: optimised across crates, the server by a profile too (PGO=no spares that)
+	@scripts/setup.sh $(if $(filter no 0 false,$(PGO)),,curl procps)
 	$(CARGO) build --profile dist -p quoratectl -p quorate-operator -p kubectl-quorate -p quorate-bench --bins
-	@scripts/setup.sh curl procps
 	PGO=$(PGO) scripts/libraries.sh scripts/pgo.sh $(DIST)
 
 # Selecting a package with -p would leave out tests/feature-pins, and compile other variants of the dependencies.

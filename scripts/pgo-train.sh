@@ -6,6 +6,8 @@
 set -euo pipefail
 [ $# = 3 ] || { echo "usage: pgo-train.sh SERVER TOOLS WORK" >&2; exit 2; }
 server=$1 tools=$2 work=$3 port=${PGO_PORT:-23700}
+# The caller's settings could name a real data directory, backup store or cluster.
+unset "${!ETCD@}" "${!QUORATE@}"
 export LLVM_PROFILE_FILE=$work/dense/%p.profraw
 
 # Text stands in for pods, whose generator needs a kube-apiserver.
@@ -30,7 +32,7 @@ pids=($!)
 # A process writes its profile when it exits.
 trap 'kill "${pids[@]}"; wait' EXIT
 # Brackets in a URL repeat the request.
-http() { curl --silent --show-error --fail --fail-early --noproxy '*' --retry 10 --retry-connrefused "${@:2}" "$url$1" >/dev/null; }
+http() { curl --silent --show-error --fail --fail-early --max-time 60 --noproxy '*' --retry 10 --retry-connrefused "${@:2}" "$url$1" >/dev/null; }
 ctl() { "$tools/quoratectl" --command-timeout 1m --endpoints "$url" "$@" >/dev/null; }
 http /health
 "$server" gateway start --endpoints "$url" --listen-addr "127.0.0.1:$((port + 2))" &

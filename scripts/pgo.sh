@@ -3,7 +3,7 @@
 # and quoratectl.
 #
 # An instrumented server runs the loads of pgo-train.sh, and the server is compiled again for what they ran most. The profile is
-# taken anew whenever that server changes. PGO=no builds without a profile.
+# taken anew whenever that server or the training changes. PGO=no builds without a profile.
 set -euo pipefail
 [ $# = 1 ] || { echo "usage: pgo.sh OUT" >&2; exit 2; }
 case ${PGO:-} in no | 0 | false) exec cargo build --locked --profile dist -p quorate --bin quorate ;; esac
@@ -24,12 +24,15 @@ build() {
 server=$(dirname "$out")/$host/dist/quorate
 
 build -Cprofile-generate -Cdebuginfo=0 --cfg pgo_training
-profile=$work/$(sha256sum <"$server" | cut -c1-16).profdata
+profile=$work/$(cat "$server" "$out/quorate-bench" scripts/pgo*.sh | sha256sum | cut -c1-16).profdata
 if [ ! -f "$profile" ]; then
   echo "training the server: about 5 minutes" >&2
-  rm -rf "$work"; mkdir -p "$work/run"
-  scripts/pgo-train.sh "$server" "$out" "$work/run" >"$work/log" 2>&1 ||
-    { tail -n 20 "$work/log" >&2; echo "pgo.sh: the training failed, see $work/log; $skip" >&2; exit 1; }
+  train() {
+    rm -rf "$work"; mkdir -p "$work/run"
+    scripts/pgo-train.sh "$server" "$out" "$work/run" >"$work/log" 2>&1 || { tail -n 20 "$work/log" >&2; false; }
+  }
+  # On a shared builder, a stalled disk can fail a request.
+  train || train || { echo "pgo.sh: the training failed twice; $skip" >&2; exit 1; }
   # The sparse loads send few requests, so their paths would otherwise count as cold.
   "$profdata" merge -o "$work/merged" --weighted-input="50,$work/run/sparse" "$work/run/dense"
   mv "$work/merged" "$profile"
