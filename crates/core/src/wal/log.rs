@@ -29,8 +29,6 @@ use crate::env::failpoint::{self, Failpoint};
 use crate::env::files::{FileLock, Files};
 use crate::env::mutation::{self, Mutation};
 
-/// A new member fills its first segment with zeros and reads it before it serves, so that one is small.
-const MAX_INITIAL_SEGMENT: u64 = 512 << 10;
 /// Largest append, in bytes on disk: offsets in the index are 32 bits wide.
 const APPEND_LIMIT: u64 = 3 << 30;
 /// A write buffer larger than this is given back after use.
@@ -47,7 +45,7 @@ const _: () = assert!((BODY_LIMIT as u64) < APPEND_LIMIT);
 /// Sizes and the source of salts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// Bytes of the first segments after the initial one, and of all while the member is idle.
+    /// Bytes of the first segments, and of all while the member is idle.
     pub segment_first: u64,
     /// Bytes that segments grow to under load.
     pub segment_most: u64,
@@ -230,7 +228,7 @@ impl Wal {
             sequence: 1,
             first_index: 0,
             salt: salt(options.salt, 1),
-            size: options.segment_first.min(MAX_INITIAL_SEGMENT),
+            size: options.segment_first,
             previous_end: 0,
             previous_checksum: 0,
         };
