@@ -3,7 +3,7 @@
 # and quoratectl.
 #
 # An instrumented server runs the loads of pgo-train.sh, and the server is compiled again for what they ran most. The profile is
-# taken anew whenever that server or the training changes. PGO=no builds without a profile.
+# recreated whenever that server or the training changes. PGO=no builds without a profile.
 set -euo pipefail
 [ $# = 1 ] || { echo "usage: pgo.sh OUT" >&2; exit 2; }
 case ${PGO:-} in no | 0 | false) exec cargo build --locked --profile dist -p quorate --bin quorate ;; esac

@@ -1,4 +1,4 @@
-//! Sends long responses through tonic, which encodes only whole messages. A handler returns an empty message, and
+//! Sends large responses through tonic, which encodes only complete messages. A handler returns an empty message, and
 //! [`LongAnswers`] replaces the response's body with the encoded pieces.
 
 use std::{

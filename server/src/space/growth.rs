@@ -13,7 +13,7 @@ use crate::types::Revision;
 /// Revisions that one call of [`Growth::sample`] reads, and bytes of each.
 const MAX_SAMPLES: i64 = 100;
 const MAX_SAMPLE_BYTES: usize = 64 << 10;
-/// A call reads fewer revisions if those of the last call would exceed this size. A large value is read whole.
+/// A call reads fewer revisions if those of the last call would exceed this size. A large value is read completely.
 const MAX_READ_BYTES: i64 = 1 << 20;
 const MAX_RESOURCES: usize = 256;
 const MAX_NAME_BYTES: usize = 200;
