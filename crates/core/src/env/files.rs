@@ -82,6 +82,9 @@ pub trait DataFile: Send + Sync {
     /// `StorageFull` when the space is not there.
     fn preallocate(&self, size: u64) -> io::Result<()>;
 
+    /// Advises the page cache to drop its clean pages from `offset` on.
+    fn drop_cached(&self, _offset: u64) {}
+
     /// Fills `buffer` from `offset`.
     ///
     /// # Errors
@@ -189,6 +192,10 @@ impl DataFile for RealFile {
 
     fn size(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())
+    }
+
+    fn drop_cached(&self, offset: u64) {
+        let _ = rustix::fs::fadvise(&self.0, offset, None, rustix::fs::Advice::DontNeed);
     }
 
     fn preallocate(&self, size: u64) -> io::Result<()> {

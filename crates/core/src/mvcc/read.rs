@@ -164,8 +164,8 @@ impl StoreVersion {
 
     /// See [`super::Store::previous_bytes`].
     pub fn previous_bytes(&self, key: &[u8], before: i64, hold: Option<&ReadHold>) -> Result<Option<usize>, ReadError> {
-        self.read_previous(key, before, hold, |found| match found.kv_bytes {
-            Some(bytes) => Ok(bytes.get() as usize),
+        self.read_previous(key, before, hold, |found| match found.pair_bytes() {
+            Some(bytes) => Ok(bytes),
             None => Ok(self.load(found)?.0.len()),
         })
     }

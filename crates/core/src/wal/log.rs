@@ -22,8 +22,9 @@ use super::reader::WalReader;
 use super::record::{self, BODY_LIMIT, HEAD_SIZE, Kind, RecordPosition};
 use super::recover::{self, LiveRange, Recovered, Replay};
 use super::segment::{FileName, Header};
-use super::segment_pool::SegmentPool;
+use super::segment_pool::{SegmentPool, SpareSegment};
 use super::segment_start::{clear_tail, salt, silence, start_segment, start_size};
+use super::zero_fill::ZeroFill;
 use super::{Group, Identity, WalError};
 use crate::env::failpoint::{self, Failpoint};
 use crate::env::files::{FileLock, Files};
@@ -60,9 +61,8 @@ impl Default for Options {
     }
 }
 
-/// A segment whose syncs cover so many bytes each on average is written in bulk. To fill its successor with zeros first would write every byte
-/// twice, and spare a commit of the file system's journal for each sync, which is little beside that. It is not used again either: the page
-/// cache keeps large writes in large folios, of which each small write after that would write the whole.
+/// Syncs of this many bytes on average are bulk writes. Zero filling would double their volume and save little. Their segments
+/// are not recycled either: the page cache holds them in large folios, all of which each later small write would dirty.
 pub(super) const IN_BULK: u64 = 32 << 10;
 
 /// What an append did.
@@ -90,6 +90,7 @@ pub struct Wal {
     durable: u64,
     /// Syncs of the active segment.
     syncs: u64,
+    zero_fill: ZeroFill,
     checksum: u32,
     pool: SegmentPool,
     index: Arc<RwLock<Index>>,
@@ -158,6 +159,8 @@ impl VerifiedLog {
                 active.file.write_at(&unproven, ending.durable)?;
             }
             active.file.sync()?;
+            // Reading the segment cached its unused part in large folios.
+            active.file.drop_cached(ending.end);
             pool.adopt(&names, target)?;
             files.sync_dir(&dir)
         };
@@ -173,6 +176,7 @@ impl VerifiedLog {
             end: ending.end,
             durable: ending.end,
             syncs: ending.end / IN_BULK + 1,
+            zero_fill: ZeroFill::default(),
             checksum: ending.checksum,
             pool,
             index,
@@ -232,9 +236,6 @@ impl Wal {
             previous_end: 0,
             previous_checksum: 0,
         };
-        while pool.needs_spare(seed.size) {
-            pool.prepare(seed.size).map_err(|source| changing("write zeros in", source))?;
-        }
         let mut buffer = Vec::new();
         let (active, end, checksum) = start_segment(&files, dir, &mut pool, seed, &shape, &mut buffer)?;
         let mut index = Index::default();
@@ -250,6 +251,7 @@ impl Wal {
             end,
             durable: end,
             syncs: 1,
+            zero_fill: ZeroFill::default(),
             checksum,
             pool,
             index: Arc::new(RwLock::new(index)),
@@ -343,7 +345,8 @@ impl Wal {
         let (places, checksum) = self.lay_out(groups, &effects);
         let bytes = places.last().map_or(0, |(_, end)| end - self.end);
         failpoint::visit(Failpoint::WalBeforeWrite);
-        let written = self.active.file.write_at(&self.buffer, self.end);
+        let extended = self.zero_fill.extend(&mut self.active, self.end + self.buffer.len() as u64);
+        let written = extended.and_then(|()| self.active.file.write_at(&self.buffer, self.end));
         if self.buffer.capacity() > BUFFER_KEPT {
             self.buffer = Vec::new();
         }
@@ -367,6 +370,7 @@ impl Wal {
                 self.poisoned = true;
                 return Err(WalError::Failed { action: "sync", file: self.active.path.clone(), source });
             }
+            self.zero_fill.record_sync(self.end - self.durable);
             self.durable = self.end;
             self.syncs += 1;
             failpoint::visit(Failpoint::WalAfterSync);
@@ -406,7 +410,10 @@ impl Wal {
             // A place that does not read may not take a write either.
             let given = match spoilt.contains(&segment.header.sequence) || segment.in_bulk || is_oversized {
                 true => self.files.remove(&segment.path),
-                false => self.pool.give_back(&segment.path, segment.file, segment.header.size, self.target),
+                false => {
+                    let LiveRange { file, header, written, .. } = segment;
+                    self.pool.give_back(SpareSegment { path: segment.path.clone(), file, size: header.size, written }, self.target)
+                }
             };
             if let Err(source) = given {
                 self.poisoned = true;
@@ -426,18 +433,13 @@ impl Wal {
         Ok(count)
     }
 
-    /// Whether `prepare` has work: the active segment fills up, by small writes, and no spare waits.
+    /// Whether `prepare` has work: the active segment fills up, and no spare waits.
     #[must_use]
     pub fn wants_spare(&self) -> bool {
-        let fills_up = self.end > self.active.header.size / 4 && !self.is_in_bulk();
-        !self.poisoned && fills_up && self.pool.needs_spare(self.target)
+        !self.poisoned && self.end > self.active.header.size / 4 && self.pool.needs_spare(self.target)
     }
 
-    fn is_in_bulk(&self) -> bool {
-        self.end / self.syncs >= IN_BULK
-    }
-
-    /// One bounded step (at most 1 MiB written and synced) towards a spare segment, a smaller one where there is no room for more.
+    /// Reserves the space of the next segment, or of a smaller one if the disk is nearly full.
     ///
     /// # Errors
     /// The log itself is unharmed: `NoSpace` is the early warning of a full disk.
@@ -544,7 +546,7 @@ impl Wal {
     /// Seals the active segment and starts one with room for `bytes` more, a smaller one than usual where the disk has no room.
     fn rotate(&mut self, bytes: u64) -> Result<(), WalError> {
         self.sync()?;
-        self.active.in_bulk = self.is_in_bulk();
+        self.active.in_bulk = self.end / self.syncs >= IN_BULK;
         let sequence = self.active.header.sequence + 1;
         let mut target = self.target;
         if bytes > 0 && self.now.saturating_sub(self.active_since) < FILLED_FAST {
@@ -561,7 +563,7 @@ impl Wal {
         };
         failpoint::visit(Failpoint::WalBeforeRotate);
         let (active, end, checksum) = loop {
-            // A file that was written before is worth more than one of the size that is now asked for.
+            // An existing spare is worth more than a new file of the size that is now wanted.
             let is_ready = self.pool.needs_spare(target) && !self.pool.needs_spare(self.target);
             header.size = if is_ready { self.target } else { target }.max(start_size(&self.shape) + bytes);
             match start_segment(&self.files, &self.dir, &mut self.pool, header, &self.shape, &mut self.buffer) {

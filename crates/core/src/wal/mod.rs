@@ -25,6 +25,7 @@ pub mod segment;
 mod segment_pool;
 mod segment_start;
 pub mod writer;
+mod zero_fill;
 
 #[cfg(test)]
 mod tests;

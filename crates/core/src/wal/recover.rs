@@ -75,6 +75,8 @@ pub struct LiveRange {
     pub highest_index: u64,
     /// It was written in large steps; see [`super::log::IN_BULK`].
     pub in_bulk: bool,
+    /// Length of the prefix that is known to have been written, with records or zeros.
+    pub written: u64,
 }
 
 impl LiveRange {
@@ -160,7 +162,7 @@ fn open_segments(dir: &Path, names: &[String], identity: Identity, files: &dyn F
         {
             return Err(corrupt(format!("segment {:016x} before it is missing", sequence - 1)));
         }
-        segments.push(LiveRange { path, file, header, highest_index: 0, in_bulk: false });
+        segments.push(LiveRange { path, file, header, highest_index: 0, in_bulk: false, written: 0 });
     }
     if segments.is_empty() {
         return Err(WalError::Missing { dir: dir.to_path_buf() });

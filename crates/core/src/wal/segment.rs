@@ -119,7 +119,7 @@ pub enum FileName {
     Segment(u64),
     /// A file kept to become a segment, by number.
     Spare(u64),
-    /// A spare that was not finished, by number; worthless after a restart.
+    /// Space reserved for a segment, by number; removed at the next start.
     Making(u64),
 }
 

@@ -1,8 +1,7 @@
 //! Pool: files that wait to become segments.
 //!
-//! A file whose blocks were written before takes a synced write without a journal commit, so purged segments are kept
-//! here, and when there are none, one spare is filled with zeros little by little. Names: `making-*` while it is filled,
-//! `spare-*` once it may be used. Invariant: no file here has a segment's durable name.
+//! Purged segments are kept as `spare-*`, because a synced write to blocks that were written before needs no journal commit.
+//! If there is none, a `making-*` file reserves the space of the next segment. No file here has a segment's name.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,23 +14,14 @@ use crate::env::paths;
 
 /// Most spares kept; one to rotate into and one in reserve.
 const SPARES_MOST: usize = 2;
-/// Zeros are written and synced in steps of this many bytes, so that no sync of the log waits behind a large one.
-const STEP_SIZE: u64 = 256 << 10;
-/// Within a step, zeros go out in writes of this many bytes. The page cache keeps one large folio for a large write, and from then on
-/// each small log write dirties, and is billed as, the whole of it: a megabyte for a few hundred bytes.
-const ZEROS: &[u8] = &[0; 4096];
 
 /// A file that may become a segment.
 pub struct SpareSegment {
     pub path: PathBuf,
     pub file: Arc<dyn DataFile>,
     pub size: u64,
-}
-
-struct Preallocating {
-    spare: SpareSegment,
-    number: u64,
-    filled: u64,
+    /// Length of the prefix that is known to have been written.
+    pub written: u64,
 }
 
 /// The spares of one log.
@@ -39,14 +29,13 @@ pub struct SegmentPool {
     files: Arc<dyn Files>,
     dir: PathBuf,
     spares: VecDeque<SpareSegment>,
-    making: Option<Preallocating>,
     next_number: u64,
 }
 
 impl SegmentPool {
     /// An empty pool.
     pub fn new(files: Arc<dyn Files>, dir: &Path) -> Self {
-        SegmentPool { files, dir: dir.to_path_buf(), spares: VecDeque::new(), making: None, next_number: 1 }
+        SegmentPool { files, dir: dir.to_path_buf(), spares: VecDeque::new(), next_number: 1 }
     }
 
     /// Takes over what an earlier run left: finished spares that fit, the rest is removed.
@@ -57,7 +46,8 @@ impl SegmentPool {
                 Some(FileName::Spare(number)) => {
                     self.next_number = self.next_number.max(number.saturating_add(1));
                     let file = self.files.open(&path, OpenMode::ReadWrite)?;
-                    let spare = SpareSegment { size: file.size()?, path, file };
+                    let length = file.size()?;
+                    let spare = SpareSegment { path, file, size: length, written: length };
                     if self.wants(spare.size, size) {
                         self.spares.push_back(spare);
                     } else {
@@ -79,27 +69,26 @@ impl SegmentPool {
         self.spares.len() < SPARES_MOST && (target..=target * 2).contains(&size)
     }
 
-    /// Takes a spare of at least `size` bytes, or makes a file of that size now, without filling it.
+    /// Takes a spare of at least `size` bytes, or creates one.
     pub fn take(&mut self, size: u64) -> io::Result<SpareSegment> {
         if let Some(position) = self.spares.iter().position(|spare| spare.size >= size)
             && let Some(spare) = self.spares.remove(position)
         {
             return Ok(spare);
         }
-        let making = self.begin(size)?;
-        Ok(making.spare)
+        self.create(size)
     }
 
     /// Keeps a purged segment as a spare or removes it. The caller syncs the directory before the next `take`.
-    pub fn give_back(&mut self, path: &Path, file: Arc<dyn DataFile>, size: u64, target: u64) -> io::Result<()> {
-        if !self.wants(size, target) {
-            return self.files.remove(path);
+    pub fn give_back(&mut self, segment: SpareSegment, target: u64) -> io::Result<()> {
+        if !self.wants(segment.size, target) {
+            return self.files.remove(&segment.path);
         }
         let number = self.number();
-        let spare_path = self.dir.join(FileName::Spare(number).to_string());
-        self.files.rename(path, &spare_path)?;
+        let path = self.dir.join(FileName::Spare(number).to_string());
+        self.files.rename(&segment.path, &path)?;
         paths::hit(paths::Path::WalSegmentRecycled);
-        self.spares.push_back(SpareSegment { path: spare_path, file, size });
+        self.spares.push_back(SpareSegment { path, ..segment });
         Ok(())
     }
 
@@ -112,18 +101,12 @@ impl SegmentPool {
                 self.files.remove(&spare.path)?;
             }
         }
-        if self.making.as_ref().is_some_and(|making| making.spare.size > target * 2)
-            && let Some(making) = self.making.take()
-        {
-            self.files.remove(&making.spare.path)?;
-        }
         Ok(())
     }
 
     /// Bytes of all files in the pool.
     pub fn size(&self) -> u64 {
-        let making = self.making.as_ref().map_or(0, |making| making.spare.size);
-        making + self.spares.iter().map(|spare| spare.size).sum::<u64>()
+        self.spares.iter().map(|spare| spare.size).sum()
     }
 
     /// Whether `prepare` has something to do.
@@ -131,51 +114,15 @@ impl SegmentPool {
         !self.spares.iter().any(|spare| spare.size >= target)
     }
 
-    /// One bounded step towards a spare of `target` bytes: at most `STEP_SIZE` bytes are written and synced.
-    ///
-    /// # Errors
-    /// The half-made file is removed; the log itself is not touched.
+    /// Reserves a spare of `target` bytes. Nothing is written or synced.
     pub fn prepare(&mut self, target: u64) -> io::Result<()> {
-        let mut making = match self.making.take() {
-            Some(making) if making.spare.size >= target => making,
-            Some(stale) => {
-                self.files.remove(&stale.spare.path)?;
-                self.begin(target)?
-            }
-            None => self.begin(target)?,
-        };
-        match self.fill(&mut making) {
-            Ok(true) => {
-                let path = self.dir.join(FileName::Spare(making.number).to_string());
-                self.files.rename(&making.spare.path, &path)?;
-                self.spares.push_back(SpareSegment { path, ..making.spare });
-                Ok(())
-            }
-            Ok(false) => {
-                self.making = Some(making);
-                Ok(())
-            }
-            Err(error) => {
-                // The first error is the one to tell; a leftover is removed at the next start.
-                let _ = self.files.remove(&making.spare.path);
-                Err(error)
-            }
-        }
-    }
-
-    fn fill(&self, making: &mut Preallocating) -> io::Result<bool> {
-        let step = STEP_SIZE.min(making.spare.size - making.filled);
-        for at in (0..step).step_by(ZEROS.len()) {
-            let zeros = &ZEROS[..ZEROS.len().min((step - at) as usize)];
-            making.spare.file.write_at(zeros, making.filled + at)?;
-        }
-        making.spare.file.sync()?;
-        making.filled += step;
-        Ok(making.filled == making.spare.size)
+        let spare = self.create(target)?;
+        self.spares.push_back(spare);
+        Ok(())
     }
 
     /// Creates a file with reserved space.
-    fn begin(&mut self, size: u64) -> io::Result<Preallocating> {
+    fn create(&mut self, size: u64) -> io::Result<SpareSegment> {
         let number = self.number();
         let path = self.dir.join(FileName::Making(number).to_string());
         let file = self.files.open(&path, OpenMode::CreateNew)?;
@@ -183,7 +130,7 @@ impl SegmentPool {
             let _ = self.files.remove(&path);
             return Err(error);
         }
-        Ok(Preallocating { spare: SpareSegment { path, file, size }, number, filled: 0 })
+        Ok(SpareSegment { path, file, size, written: 0 })
     }
 
     fn number(&mut self) -> u64 {

@@ -57,7 +57,7 @@ pub(super) fn start_segment(
     }
     let named = files.rename(&spare.path, &path).and_then(|()| files.sync_dir(dir));
     named.map_err(|source| WalError::Failed { action: "name", file: path.clone(), source })?;
-    Ok((LiveRange { path, file: spare.file, header, highest_index: 0, in_bulk: false }, end, checksum))
+    Ok((LiveRange { path, file: spare.file, header, highest_index: 0, in_bulk: false, written: spare.written }, end, checksum))
 }
 
 /// Bytes of the empty head that says at `end` that nothing follows.

@@ -149,7 +149,7 @@ fn spares_are_prepared_and_used_and_an_idle_log_stays_small() {
         wal.clock(Duration::from_millis(step));
         let before = wal.disk_size();
         wal.append(&[group(number, number, 1, 1, 700)]).expect("an append");
-        assert_eq!(wal.disk_size(), before, "a segment begins in a file that was written before");
+        assert_eq!(wal.disk_size(), before, "a segment begins in a reserved file");
         while wal.wants_spare() {
             wal.prepare().expect("a step");
         }
@@ -166,29 +166,51 @@ fn spares_are_prepared_and_used_and_an_idle_log_stays_small() {
     assert!(on_disk <= 16384 * 4, "{on_disk} bytes on disk for an idle log");
 }
 
-/// What comes in large steps is written once: no file is filled with zeros for it, and none of its files is used again.
 #[test]
-fn bulk_is_written_once() {
+fn only_a_rotation_adds_syncs_to_those_of_the_appends() {
     let files = SimFiles::new(1);
     let mut wal = create(&files, 1 << 20);
-    let mut spares = 0;
-    for number in 1..100 {
-        wal.append(&[group(number, number, 1, 1, 100_000)]).expect("an append");
-        spares += usize::from(wal.wants_spare());
-        if number % 10 == 0 {
-            wal.append(&[marking(number, 1)]).expect("a mark");
-            wal.purge(number).expect("a purge");
+    for number in 1..500 {
+        let (syncs, segments) = (files.syncs(), segment_count(&files));
+        wal.append(&[group(number, number, 1, 1, 8000)]).expect("an append");
+        while wal.wants_spare() {
+            wal.prepare().expect("a spare");
         }
+        assert!(files.syncs() == syncs + 1 || segment_count(&files) > segments, "append {number}");
+    }
+    assert!(segment_count(&files) > 2);
+}
+
+#[test]
+fn zeros_precede_small_writes_but_not_bulk_writes() {
+    let files = SimFiles::new(1);
+    let mut wal = create(&files, 16 << 20);
+    let mut number = 0;
+    // Returns how many of 100 appends made more than one write and one sync.
+    let mut count_fills = |size| {
+        let mut is_filled = || {
+            number += 1;
+            let before = files.changes();
+            wal.append(&[group(number, number, 1, 1, size)]).expect("an append");
+            files.changes() - before > 2
+        };
+        (0..100).filter(|_| is_filled()).count()
+    };
+    count_fills(100_000);
+    assert_eq!(count_fills(50_000), 0);
+    assert!((2..=4).contains(&count_fills(8000)));
+}
+
+#[test]
+fn segments_of_bulk_writes_are_not_recycled() {
+    let files = SimFiles::new(1);
+    let mut wal = create(&files, 1 << 20);
+    for number in 1..100 {
+        wal.append(&[group(number, number, 1, 1, 100_000), marking(number, 1)]).expect("an append");
+        wal.purge(number).expect("a purge");
     }
     let names = files.shared().list(dir()).expect("the directory");
-    let others =
-        names.iter().filter(|name| matches!(FileName::parse(name), Some(FileName::Spare(_) | FileName::Making(_)))).count();
-    assert_eq!((spares, others), (0, 0), "{names:?}");
-    // Small writes have their spare again.
-    for number in 100..5000 {
-        wal.append(&[group(number, number, 1, 1, 700)]).expect("an append");
-    }
-    assert!(wal.wants_spare());
+    assert!(!names.iter().any(|name| matches!(FileName::parse(name), Some(FileName::Spare(_)))), "{names:?}");
 }
 
 #[test]

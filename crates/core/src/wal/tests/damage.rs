@@ -151,8 +151,9 @@ fn a_purge_on_a_full_disk_passes_over_what_needs_space() {
 fn a_broken_disk_poisons_the_log() {
     let files = SimFiles::new(1);
     let mut wal = create(&files, 16384);
+    wal.append(&[group(1, 1, 1, 1, 10)]).expect("an append that also writes zeros");
     files.fail_after(1, Fault::Broken);
-    let error = wal.append(&[group(1, 1, 1, 1, 10)]).expect_err("the sync fails");
+    let error = wal.append(&[group(2, 2, 1, 1, 10)]).expect_err("the sync fails");
     assert!(matches!(error, WalError::Failed { action: "sync", .. }));
     files.heal();
     assert!(matches!(wal.append(&[group(1, 1, 1, 1, 10)]), Err(WalError::Poisoned)));
