@@ -9,6 +9,12 @@ server=$1 tools=$2 work=$3 port=${PGO_PORT:-23700}
 # The caller's settings could name a real data directory, backup store or cluster.
 unset "${!ETCD@}" "${!QUORATE@}"
 export LLVM_PROFILE_FILE=$work/dense/%p.profraw
+# The loads delete all keys of whatever listens on these ports.
+for other in $(seq "$port" $((port + 29))); do
+  if grep -qsE "^ *[0-9]+: [0-9A-F]+:$(printf %04X "$other") [0-9A-F:]+ 0A " /proc/net/tcp{,6}; then
+    echo "pgo-train.sh: port $other is in use; set PGO_PORT" >&2; exit 1
+  fi
+done
 
 # Text stands in for pods, whose generator needs a kube-apiserver.
 mkdir -p "$work/corpus"

@@ -18,7 +18,11 @@ profdata=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
 # Both builds need the same cargo profile and features, on which the names of functions depend. With --target, build scripts stay as they are.
 build() {
   # An instrumented link would keep RocksDB's unreachable code, whose callees rocksdb.sh omits. The second option groups the hot functions.
-  RUSTFLAGS="${RUSTFLAGS:-} $*" cargo rustc --locked --profile dist --target "$host" -p quorate --bin quorate -- \
+  local flags
+  read -ra flags <<<"${RUSTFLAGS:-}"
+  flags+=("$@")
+  # Unlike RUSTFLAGS, this variable can hold a path with a space.
+  CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f'; echo "${flags[*]}") cargo rustc --locked --profile dist --target "$host" -p quorate --bin quorate -- \
     -Clink-arg=-Wl,--gc-sections,-z,keep-text-section-prefix
 }
 server=$(dirname "$out")/$host/dist/quorate

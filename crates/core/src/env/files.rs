@@ -199,27 +199,21 @@ impl DataFile for RealFile {
     }
 
     fn preallocate(&self, size: u64) -> io::Result<()> {
-        match reserve(&self.0, size) {
-            // Some file systems cannot reserve; the length alone keeps the layout, space is then found write by write.
-            Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => self.0.set_len(size),
-            other => other,
-        }
+        reserve(&self.0, size)
     }
 }
 
-/// Reserves blocks through `fallocate(2)`, which the standard library does not offer.
+/// Reserves blocks with `posix_fallocate(3)`, which writes to each block if the file system cannot reserve it.
 #[expect(unsafe_code, reason = "one system call on a descriptor that the borrow keeps open; no memory is shared")]
 fn reserve(file: &File, size: u64) -> io::Result<()> {
     use std::os::fd::AsRawFd;
     let size = libc::off_t::try_from(size).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
     loop {
         // SAFETY: the descriptor is open for as long as `file` is borrowed and the call touches no memory of ours.
-        if unsafe { libc::fallocate(file.as_raw_fd(), 0, 0, size) } == 0 {
-            return Ok(());
-        }
-        let error = io::Error::last_os_error();
-        if error.kind() != io::ErrorKind::Interrupted {
-            return Err(error);
+        match unsafe { libc::posix_fallocate(file.as_raw_fd(), 0, size) } {
+            0 => return Ok(()),
+            libc::EINTR => {}
+            code => return Err(io::Error::from_raw_os_error(code)),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Log: the open write-ahead log of one member; one owner appends, purges and closes it.
 //!
-//! A batch of groups is laid out in memory, written with one call, and synced with one call if any group asks for it.
+//! A batch of groups is laid out in memory, written with one call, followed by zeros (`zero_fill`), and synced with one call if any group asks for it.
 //! The order of effects when a segment is full, each for the crash that may follow it:
 //! 1. sync the old segment: only the last segment may have a torn tail;
 //! 2. write header and carried state into a spare file and sync it: a segment's name always means a sound header;
@@ -316,7 +316,7 @@ impl Wal {
         Ok(appended)
     }
 
-    /// Writes `groups` without a sync, in one call to the file.
+    /// Writes `groups` without a sync.
     ///
     /// # Errors
     /// As `append`.
@@ -345,8 +345,8 @@ impl Wal {
         let (places, checksum) = self.lay_out(groups, &effects);
         let bytes = places.last().map_or(0, |(_, end)| end - self.end);
         failpoint::visit(Failpoint::WalBeforeWrite);
-        let extended = self.zero_fill.extend(&mut self.active, self.end + self.buffer.len() as u64);
-        let written = extended.and_then(|()| self.active.file.write_at(&self.buffer, self.end));
+        let written = self.active.file.write_at(&self.buffer, self.end);
+        let written = written.and_then(|()| self.zero_fill.extend(&mut self.active, self.end + self.buffer.len() as u64));
         if self.buffer.capacity() > BUFFER_KEPT {
             self.buffer = Vec::new();
         }

@@ -7,7 +7,7 @@
 //! - purging never loses the newest hard state or snapshot mark.
 //!
 //! Parts: `record` and `segment` are the byte codecs (see `FORMAT.md`), `scan` reads a segment image, `log_state` knows the
-//! rules of the log without payloads, `recover` opens a directory, `segment_pool` keeps spare files, `segment_start` begins a segment, `log` writes, `index` and
+//! rules of the log without payloads, `recover` opens a directory, `segment_pool` keeps spare files, `segment_start` begins a segment, `log` writes, `zero_fill` writes zeros ahead, `index` and
 //! `reader` find entries again, `writer` is the thread that batches. Left to others: what the bytes in an entry mean,
 //! and when to purge.
 

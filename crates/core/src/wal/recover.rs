@@ -111,6 +111,7 @@ pub fn recover(dir: &Path, names: &[String], identity: Identity, files: &Arc<dyn
         let image = &mut place[..sizes[position]];
         segment.file.read_exact_at(image, 0).map_err(|e| unread(segment, e))?;
         let pinned = pins.get(position).map(|next| (next.previous_end, next.previous_checksum));
+        segment.written = pinned.map_or(0, |(end, _)| end);
         state.index.add_segment(segment.header.sequence, segment.handle());
         let sequence = segment.header.sequence;
         let highest = &mut segment.highest_index;

@@ -24,7 +24,7 @@ impl ZeroFill {
         self.bytes_per_sync = (7 * self.bytes_per_sync + bytes) / 8;
     }
 
-    /// Prepares `segment` for a write that ends at `end`. Changes no byte before `end`.
+    /// Follows a write to `segment` that ended at `end`. Changes no byte before `end`.
     pub(super) fn extend(&self, segment: &mut LiveRange, end: u64) -> io::Result<()> {
         if end <= segment.written {
             return Ok(());
@@ -32,10 +32,12 @@ impl ZeroFill {
         let first_page = end.next_multiple_of(PAGE.len() as u64);
         let ahead = if self.bytes_per_sync < IN_BULK { STEP_BYTES } else { 0 };
         let limit = segment.header.size.min(first_page + ahead);
-        for offset in (first_page..limit).step_by(PAGE.len()) {
-            segment.file.write_at(&PAGE[..PAGE.len().min((limit - offset) as usize)], offset)?;
-        }
         segment.written = limit;
-        Ok(())
+        let write_page = |offset| segment.file.write_at(&PAGE[..PAGE.len().min((limit - offset) as usize)], offset);
+        match (first_page..limit).step_by(PAGE.len()).try_for_each(write_page) {
+            // On a copy-on-write file system, the record can fit although the zeros do not.
+            Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => Ok(()),
+            result => result,
+        }
     }
 }

@@ -202,6 +202,30 @@ fn zeros_precede_small_writes_but_not_bulk_writes() {
 }
 
 #[test]
+fn record_is_accepted_if_only_its_zeros_do_not_fit() {
+    let files = SimFiles::new(1);
+    let mut wal = create(&files, 1 << 20);
+    files.fail_after(1, crate::env::files_sim::Fault::NoSpace);
+    wal.write(&[group(1, 1, 1, 1, 100)]).expect("a write");
+    files.heal();
+    wal.close().expect("a close");
+    assert_eq!(reopen(&files, 1 << 20).expect("a sound log").1.entries().len(), 1);
+}
+
+#[test]
+fn crash_during_a_later_zero_fill_keeps_every_acknowledged_record() {
+    for step in 60..220 {
+        let files = SimFiles::new(step);
+        let mut wal = create(&files, 1 << 20);
+        files.fail_after(step, crate::env::files_sim::Fault::Broken);
+        let acknowledged = (1..).take_while(|number| wal.append(&[group(*number, *number, 1, 1, 20_000)]).is_ok()).count();
+        files.crash(step);
+        let found = reopen(&files, 1 << 20).expect("a sound log").1.entries().len();
+        assert!((acknowledged..=acknowledged + 1).contains(&found), "step {step}: {found} of {acknowledged}");
+    }
+}
+
+#[test]
 fn segments_of_bulk_writes_are_not_recycled() {
     let files = SimFiles::new(1);
     let mut wal = create(&files, 1 << 20);
