@@ -21,7 +21,7 @@ use super::log_state::{LogState, MarkEffect};
 use super::reader::WalReader;
 use super::record::{self, BODY_LIMIT, HEAD_SIZE, Kind, RecordPosition};
 use super::recover::{self, LiveRange, Recovered, Replay};
-use super::segment::{FileName, Header};
+use super::segment::{FileName, Header, IN_BULK};
 use super::segment_pool::{SegmentPool, SpareSegment};
 use super::segment_start::{clear_tail, salt, silence, start_segment, start_size};
 use super::zero_fill::ZeroFill;
@@ -60,10 +60,6 @@ impl Default for Options {
         Options { segment_first: failpoint::segment_bytes().unwrap_or(4 << 20), segment_most: 32 << 20, salt: rand::random() }
     }
 }
-
-/// Syncs of this many bytes on average are bulk writes. Zero filling would double their volume and save little. Their segments
-/// are not recycled either: the page cache holds them in large folios, all of which each later small write would dirty.
-pub(super) const IN_BULK: u64 = 32 << 10;
 
 /// What an append did.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

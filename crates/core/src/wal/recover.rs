@@ -73,7 +73,7 @@ pub struct LiveRange {
     pub header: Header,
     /// Highest index of any entry in it; 0 for none.
     pub highest_index: u64,
-    /// It was written in large steps; see [`super::log::IN_BULK`].
+    /// It was written in large steps; see [`super::segment::IN_BULK`].
     pub in_bulk: bool,
     /// Length of the prefix that is known to have been written, with records or zeros.
     pub written: u64,

@@ -8,6 +8,10 @@ use super::Identity;
 use super::record::{u32_at, u64_at};
 use crate::types::{crc32c, crc32c_append};
 
+/// Syncs of this many bytes on average are bulk writes. Zero filling would double their volume and save little. Their segments
+/// are not recycled either: the page cache holds them in large folios, all of which each later small write would dirty.
+pub(super) const IN_BULK: u64 = 32 << 10;
+
 /// Bytes before the first record.
 pub const HEADER_SIZE: usize = 4096;
 /// The format this build writes and reads.

@@ -4,8 +4,8 @@
 
 use std::io;
 
-use super::log::IN_BULK;
 use super::recover::LiveRange;
+use super::segment::IN_BULK;
 
 /// Bytes of zeros written at once.
 const STEP_BYTES: u64 = 256 << 10;
