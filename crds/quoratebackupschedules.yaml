@@ -164,7 +164,8 @@ spec:
               schedule:
                 description: |-
                   Cron schedule with five fields (minute, hour, day of month, month, day of week), or a macro
-                  such as @daily. Backups of one schedule never overlap.
+                  such as @daily. Each run starts with a fixed delay of up to ten minutes. Backups of one
+                  schedule never overlap.
                 maxLength: 128
                 type: string
                 x-kubernetes-validations:

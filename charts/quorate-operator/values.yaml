@@ -29,6 +29,10 @@ watchNamespaces: []
 # the hostpath driver are built in. Never list a zone label: a zonal disk outlives its node.
 volumeNodeLabels: []
 
+# Number of clusters that may restart healthy members at once. With 0, no rollout starts. Repairs
+# do not count, and never wait.
+maxRollouts: 3
+
 # Number of operator pods. Only the pod that holds the Lease is active; the others are standbys.
 # More than one replica requires leaderElection.
 replicas: 1

@@ -55,6 +55,9 @@ pub struct Run {
     /// Additional node labels that a storage driver uses to bind a volume to one node. Do not list zone labels
     #[arg(long = "volume-node-label", env = "QUORATE_VOLUME_NODE_LABELS", value_delimiter = ',', value_name = "LABEL")]
     pub volume_node_labels: Vec<String>,
+    /// Number of clusters that may restart healthy members at once; 0 starts no rollout
+    #[arg(long, default_value_t = crate::fleet::DEFAULT_LIMIT, env = "QUORATE_MAX_ROLLOUTS", value_name = "N")]
+    pub max_rollouts: usize,
     /// Namespace of the operator's pods, and of the Lease for leader election
     #[arg(long, env = "POD_NAMESPACE", default_value = "default", value_name = "NS")]
     pub pod_namespace: String,

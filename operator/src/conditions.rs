@@ -87,21 +87,22 @@ pub fn stall_of(cluster: Option<&QuorateCluster>, uid: Option<String>) -> Option
 }
 
 /// Writes a status in place of the one that was read, if it says something new. Who wrote meanwhile wins.
+/// Returns the object if it was written.
 ///
 /// # Errors
 /// When the API server refuses, a conflict among that.
-pub async fn write<K>(api: &Api<K>, object: &K, status: K::Status) -> kube::Result<()>
+pub async fn write<K>(api: &Api<K>, object: &K, status: K::Status) -> kube::Result<Option<K>>
 where
     K: Resource + HasStatus + Clone + Debug + Serialize + DeserializeOwned,
     K::Status: PartialEq + Default + Clone,
 {
     if object.status().cloned().unwrap_or_default() == status {
-        return Ok(());
+        return Ok(None);
     }
     let mut next = object.clone();
     next.meta_mut().managed_fields = None;
     *next.status_mut() = Some(status);
-    api.update_status(&object.name_any(), &next).await.map(drop)
+    api.update_status(&object.name_any(), &next).await.map(Some)
 }
 
 /// Sets one condition; its time changes only with its status. True when anything changed.

@@ -8,10 +8,14 @@ use kube::runtime::events::Recorder;
 
 use crate::debounce::ErrorDebounce;
 use crate::error::Error;
+use crate::fleet::Fleet;
 use crate::kubernetes::apply;
 use crate::metrics::Metrics;
+use crate::observe::nodes::NodeCache;
 use crate::pki::secrets;
-use crate::resting;
+use crate::resting::Rests;
+use crate::resting::cluster::RestingCluster;
+use crate::resting::schedule::ScheduleInputs;
 
 /// What all reconciles share.
 pub struct ReconcileContext {
@@ -44,7 +48,13 @@ pub struct ReconcileContext {
     /// Since when the dry run of a changed spec has failed.
     pub admission_failing: ErrorDebounce,
     /// Clusters that need no whole reconcile.
-    pub resting: resting::RestingClusters,
+    pub(crate) resting: Rests<RestingCluster>,
+    /// The same for schedules.
+    pub(crate) resting_schedules: Rests<Mutex<ScheduleInputs>>,
+    /// The rollouts of all clusters.
+    pub fleet: Fleet,
+    /// The schedulable nodes.
+    pub(crate) nodes: NodeCache,
 }
 
 impl ReconcileContext {
@@ -65,7 +75,10 @@ impl ReconcileContext {
             failing: ErrorDebounce::default(),
             partly_failing: ErrorDebounce::default(),
             admission_failing: ErrorDebounce::default(),
-            resting: resting::RestingClusters::default(),
+            resting: Rests::default(),
+            resting_schedules: Rests::default(),
+            fleet: Fleet::default(),
+            nodes: NodeCache::default(),
         }
     }
 }

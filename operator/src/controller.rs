@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 use futures::{Stream, StreamExt, TryStreamExt};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::core::{DeserializeGuard, PartialObjectMeta};
 use kube::runtime::controller::{Action, Config};
 use kube::runtime::events::{Event, EventType};
@@ -32,8 +34,10 @@ use crate::view::coverage;
 use crate::{cluster, restore, task};
 use cleanup::Cleanup;
 
-/// Clusters that are worked on at the same time.
+/// Objects of one kind that are reconciled at the same time.
 const PARALLEL: u16 = 16;
+/// The same for clusters. A broken one spends its reconciles waiting for members, which must not delay another's repair.
+const PARALLEL_CLUSTERS: u16 = 128;
 /// Changes within this time make one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(500);
 /// The first and the last pause after reconciles that failed.
@@ -82,15 +86,26 @@ pub async fn run(client: Client, context: ReconcileContext, namespaces: &[String
 async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
     let clusters: Api<Guarded<QuorateCluster>> = scoped(client, namespace);
     let (reader, writer) = reflector::store();
-    let (gone, changed) = (shared.clone(), shared.clone());
+    let (gone, changed, listed) = (shared.clone(), shared.clone(), shared.clone());
+    let mut is_listed = false;
     let cleanup = Cleanup::new(reader.clone(), move |namespace, name| {
         gone.context.metrics.without_cluster(namespace, name);
         gone.context.resting.forget(namespace, name);
+        gone.context.fleet.record(namespace, name, None);
     });
     let on_event = cleanup.clone();
     // Our own writes of the status are no reason for another reconcile.
     let changes = watcher(clusters, watcher::Config::default())
         .default_backoff()
+        // The fleet must know the previous operator's rollouts before the first reconcile, which waits for the listing.
+        .inspect_ok(move |event| match event {
+            watcher::Event::InitApply(DeserializeGuard(Ok(cluster))) if !is_listed => {
+                let state = cluster.status.as_ref().and_then(|status| status.rollout.as_ref()).map(|rollout| rollout.state);
+                listed.context.fleet.record(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), state);
+            }
+            watcher::Event::InitDone => is_listed = true,
+            _ => (),
+        })
         .reflect(writer)
         .inspect(move |event| on_event.after_event(event))
         .applied_objects()
@@ -113,13 +128,16 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
         .touched_objects();
     let of_schedule = |schedule: &Guarded<QuorateBackupSchedule>| Some(schedule.0.as_ref().ok()?.spec.cluster_ref.name.clone());
     let controller = Controller::for_stream(changes, reader)
-        .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL))
+        .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL_CLUSTERS))
         .watches_stream(schedules, told(&shared, of_schedule))
         .watches(scoped::<StatefulSet>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<Service>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<Secret>(client, namespace), ours(), told(&shared, owner_of_secret))
         .watches(scoped::<ConfigMap>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<Job>(client, namespace), ours(), told(&shared, owner_of))
+        .watches(scoped::<PartialObjectMeta<ServiceAccount>>(client, namespace), ours(), told(&shared, owner_of))
+        .watches(scoped::<PartialObjectMeta<PodDisruptionBudget>>(client, namespace), ours(), told(&shared, owner_of))
+        .watches(scoped::<PartialObjectMeta<NetworkPolicy>>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<Pod>(client, namespace), ours(), told(&shared, of_cluster))
         .watches(scoped::<PersistentVolumeClaim>(client, namespace), ours(), told(&shared, of_cluster))
         .watches(
@@ -164,8 +182,12 @@ async fn backups_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared
 
 async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, stop: watch::Receiver<bool>) {
     let (reader, writer) = reflector::store();
-    let (metrics, known) = (shared.context.metrics.clone(), reader.clone());
-    let cleanup = Cleanup::new(reader.clone(), move |namespace, name| metrics.without_schedule(namespace, name));
+    let (gone, changed, of_backup, of_cluster, known) =
+        (shared.clone(), shared.clone(), shared.clone(), shared.clone(), reader.clone());
+    let cleanup = Cleanup::new(reader.clone(), move |namespace, name| {
+        gone.context.metrics.without_schedule(namespace, name);
+        gone.context.resting_schedules.forget(namespace, name);
+    });
     let on_event = cleanup.clone();
     // What changes by itself is looked at in time; our own writes of it are no reason for another reconcile.
     let changes = watcher(scoped::<Guarded<QuorateBackupSchedule>>(client, namespace), watcher::Config::default())
@@ -173,23 +195,26 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
         .reflect(writer)
         .inspect(move |event| on_event.after_event(event))
         .applied_objects()
-        .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default());
+        .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default())
+        // Another schedule may have to yield its incremental backups to this one.
+        .inspect_ok(move |schedule| changed.context.resting_schedules.disturb_all(&schedule.namespace().unwrap_or_default()));
     let controller = Controller::for_stream(changes, reader)
         .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL))
-        .watches(
-            scoped::<Guarded<QuorateBackup>>(client, namespace),
-            watcher::Config::default(),
-            |backup: Guarded<QuorateBackup>| {
-                let name = backup.labels().get(SCHEDULE_LABEL)?.clone();
-                Some(ObjectRef::new(&name).within(&backup.namespace()?))
-            },
-        )
-        .watches(scoped::<Guarded<QuorateCluster>>(client, namespace), watcher::Config::default(), move |cluster| {
-            let Some(cluster) = cluster.0.ok().filter(|cluster| coverage::waiting_since(cluster).is_some()) else {
-                return Vec::new();
-            };
-            matching(&known.state(), cluster.namespace(), |schedule| coverage::is_active(schedule, &cluster.name_any()))
+        .watches(scoped::<Guarded<QuorateBackup>>(client, namespace), watcher::Config::default(), move |backup| {
+            let (namespace, name) = (backup.namespace()?, backup.labels().get(SCHEDULE_LABEL)?);
+            of_backup.context.resting_schedules.disturb(&namespace, name);
+            Some(ObjectRef::new(name).within(&namespace))
         })
+        .watches(scoped::<Guarded<QuorateCluster>>(client, namespace), watcher::Config::default(), move |cluster| {
+            let (all, namespace, name) = (known.state(), cluster.namespace(), cluster.name_any());
+            for own in matching(&all, namespace.clone(), |schedule| schedule.spec.cluster_ref.name == name) {
+                of_cluster.context.resting_schedules.disturb(&own.namespace.unwrap_or_default(), &own.name);
+            }
+            let is_waiting = cluster.0.is_ok_and(|cluster| coverage::waiting_since(&cluster).is_some());
+            matching(&all, namespace, |schedule| is_waiting && coverage::is_active(schedule, &name))
+        })
+        .watches(scoped::<Guarded<QuorateBackupStore>>(client, namespace), watcher::Config::default(), wake_schedules(&shared))
+        .watches(scoped::<PartialObjectMeta<Secret>>(client, namespace), without_helm_releases(), wake_schedules(&shared))
         .graceful_shutdown_on(stopped(stop));
     let work = |object: Arc<Guarded<QuorateBackupSchedule>>, shared: Arc<Shared>| {
         let (name, namespace, cleanup) = (object.name_any(), object.namespace().unwrap_or_default(), cleanup.clone());
@@ -259,17 +284,28 @@ async fn access_in<K: StoreObject>(client: &Client, namespace: Option<&str>, sha
                 matching(&of_role.state(), role.namespace(), uses)
             })
             // Only metadata, because these Secrets have no label to select them by.
-            .watches(
-                scoped::<PartialObjectMeta<Secret>>(client, namespace),
-                watcher::Config::default().fields("type!=helm.sh/release.v1"),
-                move |secret| matching(&of_secret.state(), secret.namespace(), |user| user.uses_secret(&secret.name_any())),
-            );
+            .watches(scoped::<PartialObjectMeta<Secret>>(client, namespace), without_helm_releases(), move |secret| {
+                matching(&of_secret.state(), secret.namespace(), |user| user.uses_secret(&secret.name_any()))
+            });
     }
     let work = |object: Arc<Guarded<K>>, shared: Arc<Shared>| async move {
         let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
         timed(&shared, &*object, access::reconcile::<K>(&shared.context, &name, &namespace)).await
     };
     drain(controller.run(work, again::<Guarded<K>>, shared)).await;
+}
+
+fn without_helm_releases() -> watcher::Config {
+    watcher::Config::default().fields("type!=helm.sh/release.v1")
+}
+
+/// Ends the rest of the schedules in a changed object's namespace. Their next periodic reconcile reads it.
+fn wake_schedules<K: Resource>(shared: &Arc<Shared>) -> impl Fn(K) -> Option<ObjectRef<Guarded<QuorateBackupSchedule>>> + use<K> {
+    let shared = shared.clone();
+    move |object| {
+        shared.context.resting_schedules.disturb_all(&object.namespace()?);
+        None
+    }
 }
 
 /// Returns the objects in `namespace` for which `is_affected` holds.

@@ -3,15 +3,24 @@
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 const FIELDS: [&str; 5] = ["minute", "hour", "day of month", "month", "day of week"];
+
+/// The bound of a run's delay, in seconds.
+const MAX_DELAY: i64 = 600;
+
+/// Returns an object's offset for [`Cron::delayed`], which spreads the work of objects with the same schedule.
+pub fn offset(namespace: &str, name: &str) -> i64 {
+    i64::from_str_radix(&crate::short_hash(format!("{namespace}/{name}").as_bytes()), 16).unwrap_or(0) % MAX_DELAY
+}
 
 /// A schedule in its time zone.
 #[derive(Clone, Debug)]
 pub struct Cron {
     zone: TimeZone,
     pattern: croner::Cron,
+    offset: i64,
 }
 
 impl Cron {
@@ -35,12 +44,36 @@ impl Cron {
                 None => format!("{text:?} is not five fields as in crontab: {error}"),
             }
         })?;
-        Ok(Self { zone: zone.map_or(Ok(TimeZone::UTC), known)?, pattern })
+        Ok(Self { zone: zone.map_or(Ok(TimeZone::UTC), known)?, pattern, offset: 0 })
     }
 
-    /// The first minute after `after` that the schedule names. None when it names none, such as the 30th of February.
+    /// Delays each run by `offset` seconds, modulo the time to the following run.
+    pub fn delayed(self, offset: i64) -> Self {
+        Self { offset, ..self }
+    }
+
+    /// The start of the first run that is named after `after`. None if there is none, such as on the 30th of February.
     pub fn next(&self, after: Timestamp) -> Option<Timestamp> {
-        timestamp(&self.pattern.find_next_occurrence(&self.zoned(after)?, false).ok()?)
+        self.upcoming(after, after)
+    }
+
+    /// The first start after `now` of a run that is named after `from`.
+    pub fn upcoming(&self, from: Timestamp, now: Timestamp) -> Option<Timestamp> {
+        let pending = self.named_until(now).filter(|named| *named > from).map(|named| self.start(named));
+        pending.filter(|start| *start > now).or_else(|| Some(self.start(self.named_after(now)?)))
+    }
+
+    fn named_after(&self, time: Timestamp) -> Option<Timestamp> {
+        timestamp(&self.pattern.find_next_occurrence(&self.zoned(time)?, false).ok()?)
+    }
+
+    fn named_until(&self, time: Timestamp) -> Option<Timestamp> {
+        timestamp(&self.pattern.find_previous_occurrence(&self.zoned(time)?, true).ok()?)
+    }
+
+    fn start(&self, named: Timestamp) -> Timestamp {
+        let gap = self.named_after(named).map_or(MAX_DELAY, |next| next.as_second() - named.as_second());
+        named + SignedDuration::from_secs(self.offset % gap.max(1))
     }
 
     fn zoned(&self, time: Timestamp) -> Option<ZonedDateTime> {
@@ -62,9 +95,13 @@ fn timestamp(time: &ZonedDateTime) -> Option<Timestamp> {
     Timestamp::from_second(time.timestamp().as_second()).ok()
 }
 
-/// The last time after `from` and not after `now` at which a backup was due.
+/// The last start, not after `now`, of a run that is named after `from`.
 pub fn last_due(cron: &Cron, from: Timestamp, now: Timestamp) -> Option<Timestamp> {
-    timestamp(&cron.pattern.find_previous_occurrence(&cron.zoned(now)?, true).ok()?).filter(|due| *due > from)
+    let mut named = cron.named_until(now)?;
+    if cron.start(named) > now {
+        named = cron.named_until(named - SignedDuration::from_secs(1))?;
+    }
+    (named > from).then(|| cron.start(named))
 }
 
 #[cfg(test)]
@@ -127,5 +164,25 @@ mod tests {
             let error = Cron::parse(schedule, None).unwrap_err();
             assert!(error.contains(schedule) && error.contains(cause), "{error}");
         }
+    }
+
+    #[test]
+    fn delayed_schedule_loses_and_repeats_no_run() {
+        let time = |second| Timestamp::from_second(second).unwrap();
+        for (text, period, delay) in [("0 * * * *", 3600, 437), ("* * * * *", 60, 17)] {
+            let cron = Cron::parse(text, None).unwrap().delayed(437);
+            // The first run was recorded without a delay.
+            let (mut last, mut starts) = (time(period), Vec::new());
+            for now in (period..4 * period).step_by(7).map(time) {
+                if let Some(due) = last_due(&cron, last, now) {
+                    starts.push(due.as_second());
+                    last = due;
+                }
+                assert_eq!(cron.upcoming(last, now), Some(time((starts.len() as i64 + 2) * period + delay)));
+            }
+            assert_eq!(starts, [2 * period + delay, 3 * period + delay]);
+        }
+        let offsets: std::collections::BTreeSet<_> = (0..100).map(|tenant| offset(&format!("tenant-{tenant}"), "kv")).collect();
+        assert!(offsets.len() > 80 && offsets.iter().all(|offset| (0..MAX_DELAY).contains(offset)));
     }
 }

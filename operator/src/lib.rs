@@ -30,6 +30,7 @@ pub mod cron;
 mod debounce;
 pub mod error;
 mod expiry;
+pub mod fleet;
 pub mod http;
 pub mod kubernetes;
 pub mod leader_election;

@@ -10,6 +10,7 @@ use kube::Client;
 use kube::runtime::events::{Recorder, Reporter};
 use quorate_operator::args::{Arguments, Command, Run};
 use quorate_operator::context::ReconcileContext;
+use quorate_operator::fleet::Fleet;
 use quorate_operator::leader_election::Election;
 use quorate_operator::metrics::Metrics;
 use quorate_operator::{controller, crd, http};
@@ -92,6 +93,7 @@ async fn run(settings: Run) -> Result<ExitCode, Box<dyn std::error::Error>> {
     let recorder = Recorder::new(client.clone(), Reporter { controller: "quorate-operator".into(), instance: Some(identity) });
     let mut context = ReconcileContext::new(client, settings.image, recorder, metrics.clone());
     context.volume_node_labels = settings.volume_node_labels;
+    context.fleet = Fleet::new(settings.max_rollouts);
     context.operator_namespace = settings.pod_namespace;
     let (stop, stopped) = watch::channel(false);
     let work = controller::run(watching, context, &settings.namespaces, stopped);

@@ -1,129 +1,82 @@
-//! Clusters at rest: between two whole reconciles their members are asked how they are, and the API server is asked nothing, until something of
-//! the cluster changes. With a thousand clusters that is what an operator costs.
+//! Remembers what the last full reconcile of an object read, until a watch reports a change.
 //!
-//! In: what a whole reconcile saw, and word of every change of the cluster and its objects. Out: whether the next reconcile may be spared.
+//! While an object rests, its reconciles ask only its pods, and not the API server.
+
+pub mod cluster;
+pub mod schedule;
 
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use quorate_client::proto::etcdserverpb::Member;
+/// The longest time without a full reconcile. It bounds the repair of anything that no watch reports.
+const LONGEST: Duration = Duration::from_secs(1800);
 
-use crate::member_client::{ClusterProbe, Identity, MemberAddress, Members};
-use crate::observe::is_up_to_date;
-use crate::status::lag;
-use crate::types::Ordinal;
-
-/// Until the members are asked again.
-pub const PACE: Duration = Duration::from_secs(30);
-/// The longest time without a whole reconcile: what nobody tells of, such as an edited budget, is put right within it.
-const LONGEST: Duration = Duration::from_secs(300);
-/// The same where something may be due by the clock, which knows minutes.
-const BY_THE_CLOCK: Duration = Duration::from_secs(60);
-
-/// Namespace and name.
-type Key = (String, String);
-
-/// A cluster that a whole reconcile found as wished.
-pub struct RestingCluster {
-    /// Where its members are asked.
-    pub targets: Vec<MemberAddress>,
-    /// What they are shown.
-    pub identity: Option<Identity>,
-    /// The store that is meant.
-    pub store: Option<u64>,
-    /// What they said.
-    pub survey: ClusterProbe,
-    /// Something may be due by the clock.
-    pub by_the_clock: bool,
-}
-
-/// What members say that makes a difference.
-#[derive(Clone, Debug, PartialEq)]
-struct Glance {
-    /// The number of errors in each status. A full disk changes nothing in Kubernetes.
-    errors: Vec<usize>,
-    /// The lag that the status shows for each member.
-    lags: Vec<Option<i64>>,
-    members: Option<Vec<Member>>,
-    /// Slots that answer, each with the leader it knows and whether it is up to date.
-    answers: Vec<(Ordinal, u64, bool)>,
-    alarms: Vec<String>,
-    is_full: bool,
-}
-
-impl Glance {
-    fn of(survey: &ClusterProbe) -> Self {
-        let answers = survey.answers.iter().map(|(slot, answer)| (*slot, answer.leader, is_up_to_date(answer, survey))).collect();
-        let errors = survey.answers.values().map(|status| status.errors.len()).collect();
-        let lags = survey.answers.values().map(|status| lag::of(status, survey)).collect();
-        Self { errors, lags, members: survey.members.clone(), answers, alarms: survey.alarms.clone(), is_full: survey.is_full }
-    }
-}
-
-#[derive(Default)]
-struct Entry {
-    /// How many changes there have been.
+struct Entry<T> {
+    /// The number of changes so far.
     changes: u64,
-    rest: Option<(Instant, RestingCluster, Glance)>,
+    rest: Option<(Instant, Arc<T>)>,
 }
 
-/// All of them.
-#[derive(Default)]
-pub struct RestingClusters(Mutex<HashMap<Key, Entry>>);
+/// The rests of one kind of object, by namespace and name.
+pub struct Rests<T>(Mutex<HashMap<(String, String), Entry<T>>>);
 
-impl RestingClusters {
-    fn with<T>(&self, namespace: &str, name: &str, change: impl FnOnce(&mut Entry) -> T) -> T {
-        let mut clusters = self.0.lock().expect("no one panics in there");
-        change(clusters.entry((namespace.to_string(), name.to_string())).or_default())
+impl<T> Default for Rests<T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<T> Entry<T> {
+    fn disturb(&mut self) {
+        (self.changes, self.rest) = (self.changes + 1, None);
+    }
+}
+
+impl<T> Rests<T> {
+    fn entries(&self) -> MutexGuard<'_, HashMap<(String, String), Entry<T>>> {
+        self.0.lock().expect("the lock is not poisoned")
     }
 
-    /// Changes an existing entry. Events for a cluster's pods and volumes also arrive after its deletion.
-    fn update(&self, namespace: &str, name: &str, change: impl FnOnce(&mut Entry)) {
-        let mut clusters = self.0.lock().expect("no one panics in there");
-        clusters.entry((namespace.to_string(), name.to_string())).and_modify(change);
+    /// Changes an existing entry. Events for an object's dependents also arrive after its deletion.
+    fn update(&self, namespace: &str, name: &str, change: impl FnOnce(&mut Entry<T>)) {
+        self.entries().entry((namespace.into(), name.into())).and_modify(change);
     }
 
-    /// Something of the cluster changed: the next reconcile looks at everything.
+    /// Ends the object's rest, because something of it has changed.
     pub fn disturb(&self, namespace: &str, name: &str) {
-        self.update(namespace, name, |entry| {
-            entry.changes += 1;
-            entry.rest = None;
-        });
+        self.update(namespace, name, Entry::disturb);
     }
 
-    /// The cluster is gone.
+    /// Ends the rest of every object in `namespace`.
+    pub fn disturb_all(&self, namespace: &str) {
+        self.entries().iter_mut().filter(|(key, _)| key.0 == namespace).for_each(|(_, entry)| entry.disturb());
+    }
+
+    /// Removes the entry of a deleted object.
     pub fn forget(&self, namespace: &str, name: &str) {
-        self.0.lock().expect("no one panics in there").remove(&(namespace.to_string(), name.to_string()));
+        self.entries().remove(&(namespace.into(), name.into()));
     }
 
-    /// How many changes there were before a reconcile begins to look.
-    pub fn changes(&self, namespace: &str, name: &str) -> u64 {
-        self.with(namespace, name, |entry| entry.changes)
+    /// Ends the rest before a full reconcile. Returns the token for [`Self::rest`].
+    pub fn begin(&self, namespace: &str, name: &str) -> u64 {
+        let mut entries = self.entries();
+        let entry = entries.entry((namespace.into(), name.into())).or_insert(Entry { changes: 0, rest: None });
+        entry.disturb();
+        entry.changes
     }
 
-    /// A whole reconcile, which began after so many changes, found the cluster as wished; `None`: it did not.
-    pub fn found(&self, namespace: &str, name: &str, changes: u64, rest: Option<RestingCluster>) {
-        self.update(namespace, name, |entry| {
-            let rest = rest.filter(|_| entry.changes == changes);
-            entry.rest = rest.map(|rest| {
-                let seen = Glance::of(&rest.survey);
-                (Instant::now() + if rest.by_the_clock { BY_THE_CLOCK } else { LONGEST }, rest, seen)
-            });
-        });
+    /// Lets the object rest for at most `limit`, unless it has changed since [`Self::begin`] returned `token`.
+    pub fn rest(&self, namespace: &str, name: &str, token: u64, state: T, limit: Duration) {
+        // The objects of an operator that has just started should not all wake at once.
+        let until = Instant::now() + limit.min(LONGEST.mul_f64(rand::random_range(0.8..1.0)));
+        self.update(namespace, name, |entry| entry.rest = (entry.changes == token).then(|| (until, Arc::new(state))));
     }
 
-    /// Nothing has changed since, and the members say what they said: this reconcile may be spared.
-    pub async fn lasts(&self, namespace: &str, name: &str) -> bool {
-        let asked = self.with(namespace, name, |entry| {
-            let (until, rest, seen) = entry.rest.as_ref()?;
-            // A timeout only causes a full reconcile, which waits longer.
-            let members = Members::new(rest.targets.clone(), rest.identity.as_ref(), Duration::ZERO).ok()?;
-            (Instant::now() < *until).then(|| (members, rest.store, seen.clone(), entry.changes))
-        });
-        let Some((members, store, seen, changes)) = asked else { return false };
-        let same = members.is_empty() || Glance::of(&members.survey(store, false).await) == seen;
-        same && self.changes(namespace, name) == changes
+    /// Returns the state of a resting object.
+    pub fn get(&self, namespace: &str, name: &str) -> Option<Arc<T>> {
+        let rest = self.entries().get(&(namespace.into(), name.into()))?.rest.clone();
+        rest.filter(|(until, _)| Instant::now() < *until).map(|(_, state)| state)
     }
 }
 
@@ -131,79 +84,32 @@ impl RestingClusters {
 mod tests {
     use super::*;
 
-    fn asleep() -> RestingCluster {
-        let (targets, survey) = (Vec::new(), ClusterProbe::default());
-        RestingCluster { targets, identity: None, store: None, survey, by_the_clock: false }
-    }
-
-    /// A reconcile is spared only where a whole one found all well and nothing has changed since it began to look.
-    #[tokio::test]
-    async fn what_disturbs() {
-        let all = RestingClusters::default();
-        assert!(!all.lasts("ns", "kv").await, "nobody has looked yet");
-        let before = all.changes("ns", "kv");
-        all.found("ns", "kv", before, Some(asleep()));
-        assert!(all.lasts("ns", "kv").await && !all.lasts("other", "kv").await);
+    #[test]
+    fn rest_needs_a_full_reconcile_without_a_concurrent_change() {
+        let all = Rests::default();
+        let rest = |token, limit| {
+            all.rest("ns", "kv", token, (), limit);
+            all.get("ns", "kv").is_some()
+        };
+        let token = all.begin("ns", "kv");
+        assert!(rest(token, Duration::MAX) && all.get("other", "kv").is_none());
         all.disturb("ns", "kv");
-        assert!(!all.lasts("ns", "kv").await);
-        all.found("ns", "kv", before, Some(asleep()));
-        assert!(!all.lasts("ns", "kv").await, "it changed while it was looked at");
-        all.found("ns", "kv", all.changes("ns", "kv"), Some(asleep()));
-        assert!(all.lasts("ns", "kv").await);
-        all.found("ns", "kv", all.changes("ns", "kv"), None);
-        assert!(!all.lasts("ns", "kv").await);
+        assert!(all.get("ns", "kv").is_none() && !rest(token, Duration::MAX));
+        assert!(!rest(all.begin("ns", "kv"), Duration::ZERO));
+        assert!(rest(all.begin("ns", "kv"), Duration::MAX));
+        all.disturb_all("other");
+        assert!(all.get("ns", "kv").is_some());
+        all.disturb_all("ns");
+        assert!(all.get("ns", "kv").is_none());
     }
 
     #[test]
-    fn deleted_cluster_leaves_no_entry() {
-        let all = RestingClusters::default();
-        let before = all.changes("ns", "kv");
+    fn deleted_object_leaves_no_entry() {
+        let all = Rests::default();
+        let token = all.begin("ns", "kv");
         all.forget("ns", "kv");
         all.disturb("ns", "kv");
-        all.found("ns", "kv", before, Some(asleep()));
-        assert!(all.0.lock().unwrap().is_empty());
-    }
-
-    #[test]
-    fn new_status_error_ends_the_rest() {
-        let glance = |errors: Vec<String>| {
-            let status = quorate_client::proto::etcdserverpb::StatusResponse { errors, ..Default::default() };
-            Glance::of(&ClusterProbe { answers: [(0, status)].into(), ..ClusterProbe::default() })
-        };
-        assert!(glance(Vec::new()) != glance(vec![quorate_client::proto::DISK_FULL.into()]));
-    }
-
-    #[test]
-    fn lag_ends_the_rest_and_writes_do_not() {
-        let glance = |applied: [u64; 2]| {
-            let status = |index| quorate_client::proto::etcdserverpb::StatusResponse {
-                leader: 1,
-                raft_index: index,
-                raft_applied_index: index,
-                ..Default::default()
-            };
-            Glance::of(&ClusterProbe {
-                answers: (0..).zip(applied.map(status)).collect(),
-                members: Some(Vec::new()),
-                ..ClusterProbe::default()
-            })
-        };
-        assert_eq!(glance([10, 10]), glance([9000, 8990]));
-        assert_ne!(glance([10, 10]), glance([9000, 7000]));
-    }
-
-    /// A member that does not answer any more, or another leader, is a difference; another size is none.
-    #[test]
-    fn what_members_say() {
-        use quorate_client::proto::etcdserverpb::StatusResponse;
-        let survey = |leader: u64, size: i64, slots: u32| {
-            let answer = StatusResponse { leader, db_size: size, ..StatusResponse::default() };
-            Glance::of(&ClusterProbe {
-                answers: (0..slots).map(|slot| (slot, answer.clone())).collect(),
-                ..ClusterProbe::default()
-            })
-        };
-        assert_eq!(survey(1, 5, 3), survey(1, 9, 3));
-        assert!(survey(1, 5, 3) != survey(2, 5, 3) && survey(1, 5, 3) != survey(1, 5, 2));
+        all.rest("ns", "kv", token, (), Duration::MAX);
+        assert!(all.entries().is_empty());
     }
 }

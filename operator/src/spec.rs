@@ -7,7 +7,7 @@ use kube::ResourceExt;
 
 use crate::crd::QuorateCluster;
 use crate::crd::cluster::{QuorateClusterSpec, TlsMode};
-
+use crate::cron::{self, Cron};
 use crate::types::Ordinal;
 
 /// A cluster that can be built.
@@ -23,6 +23,8 @@ pub struct ValidatedCluster {
     pub stamp: String,
     /// What is wanted. `replicas` is 0 if the cluster hibernates.
     pub spec: QuorateClusterSpec,
+    /// The number of members while the cluster is awake.
+    pub size: u32,
     /// The server's image.
     pub image: String,
     /// What members listen at: every address. Those of IPv6 are only asked for where pods are reached by them, since a machine may
@@ -64,6 +66,9 @@ pub enum ValidationError {
     /// An inherited label or annotation is reserved or invalid.
     #[error("spec.inheritedMetadata.{0}")]
     InheritedMetadata(String),
+    /// The members' external address is invalid.
+    #[error("spec.service.members.address must be HOST or HOST:PORT, with a port from 1 to 65535 for every ordinal up to 7")]
+    MemberAddress,
     /// Mode Secret without secrets.
     #[error("spec.tls.mode is Secret, but spec.tls.secretRefs is missing")]
     NoSecrets,
@@ -107,6 +112,9 @@ pub fn validate(cluster: &QuorateCluster, default_image: Option<&str>) -> Result
     if spec.tls.mode == TlsMode::CertManager && spec.tls.issuer_ref.is_none() {
         return Err(ValidationError::NoIssuer);
     }
+    if spec.service.members.as_ref().is_some_and(|members| !members.is_valid()) {
+        return Err(ValidationError::MemberAddress);
+    }
     if let Some(problem) = spec.inherited_metadata.problem() {
         return Err(ValidationError::InheritedMetadata(problem));
     }
@@ -121,6 +129,10 @@ pub fn validate(cluster: &QuorateCluster, default_image: Option<&str>) -> Result
         namespace: cluster.namespace().ok_or(ValidationError::Incomplete("namespace"))?,
         stamp: cluster.status.as_ref().and_then(|status| status.origin.clone()).unwrap_or_else(|| uid.clone()),
         uid,
+        size: match cluster.spec.replicas.unsigned_abs() {
+            0 => cluster.status.as_ref().map_or(0, |status| status.members.len().try_into().unwrap_or(0)),
+            replicas => replicas,
+        },
         spec,
         image,
         listen: crate::address::every_address(""),
@@ -248,6 +260,11 @@ impl ValidatedCluster {
         if self.spec.service.asks_for_ipv6() { crate::address::every_address("::") } else { self.listen }
     }
 
+    /// Reads one of the maintenance schedules, with the cluster's offset.
+    pub fn maintenance_schedule(&self, text: &str) -> Result<Cron, String> {
+        Ok(Cron::parse(text, self.spec.maintenance.time_zone.as_deref())?.delayed(cron::offset(&self.namespace, &self.name)))
+    }
+
     /// Returns true if the cluster continues with the volumes of a deleted one.
     pub fn adopts_volumes(&self) -> bool {
         self.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.from_volumes)
@@ -320,6 +337,23 @@ impl ValidatedCluster {
     /// Where clients find the cluster.
     pub fn endpoint(&self) -> String {
         format!("{}://{}-client.{}.svc:2379", self.scheme(), self.name, self.namespace)
+    }
+
+    /// Returns the ordinals of the members that clients may use. During an import there are none.
+    fn client_ordinals(&self) -> std::ops::Range<Ordinal> {
+        0..if self.awaits_import { 0 } else { self.size }
+    }
+
+    /// Returns the client URLs of the Service and of each member.
+    pub fn endpoints(&self) -> Vec<String> {
+        let members = self.client_ordinals().map(|slot| format!("{}://{}:2379", self.scheme(), self.host(&self.pod(slot))));
+        [self.endpoint()].into_iter().chain(members).collect()
+    }
+
+    /// Returns each member's client URL outside Kubernetes.
+    pub fn external_endpoints(&self) -> Vec<String> {
+        let Some(members) = &self.spec.service.members else { return Vec::new() };
+        self.client_ordinals().map(|slot| format!("{}://{}", self.scheme(), members.authority(slot))).collect()
     }
 
     /// The Secrets that are mounted into pods and that the operator shows: server, peer, operator.

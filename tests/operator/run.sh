@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# run.sh [lifecycle|short|full|cert-manager|upgrade|endurance|quick-start]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
+# run.sh [lifecycle|short|full|cert-manager|upgrade|endurance|quick-start|fleet]     the operator in a real Kubernetes on this machine, whose own API server runs on Quorate.
 #
 # Brings up the lab with three nodes, builds and imports the image, installs the operator by its chart, makes a cluster of three,
 # puts a second kube-apiserver on it, and works on the cluster, step by step, while clients write and read. After each step every
 # acknowledged write must be there. Prints a line a step: seconds, longest time without an acknowledged write, lost writes.
 # lifecycle (CI) scales the cluster, backs it up and restores it in place under that API server.
 # short (make test-system) includes scaling, a rollout, a repair, quorum recovery and a restore in place. full runs every step.
-# cert-manager, upgrade, endurance and quick-start each run one scenario, without those clients.
+# cert-manager, upgrade, endurance, quick-start and fleet each run one scenario, without those clients.
 #
 #   BIN            folder of the release programs (default target/release), quorate-operator and operator-load among them
 #   E2E_KEEP       1 leaves the lab running at the end; LAB_RUN=... tests/kubernetes/lab.sh down ends it
@@ -18,10 +18,10 @@ set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 tier=${1:-full}
 case $tier in
-  lifecycle|short|full|endurance|quick-start) ;;
+  lifecycle|short|full|endurance|quick-start|fleet) ;;
   upgrade) : "${OLDER:?must name the directory of an older release}" ;&
   cert-manager) : "${CERT_MANAGER:?must name the controller}" "${CERT_MANAGER_CRDS:?must name the directory of its CRDs}" ;;
-  *) echo "usage: run.sh [lifecycle|short|full|cert-manager|upgrade|endurance|quick-start]" >&2; exit 2 ;;
+  *) echo "usage: run.sh [lifecycle|short|full|cert-manager|upgrade|endurance|quick-start|fleet]" >&2; exit 2 ;;
 esac
 . "$here/../kubernetes/check.sh"
 BIN=$(realpath "${BIN:-$here/../../target/release}")
@@ -48,6 +48,7 @@ mkdir -p "$work/keys"
 . "$here/mistakes.sh"
 . "$here/platform.sh"
 . "$here/tenants.sh"
+. "$here/fleet.sh"
 . "$here/quotas.sh"
 . "$here/volume_snapshots.sh"
 . "$here/older.sh"
@@ -78,7 +79,7 @@ images() {
   lab node 1 exec ctr -n k8s.io images import "$work/kube.tar"
   rm -rf "$work/kube" "$work/kube.tar"
   [ "$tier" != full ] || image_of_etcd || return 1
-  [[ $tier = full || $tier = endurance ]] || return 0
+  [[ $tier = full || $tier = endurance || $tier = fleet ]] || return 0
   mkdir -p "$work/s3" && cp "$("$here/../harness/s3/build.sh")" "$work/s3/versitygw" && "$here/../kubernetes/image.sh" localhost/s3:e2e "$work/s3" "$work/s3.tar" /versitygw || return 1
   for i in 1 2 3; do lab node "$i" exec ctr -n k8s.io images import "$work/s3.tar" || return 1; done
   rm -rf "$work/s3" "$work/s3.tar"
@@ -129,6 +130,9 @@ case $tier in
     conclude ;;
   endurance)
     endurance
+    conclude ;;
+  fleet)
+    fleet
     conclude ;;
   quick-start)
     check "the quick start's commands create three members" quick_start

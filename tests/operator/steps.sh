@@ -26,13 +26,16 @@ resources_are_guarded() {
 }
 
 # --- a kube-apiserver on it
+guest_keys() {
+  local keys=$work/guest
+  mkdir -p "$keys" && openssl ecparam -name prime256v1 -genkey -noout -out "$keys/accounts.key" 2>/dev/null &&
+    openssl ec -in "$keys/accounts.key" -pubout -out "$keys/accounts.pub" 2>/dev/null && echo 'guest-token,admin,admin,system:masters' > "$keys/tokens.csv"
+}
 # guest_up [FLAG...]: GUEST_SETTINGS replaces the container's `resources` line.
 guest_up() {
   local keys=$work/guest flag flags=
   for flag; do flags+="\n            - $flag"; done
-  mkdir -p "$keys" && openssl ecparam -name prime256v1 -genkey -noout -out "$keys/accounts.key" 2>/dev/null &&
-    openssl ec -in "$keys/accounts.key" -pubout -out "$keys/accounts.pub" 2>/dev/null && echo 'guest-token,admin,admin,system:masters' > "$keys/tokens.csv" || return 1
-  k create secret generic guest-keys --from-file="$keys" &&
+  guest_keys && k create secret generic guest-keys --from-file="$keys" &&
     sed "s/NAME/$CLUSTER/g; s|- /kube-apiserver|&$flags|; s/resources: .*/${GUEST_SETTINGS:-&}/" "$here/objects/guest.yaml" | k apply -f - &&
     k rollout status deployment/guest --timeout=120s || { k logs deployment/guest --tail=20; return 1; }
 }

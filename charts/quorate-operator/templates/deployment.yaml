@@ -65,6 +65,8 @@ spec:
             - name: QUORATE_VOLUME_NODE_LABELS
               value: {{ join "," . | quote }}
             {{- end }}
+            - name: QUORATE_MAX_ROLLOUTS
+              value: {{ ternary .Values.maxRollouts 3 (hasKey .Values "maxRollouts") | quote }}
             - name: QUORATE_LEASE
               value: {{ include "operator.fullname" . }}
             - name: QUORATE_IMAGE

@@ -10,6 +10,7 @@ pub mod store;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+pub use quorate_backup_types::objects;
 
 /// This second, as Kubernetes writes times.
 pub fn now() -> Time {

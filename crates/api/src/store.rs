@@ -4,11 +4,47 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use crate::crd::backup::QuorateBackupStoreSpec;
+use crate::crd::cluster::{QuorateClusterSpec, TlsMode};
 use crate::crd::{QuorateBackupSchedule, QuorateBackupStore};
 use crate::kubernetes;
 
-/// The store's annotation that requests a listing: `TOKEN:DIRECTORY`.
+/// The store's annotation that holds a [`Request`] of the plugin.
 pub const REQUEST: &str = "quorate.io/list";
+
+/// The work of a Job that reads a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request<'a> {
+    /// Print the catalog of this directory.
+    Catalog(&'a str),
+    /// Serve objects from the backups of this cluster.
+    Objects(&'a str),
+}
+
+impl<'a> Request<'a> {
+    /// Returns the annotation's value. A new `token` starts a new Job.
+    pub fn encode(self, token: i64) -> String {
+        match self {
+            Self::Catalog(directory) => format!("{token}:{directory}"),
+            Self::Objects(cluster) => format!("objects/{token}:{cluster}"),
+        }
+    }
+
+    /// Reads the annotation's value.
+    pub fn decode(text: &'a str) -> Self {
+        let (token, subject) = text.split_once(':').unwrap_or_default();
+        if token.starts_with("objects/") { Self::Objects(subject) } else { Self::Catalog(subject) }
+    }
+}
+
+/// Returns the Secret whose certificate may read all of the cluster's data. `None` without TLS.
+pub fn full_access_secret(cluster: &str, spec: &QuorateClusterSpec) -> Option<String> {
+    match &spec.tls.secret_refs {
+        _ if spec.tls.mode == TlsMode::Disabled => None,
+        Some(secrets) => Some(secrets.client.name.clone()),
+        None if spec.auth.is_some_and(|auth| auth.enabled) => Some(format!("{cluster}-operator-tls")),
+        None => Some(format!("{cluster}-client-tls")),
+    }
+}
 
 /// The object's name in a store: what the store says all names begin with, then this.
 pub fn object_name(store: &QuorateBackupStoreSpec, name: &str) -> String {

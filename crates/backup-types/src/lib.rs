@@ -1,5 +1,6 @@
 //! The types that both the backup agents and the custom resources use. Neither must compile the other's dependencies.
 
+pub mod objects;
 pub mod restore_plan;
 
 use clap::ValueEnum;

@@ -28,7 +28,7 @@ pub mod pod;
 mod proxy;
 mod report;
 pub mod restore;
-pub use quorate_backup_types::restore_plan;
+pub use quorate_backup_types::{objects, restore_plan};
 pub mod retention;
 pub mod schedule;
 mod signals;

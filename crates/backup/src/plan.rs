@@ -156,6 +156,11 @@ impl<'a> Planner<'a> {
         Some(self.resolve(self.source.target()?).ok()?.full.name)
     }
 
+    /// Returns the name of the usable full backup with the highest revision.
+    pub fn newest_backup(&self) -> Option<String> {
+        self.catalog.fulls().filter(|full| full.is_usable()).max_by_key(|full| full.manifest.revision).map(|full| full.name.clone())
+    }
+
     /// Returns the plan for the files that are not known to be damaged.
     pub async fn plan(&mut self) -> Result<Planned, Error> {
         loop {

@@ -36,7 +36,12 @@ pub const LIMIT: Flag = flag("limit", Kind::Uint, "maximum number of groups and 
 /// Of `snapshot objects`.
 pub const OBJECTS: &[Flag] = &[
     flag("namespace", Kind::Text, "select this namespace and all objects in it").short('n'),
-    flag("rev", Kind::Int, "revision at which to read the objects (0: the latest revision)"),
+    flag("resource", Kind::Text, "select this resource or kind, such as secrets or Deployment"),
+    flag("name", Kind::Text, "select the objects with this name"),
+    flag("rev", Kind::Int, "revision at which to read the objects (0: a file's latest revision)"),
+    flag("time", Kind::Text, "time at which to read the objects from a backup URL (default: print the deleted objects)"),
+    flag("keys", Kind::Text, "directory with the encryption keys of a backup URL"),
+    flag("accept-data-loss", Kind::Bool, "proceed even if the backups lack a part of the requested state"),
     ETCD_PREFIX,
 ];
 

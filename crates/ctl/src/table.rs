@@ -120,8 +120,8 @@ const COMMANDS: &[Command] = &[
     top("move-leader", "<member id>", "Transfers leadership to another member", CLUSTER, &[], run!(move_leader::run)),
     top(
         "restore-object",
-        "<file> [key or prefix]",
-        "Prints Kubernetes objects from a snapshot as manifests for kubectl apply",
+        "<file or backup URL> [key or prefix]",
+        "Prints Kubernetes objects from a snapshot or from backups as manifests for kubectl apply",
         CLUSTER,
         utl::OBJECTS,
         run!(offline::objects),

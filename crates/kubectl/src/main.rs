@@ -1,17 +1,23 @@
 //! `kubectl quorate`: looks after Quorate clusters from the command line. It asks the API server alone, by the rights of whoever runs it;
 //! the operator does the work.
 
+mod access;
 mod act;
 mod catalog;
 mod connection;
+mod ctl;
 mod logs;
 mod member_table;
 mod problems;
 mod report;
+mod restore_object;
+mod rollouts;
 mod status;
+mod store_job;
 
 use std::io::Write;
-use std::process::ExitCode;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{ExitCode, ExitStatus};
 use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -47,12 +53,22 @@ enum Command {
         #[arg(short, long, value_name = "FORMAT")]
         output: Option<status::Format>,
     },
+    /// Show the progress of rollouts, and what each cluster waits for
+    Rollouts {
+        /// Show clusters in all namespaces
+        #[arg(short = 'A', long)]
+        all_namespaces: bool,
+    },
+    /// Run quoratectl with the cluster's endpoints and certificates
+    Ctl(ctl::Ctl),
     /// Take a backup now, and wait for it
     Backup(act::Backup),
     /// List the backups and restorable periods in a backup store
     Backups(catalog::Backups),
     /// Replace a cluster's data with a backup, and wait until it is ready
     Restore(act::Restore),
+    /// Print Kubernetes objects from the backups as manifests, while the cluster serves
+    RestoreObject(restore_object::RestoreObject),
     /// Transfer leadership to another member
     Promote {
         /// Name of the QuorateCluster
@@ -105,6 +121,17 @@ enum Command {
 /// Why a command failed, for people.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
+/// The exit code of a child that has reported its own result.
+#[derive(Debug, thiserror::Error)]
+#[error("exit code {0}")]
+struct Exit(u8);
+
+impl From<ExitStatus> for Exit {
+    fn from(status: ExitStatus) -> Self {
+        Self(status.code().or(status.signal().map(|signal| 128 + signal)).and_then(|code| code.try_into().ok()).unwrap_or(1))
+    }
+}
+
 /// Prints, and ends the command when nobody reads it any more.
 fn say(text: impl std::fmt::Display) -> std::io::Result<()> {
     writeln!(std::io::stdout(), "{text}")
@@ -138,6 +165,9 @@ async fn run(arguments: Arguments) -> Result<(), Failure> {
     let place = Place { client: Client::try_from(config)?, namespace };
     match arguments.command {
         Command::Status { name, all_namespaces, output } => status::show(&place, name.as_deref(), all_namespaces, output).await,
+        Command::Rollouts { all_namespaces } => rollouts::show(&place, all_namespaces).await,
+        Command::Ctl(ctl) => ctl.run(&place).await,
+        Command::RestoreObject(restore) => restore.run(&place).await,
         Command::Backup(backup) => backup.run(&place).await,
         Command::Backups(backups) => backups.run(&place).await,
         Command::Restore(restore) => restore.run(&place).await,
@@ -173,6 +203,7 @@ fn main() -> ExitCode {
     match runtime.block_on(async { tokio::time::timeout(timeout, run(arguments)).await.unwrap_or_else(timed_out) }) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if is_over(&error) => ExitCode::SUCCESS,
+        Err(ref error) if let Some(Exit(code)) = error.downcast_ref() => ExitCode::from(*code),
         Err(error) => {
             eprintln!("error: {}", message(&error));
             ExitCode::FAILURE
@@ -190,5 +221,13 @@ mod tests {
         let parsed = Arguments::parse_from(["kubectl-quorate", "restore", "kv", "--backup", "b", "--yes", "-n", "demo"]);
         assert_eq!(parsed.namespace.as_deref(), Some("demo"));
         assert!(Arguments::try_parse_from(["kubectl-quorate", "restore", "kv"]).is_err(), "a restore names its backup");
+    }
+
+    #[test]
+    fn restore_object_tells_the_two_namespaces_apart() {
+        let namespace = |line: &str| Arguments::parse_from(line.split(' ')).namespace;
+        assert_eq!(namespace("kq -n demo restore-object kv --namespace web").as_deref(), Some("demo"));
+        assert_eq!(namespace("kq restore-object kv --namespace web -n demo").as_deref(), Some("demo"));
+        assert_eq!(namespace("kq restore-object kv --namespace web"), None);
     }
 }

@@ -20,7 +20,7 @@ pub enum Format {
 }
 
 /// Lists a kind. An object that cannot be read is reported and left out.
-async fn list<K>(place: &Place, all: bool) -> kube::Result<Vec<K>>
+pub async fn list<K>(place: &Place, all: bool) -> kube::Result<Vec<K>>
 where
     K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()> + DeserializeOwned + Clone + std::fmt::Debug,
 {

@@ -61,7 +61,7 @@ pub trait StoreObject:
         false
     }
 
-    /// Returns true if the object reads its password from this Secret.
+    /// Returns true if this Secret has the object's password, or changes with its cluster's URLs.
     fn uses_secret(&self, _: &str) -> bool {
         false
     }

@@ -48,7 +48,8 @@ impl StoreObject for QuorateUser {
     }
 
     fn uses_secret(&self, secret: &str) -> bool {
-        self.spec.password_secret_ref.as_ref().is_some_and(|reference| reference.name == secret)
+        let has_password = self.spec.password_secret_ref.as_ref().is_some_and(|reference| reference.name == secret);
+        has_password || secret.strip_suffix("-client-tls") == Some(self.cluster())
     }
 
     async fn keep(&self, context: &ReconcileContext, store: &Store) -> Result<Finding, Error> {
@@ -99,9 +100,11 @@ impl StoreObject for QuorateUser {
         issued.extend(serial(&wanted));
         issued.retain(|_, not_after| *not_after >= now);
         let certificates = Some(issued);
-        for (key, text) in [("username", &user), ("password", &password), ("endpoints", &cluster.endpoint())] {
+        for (key, text) in [("username", &user), ("password", &password)] {
             wanted.insert(key.into(), text.clone().into_bytes());
         }
+        wanted.remove("externalEndpoints");
+        wanted.extend(secrets::endpoint_entries(cluster));
         let mark = crate::short_hash(format!("{} {password}", store.id).as_bytes()).into_bytes();
         let is_new = data.get(STORED) != Some(&mark);
         if !is_new {

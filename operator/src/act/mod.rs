@@ -2,6 +2,7 @@
 
 pub mod adoption;
 pub mod authentication;
+mod automatic_restore;
 pub mod bootstrap;
 pub mod claims;
 pub mod contents;
@@ -89,6 +90,7 @@ pub(crate) async fn act(
         Step::Compact { revision } => members.compact(survey, *revision).await?,
         Step::Defragment { slot } => members.defragment(*slot).await?,
         Step::Disarm => members.disarm(survey).await?,
+        Step::RequestRestore { cluster_id } => automatic_restore::request(client, cluster, cluster_id).await?,
     }
     Ok(())
 }

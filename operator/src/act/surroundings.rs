@@ -1,7 +1,8 @@
 //! What is kept up around the members at each reconcile, whatever the plan's step is: Services, ConfigMaps and the StatefulSet, pods'
 //! labels and volumes' sizes; and what fills or returns a volume while no pod is there.
 
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Secret, Service};
+use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use super::{bootstrap, claims, restore, volume_retention};
@@ -11,6 +12,7 @@ use crate::crd::cluster::{BootstrapSpec, VolumePolicy};
 use crate::crd::status::{BootstrapStatus, ClusterStatus, RecoveryStatus};
 use crate::error::Error;
 use crate::kubernetes::apply;
+use crate::kubernetes::write::Write;
 use crate::names::Reason;
 use crate::observe::{self, requests, volumes};
 use crate::plan::{self, last_copy};
@@ -174,7 +176,8 @@ async fn surround(
     for object in build::surroundings(cluster, &ticket, budget) {
         let Err(error) = apply::apply(client, cluster, applied, &object).await else { continue };
         let is_for_clients = object["metadata"]["name"] == cluster.named("client");
-        let is_for_pods = object["kind"] != "PodDisruptionBudget" && !is_for_clients;
+        let is_for_member_clients = !object["metadata"]["labels"][build::MEMBER_LABEL].is_null();
+        let is_for_pods = object["kind"] != "PodDisruptionBudget" && !is_for_clients && !is_for_member_clients;
         // A cluster without members has nothing to repair, and must not form from a wrong bootstrap config.
         if !observed.formed && (is_for_pods || !matches!(error, apply::Error::Kube(_))) {
             return Err(error.into());
@@ -192,6 +195,20 @@ async fn surround(
     }
     for (version, kind, name) in build::unwanted(cluster, budget) {
         failures.note(apply::remove(client, cluster, applied, version, kind, &name).await)?;
+    }
+    failures.note(remove_surplus_services(client, cluster).await)?;
+    Ok(())
+}
+
+/// Deletes the members' own Services that the spec no longer has.
+async fn remove_surplus_services(client: &Client, cluster: &ValidatedCluster) -> kube::Result<()> {
+    let api: Api<Service> = Api::namespaced(client.clone(), &cluster.namespace);
+    let own = ListParams::default().labels(&format!("{},{}={}", build::MEMBER_LABEL, build::UID_LABEL, cluster.uid));
+    let wanted = build::member_services(cluster);
+    for service in api.list(&own).await? {
+        if !wanted.iter().any(|wanted| wanted["metadata"]["name"] == service.name_any()) {
+            api.discard(&service).await?;
+        }
     }
     Ok(())
 }

@@ -4,7 +4,7 @@
 //! The agent has no rights in Kubernetes: the operator reads its page.
 
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 use super::retention::{RunningChain, verdict};
 use super::{SCHEDULE_LABEL, folder};
 use crate::address::every_address_here;
-use crate::agent::job::deployment::{PORT, read};
+use crate::agent::job::deployment::{self, PORT};
 use crate::agent::job::pod::AgentJob;
 use crate::agent::job::references::{ReferencedObjects, Sharing};
-use crate::agent::job::{self, image, labels, references};
+use crate::agent::job::{image, labels, references};
 use crate::conditions::set_condition;
 use crate::context::ReconcileContext;
 use crate::crd::backup::{IncrementalSpec, IncrementalStatus, QuorateBackupStoreSpec, ScheduleStatus};
@@ -24,6 +24,7 @@ use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, Quora
 use crate::error::Error;
 use crate::kubernetes::write::{MANAGER, Write};
 use crate::names::Reason;
+use crate::resting::schedule::Agent;
 use crate::spec::{ValidatedCluster, check_supported, in_effect};
 use crate::{kubernetes, now};
 use quorate_backup::Report;
@@ -42,81 +43,100 @@ fn name(schedule: &str) -> String {
     format!("{schedule}-deltas")
 }
 
-/// Keeps the Deployment as the schedule wants it and reads how far the agent is. Returns true if its files
-/// need a new full backup. `backups` are those of the schedule. `is_awaited`: a cluster waits for its exact revision.
-pub async fn advance(
-    context: &ReconcileContext,
-    schedule: &QuorateBackupSchedule,
-    backups: &[QuorateBackup],
-    is_awaited: bool,
-    status: &mut ScheduleStatus,
-) -> Result<bool, Error> {
+/// Keeps the Deployment as the schedule wants it, and finds its agent. `None` without incremental backups.
+pub(super) async fn deploy(context: &ReconcileContext, schedule: &QuorateBackupSchedule) -> Result<Option<Agent>, Error> {
     let (namespace, own) = (schedule.namespace().unwrap_or_default(), schedule.name_any());
     let deployments: Api<Deployment> = Api::namespaced(context.client.clone(), &namespace);
     let Some(spec) = schedule.spec.incremental() else {
-        // The gauge may belong to a deleted schedule with the same name.
-        context.metrics.covered(&namespace, &own, None);
-        if status.incremental.is_some() || status.conditions.iter().any(|condition| condition.type_ == CONDITION) {
-            status.incremental = None;
-            status.conditions.retain(|condition| condition.type_ != CONDITION);
+        let has_run = |status: &ScheduleStatus| status.incremental.is_some() || condition(status).is_some();
+        if schedule.status.as_ref().is_some_and(has_run) {
             stop(&deployments, schedule).await?;
         }
-        return Ok(false);
+        return Ok(None);
     };
-    let (mut needs_full, mut rejection) = (false, None);
-    let (flowing, reason, message, report) = match prepare(context, schedule, &namespace).await? {
-        Err((reason, why)) => {
-            if reason == Reason::KeptByAnother {
+    let (cluster, store, inputs) = match prepare(context, schedule, &namespace).await? {
+        Ok(prepared) => prepared,
+        Err(obstacle) => {
+            if obstacle.0 == Reason::KeptByAnother {
                 // The other one's agent would write beside this one's.
                 stop(&deployments, schedule).await?;
-                context.metrics.covered(&namespace, &own, None);
-                status.incremental = None;
             }
-            (false, reason, why, None)
-        }
-        Ok((cluster, store, inputs)) => {
-            let object = deployment(schedule, spec, &cluster, &store, &inputs, context.default_image.as_deref());
-            let runs = object["spec"]["replicas"] == json!(1);
-            match deployments.send_patch(&name(&own), &PatchParams::apply(MANAGER).force(), &Patch::Apply(&object)).await {
-                Err(error) if kubernetes::is_denial(&error) => {
-                    rejection = Some(format!("cannot apply deployment {}: {}", name(&own), kubernetes::message(&error)));
-                }
-                result => drop(result?),
-            }
-            match runs {
-                false => {
-                    // For a hibernated cluster, its condition BackedUp raises the alert instead.
-                    context.metrics.covered(&namespace, &own, None);
-                    (false, Reason::Suspended, "the schedule is suspended, or the cluster is hibernated".to_string(), None)
-                }
-                true => match read(&context.client, &namespace, &name(&own), &selector(&own)).await? {
-                    Err(why) => (false, Reason::Unreachable, why.to_string(), None),
-                    Ok(report) => {
-                        let directory = folder(&store, &cluster);
-                        let chain = RunningChain { store: &schedule.spec.store_ref.name, directory: &directory, report: &report };
-                        needs_full = !report.cluster_id.is_empty() && chain.needs_full(backups, Timestamp::now());
-                        let has_base = backups.iter().any(|backup| chain.continues(backup) && verdict(backup) != Some(false));
-                        match judge(&report, spec, Timestamp::now()) {
-                            (true, ..) if !has_base => (
-                                false,
-                                Reason::NoFullBackup,
-                                format!("{directory} has no full backup that the changes continue"),
-                                None,
-                            ),
-                            (flowing, reason, message) => (flowing, reason, message, has_base.then_some(report)),
-                        }
-                    }
-                },
-            }
+            return Ok(Some(Agent { location: Err(obstacle), rejection: None }));
         }
     };
+    let object = deployment(schedule, spec, &cluster, &store, &inputs, context.default_image.as_deref());
+    let rejection = match deployments.send_patch(&name(&own), &PatchParams::apply(MANAGER).force(), &Patch::Apply(&object)).await {
+        Err(error) if kubernetes::is_denial(&error) => {
+            Some(format!("cannot apply deployment {}: {}", name(&own), kubernetes::message(&error)))
+        }
+        result => result.map(|_| None)?,
+    };
+    let location = if object["spec"]["replicas"] == json!(1) {
+        let address = deployment::address(&context.client, &namespace, &name(&own), &selector(&own)).await?;
+        address.map(|address| (folder(&store, &cluster), address)).map_err(|why| (Reason::Unreachable, why.to_string()))
+    } else {
+        Err((Reason::Suspended, "the schedule is suspended, or the cluster is hibernated".into()))
+    };
+    Ok(Some(Agent { location, rejection }))
+}
+
+fn condition(status: &ScheduleStatus) -> Option<&Condition> {
+    status.conditions.iter().find(|condition| condition.type_ == CONDITION)
+}
+
+/// Returns true if the agent works or is not meant to, so that its Deployment needs no attention.
+pub(super) fn is_settled(status: &ScheduleStatus) -> bool {
+    condition(status).is_none_or(|condition| condition.status == "True" || condition.reason == Reason::Suspended.as_str())
+}
+
+/// Records how far the agent is, without the API server. Returns true if its files need a new full backup.
+/// `backups` are those of the schedule. `is_awaited`: a cluster waits for its exact revision.
+pub(super) async fn observe(
+    context: &ReconcileContext,
+    (schedule, agent): (&QuorateBackupSchedule, Option<&Agent>),
+    backups: &[QuorateBackup],
+    is_awaited: bool,
+    status: &mut ScheduleStatus,
+) -> bool {
+    let (namespace, own) = (schedule.namespace().unwrap_or_default(), schedule.name_any());
+    let Some((spec, Agent { location, rejection })) = schedule.spec.incremental().zip(agent) else {
+        // The gauge may belong to a deleted schedule with the same name.
+        context.metrics.covered(&namespace, &own, None);
+        status.incremental = None;
+        status.conditions.retain(|condition| condition.type_ != CONDITION);
+        return false;
+    };
+    let mut needs_full = false;
+    let (flowing, reason, message, report) = match location {
+        Err((reason, why)) => (false, *reason, why.clone(), None),
+        Ok((directory, address)) => match deployment::report::<Report>(*address).await {
+            Err(why) => (false, Reason::Unreachable, why, None),
+            Ok(report) => {
+                let chain = RunningChain { store: &schedule.spec.store_ref.name, directory, report: &report };
+                needs_full = !report.cluster_id.is_empty() && chain.needs_full(backups, Timestamp::now());
+                let has_base = backups.iter().any(|backup| chain.continues(backup) && verdict(backup) != Some(false));
+                match judge(&report, spec, Timestamp::now()) {
+                    (true, ..) if !has_base => {
+                        (false, Reason::NoFullBackup, format!("{directory} has no full backup that the changes continue"), None)
+                    }
+                    (flowing, reason, message) => (flowing, reason, message, has_base.then_some(report)),
+                }
+            }
+        },
+    };
+    if reason == Reason::KeptByAnother {
+        status.incremental = None;
+    }
     if let Some(report) = report.as_ref().filter(|report| report.covered_ms > 0) {
         // Once the stream stops, the revision must be exact: a quorum recovery compares the survivor with it.
         let mut kept = status.incremental.as_ref().filter(|_| flowing && !is_awaited).cloned();
         tell(&mut kept, report);
         status.incremental = kept;
         context.metrics.covered(&namespace, &own, Some(report.covered_ms as f64 / 1000.0));
-    } else if !matches!(reason, Reason::KeptByAnother | Reason::Suspended) {
+    } else if matches!(reason, Reason::KeptByAnother | Reason::Suspended) {
+        // For a hibernated cluster, its condition BackedUp raises the alert instead.
+        context.metrics.covered(&namespace, &own, None);
+    } else {
         // Who is to be alarmed by a store that lags must be by one that nothing reaches.
         context.metrics.covered(&namespace, &own, reached(schedule, status.incremental.as_ref()));
     }
@@ -126,7 +146,7 @@ pub async fn advance(
         None => (reason, message),
     };
     set_condition(&mut status.conditions, CONDITION, flowing, reason.as_str(), &message, schedule.metadata.generation, now());
-    Ok(needs_full)
+    needs_full
 }
 
 /// Up to when the store is known to hold everything, seconds since 1970, while the agent itself tells nothing.
@@ -306,7 +326,7 @@ fn deployment(
     };
     let wanted = i32::from(!schedule.spec.suspend && cluster.replicas() > 0);
     let selector = json!({SCHEDULE_LABEL: own, "app.kubernetes.io/component": "deltas"});
-    let mut object = job::deployment::deployment(&worker, &selector, wanted);
+    let mut object = deployment::deployment(&worker, &selector, wanted);
     // It reads credentials and keys when it starts.
     object["spec"]["template"]["metadata"]["annotations"][INPUTS] = json!(inputs.hash);
     object

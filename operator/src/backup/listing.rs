@@ -1,9 +1,10 @@
-//! Starts the Job that prints a store's catalog for `kubectl quorate backups`.
+//! Starts the Jobs that read a store for `kubectl quorate backups` and `restore-object`.
 
 use k8s_openapi::api::batch::v1::Job;
 use kube::api::ListParams;
 use kube::{Api, Resource, ResourceExt};
-use serde_json::json;
+use quorate_api::store::{Request, full_access_secret, object_name};
+use serde_json::{Value, json};
 
 use crate::agent::job;
 use crate::agent::job::pod::AgentJob;
@@ -36,36 +37,51 @@ pub(super) async fn start(
     request: &str,
 ) -> Result<ListingStatus, Error> {
     let (namespace, image) = (store.namespace().unwrap_or_default(), context.default_image.as_deref());
-    let directory = request.split_once(':').unwrap_or_default().1;
-    // The pod takes its placement and service account from a cluster. After a total loss there is none.
+    let wanted = Request::decode(request);
     let clusters: Vec<QuorateCluster> =
         list_readable(Api::namespaced(context.client.clone(), &namespace), &ListParams::default()).await?;
-    let cluster =
-        clusters.into_iter().min_by_key(|cluster| !directory.contains(&format!("/{}/", cluster.name_any()))).unwrap_or_else(|| {
-            let spec =
-                serde_json::from_value(json!({"pod": {"serviceAccountName": "default"}})).expect("the other fields have defaults");
-            QuorateCluster { metadata: store.metadata.clone(), spec, status: None }
-        });
+    let (command, directory, cluster) = match wanted {
+        Request::Catalog(directory) => {
+            // The pod takes its placement and service account from a cluster. After a total loss there is none.
+            let named = clusters.into_iter().min_by_key(|cluster| !directory.contains(&format!("/{}/", cluster.name_any())));
+            let spec = serde_json::from_value(json!({"pod": {"serviceAccountName": "default"}})).expect("the rest has defaults");
+            let stand_in = QuorateCluster { metadata: store.metadata.clone(), spec, status: None };
+            ("catalog", directory.to_owned(), named.or(Some(stand_in)))
+        }
+        Request::Objects(name) => {
+            let cluster = clusters.into_iter().find(|cluster| cluster.name_any() == name);
+            ("serve-objects", object_name(&store.spec, &format!("{namespace}/{name}/")), cluster)
+        }
+    };
     let job = format!("list-backups-{}", crate::short_hash(json!([store.uid(), request]).to_string().as_bytes()));
-    let error = match (in_effect(&cluster, image), &inputs.missing) {
+    let error = match (cluster.map(|cluster| in_effect(&cluster, image)), &inputs.missing) {
         _ if store.spec.volume_snapshot.is_some() => {
             Some("a store of volume snapshots has no catalog: list its QuorateBackups".into())
         }
         (_, Some(missing)) => Some(missing.clone()),
-        (Err(invalid), _) => Some(invalid.to_string()),
-        (Ok(cluster), None) => {
+        (None, _) => Some("the QuorateCluster does not exist: run quoratectl restore-object with the backup URL".into()),
+        (Some(Err(invalid)), _) => Some(invalid.to_string()),
+        (Some(Ok(cluster)), None) => {
             let cluster = job::image::with_proven(&context.client, cluster).await?;
-            let agent = AgentJob::new(
-                &job,
-                json!(store.controller_owner_ref(&())),
-                &cluster,
-                (&store.spec, inputs),
-                vec!["catalog".into()],
-            );
-            let mut object = job::job_of(&AgentJob { image, object: Some(directory), ..agent }, 0);
+            let owner = json!(store.controller_owner_ref(&()));
+            let agent = AgentJob::new(&job, owner, &cluster, (&store.spec, inputs), vec![command.into()]);
+            let mut object = job::job_of(&AgentJob { image, object: Some(&directory), ..agent }, 0);
             object["spec"]["ttlSecondsAfterFinished"] = TTL_SECONDS.into();
+            if let (Request::Objects(_), Some(secret)) = (wanted, full_access_secret(&cluster.name, &cluster.spec)) {
+                require_key(&mut object["spec"]["template"]["spec"], &secret);
+            }
             job::create(&context.client, &namespace, &object).await?
         }
     };
     Ok(ListingStatus { request: request.into(), job: error.is_none().then_some(job), error })
+}
+
+/// Makes the agent in `pod` serve only a caller that knows the key in `secret`.
+fn require_key(pod: &mut Value, secret: &str) {
+    const DIRECTORY: &str = "/etc/quorate/client";
+    let push = |list: &mut Value, item: Value| list.as_array_mut().expect("an agent's pod has this list").push(item);
+    push(&mut pod["volumes"], json!({"name": "client", "secret": {"secretName": secret, "defaultMode": 0o440}}));
+    let agent = &mut pod["containers"][0];
+    push(&mut agent["volumeMounts"], json!({"name": "client", "mountPath": DIRECTORY, "readOnly": true}));
+    push(&mut agent["args"], format!("--client-key={DIRECTORY}/{}", quorate_api::objects::SECRET_KEY).into());
 }

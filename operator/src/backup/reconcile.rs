@@ -110,6 +110,7 @@ async fn write(api: &Api<QuorateBackup>, backup: &QuorateBackup, mut status: Bac
         Some(result) => conditions::write(api, &once::annotate(api, backup, RESULT, &result).await?, status).await,
         None => conditions::write(api, backup, status).await,
     }
+    .map(drop)
 }
 
 async fn step(context: &ReconcileContext, backup: &QuorateBackup, status: &mut BackupStatus) -> Result<Outcome, Error> {

@@ -1,26 +1,35 @@
 //! Reconciles one QuorateBackupSchedule: reads its objects, and carries out the plan of `schedule_plan`.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use super::schedule_plan::{Observed, PACE, plan};
+use super::schedule_plan::{Observed, PACE, Plan, plan};
 use super::{SCHEDULE_LABEL, coverage, incremental, record, verify};
 use crate::act::metadata;
 use crate::conditions;
 use crate::context::ReconcileContext;
+use crate::crd::backup::ScheduleStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
 use crate::error::Error;
 use crate::kubernetes::write::Write;
 use crate::kubernetes::{self, list_readable};
 use crate::names::Reason;
+use crate::resting::schedule::ScheduleInputs;
 
 /// One reconcile.
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
     let client = || context.client.clone();
     let api: Api<QuorateBackupSchedule> = Api::namespaced(client(), namespace);
+    if let Some(rest) = context.resting_schedules.get(namespace, name)
+        && let Some(pace) = follow_agent(context, &api, &rest).await
+    {
+        return Ok(pace);
+    }
+    let token = context.resting_schedules.begin(namespace, name);
     let Some(schedule) = api.get_opt(name).await?.filter(|schedule| schedule.metadata.deletion_timestamp.is_none()) else {
         context.metrics.without_schedule(namespace, name);
         return Ok(PACE);
@@ -31,26 +40,24 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let cluster = Api::<QuorateCluster>::namespaced(client(), namespace).get_opt(&schedule.spec.cluster_ref.name).await?;
     let has_store =
         Api::<QuorateBackupStore>::namespaced(client(), namespace).get_opt(&schedule.spec.store_ref.name).await?.is_some();
-    let mut status = schedule.status.clone().unwrap_or_default();
-    // Operators up to 0.4.0 stored this duplicate of ContinuousBackup, which nothing updates now.
-    status.conditions.retain(|condition| condition.type_ != "Flowing");
     // A failure to run the incremental agent must not stop the full backups.
-    let is_awaited = cluster.as_ref().and_then(coverage::waiting_since).is_some();
-    let agent = incremental::advance(context, &schedule, &all, is_awaited, &mut status).await;
-    let needs_full = matches!(agent, Ok(true));
+    let (agent, failure) = match incremental::deploy(context, &schedule).await {
+        Ok(agent) => (agent, None),
+        Err(error) => (None, Some(error)),
+    };
+    let inputs = ScheduleInputs { schedule, backups: all, cluster, has_store, agent };
+    let (plan, status) = decide(context, &inputs, failure.is_none()).await;
+    let (ScheduleInputs { schedule, cluster, .. }, requeue) = (&inputs, plan.requeue);
+    let is_accepted = inputs.agent.as_ref().is_none_or(|agent| agent.rejection.is_none());
+    let can_rest = plan.is_idle() && failure.is_none() && is_accepted && incremental::is_settled(&status);
 
-    let observed =
-        Observed { schedule: &schedule, backups: &all, cluster: cluster.as_ref(), has_store, needs_full, now: crate::now().0 };
-    let plan = plan(&observed, &mut status);
-
-    context.metrics.backup_due(namespace, name, plan.backup_due);
     let backups: Api<QuorateBackup> = Api::namespaced(client(), namespace);
     let report = async |action: &str, backup: &QuorateBackup, error: &kube::Error| {
         let message = format!("cannot {action} QuorateBackup {}: {}", backup.name_any(), kubernetes::message(error));
-        record(context, &schedule, true, Reason::Refused.as_str(), &message).await;
+        record(context, schedule, true, Reason::Refused.as_str(), &message).await;
     };
     if let Some(mut backup) = plan.create {
-        if let Some(cluster) = &cluster {
+        if let Some(cluster) = cluster {
             metadata::add_to_backup(cluster, &mut backup.metadata);
         }
         // The status is not written after an error, so the backup stays due.
@@ -72,10 +79,50 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         }
     }
     for (reason, message) in &plan.warnings {
-        record(context, &schedule, true, reason, message).await;
+        record(context, schedule, true, reason, message).await;
     }
-    conditions::write(&api, &schedule, status).await?;
-    agent.map(|_| plan.requeue)
+    let written = conditions::write(&api, schedule, status).await?;
+    if can_rest {
+        let mut inputs = ScheduleInputs { schedule: written.unwrap_or(inputs.schedule), ..inputs };
+        inputs.backups.iter_mut().for_each(|backup| backup.metadata.managed_fields = None);
+        inputs.cluster.iter_mut().for_each(|cluster| cluster.metadata.managed_fields = None);
+        context.resting_schedules.rest(namespace, name, token, Mutex::new(inputs), Duration::MAX);
+    }
+    failure.map_or(Ok(requeue), Err)
+}
+
+/// Reads the agent's page if `knows_agent`, and returns the plan with the status after it.
+async fn decide<'a>(context: &ReconcileContext, inputs: &'a ScheduleInputs, knows_agent: bool) -> (Plan<'a>, ScheduleStatus) {
+    let ScheduleInputs { schedule, backups, cluster, has_store, agent } = inputs;
+    let (namespace, name, cluster) = (schedule.namespace().unwrap_or_default(), schedule.name_any(), cluster.as_ref());
+    let mut status = schedule.status.clone().unwrap_or_default();
+    // Operators up to 0.4.0 stored this duplicate of ContinuousBackup, which nothing updates now.
+    status.conditions.retain(|condition| condition.type_ != "Flowing");
+    let is_awaited = cluster.and_then(coverage::waiting_since).is_some();
+    let needs_full =
+        knows_agent && incremental::observe(context, (schedule, agent.as_ref()), backups, is_awaited, &mut status).await;
+    let (offset, now) = (crate::cron::offset(&namespace, &name), crate::now().0);
+    let plan = plan(&Observed { schedule, backups, cluster, has_store: *has_store, needs_full, offset, now }, &mut status);
+    context.metrics.backup_due(&namespace, &name, plan.backup_due);
+    (plan, status)
+}
+
+/// Records the progress of a resting schedule. Returns `None` if it needs a full reconcile.
+async fn follow_agent(
+    context: &ReconcileContext,
+    api: &Api<QuorateBackupSchedule>,
+    rest: &Mutex<ScheduleInputs>,
+) -> Option<Duration> {
+    let lock = || rest.lock().expect("the lock is not poisoned");
+    let inputs = lock().clone();
+    let (plan, status) = decide(context, &inputs, true).await;
+    if !plan.is_idle() || status.conditions != inputs.schedule.status.as_ref()?.conditions {
+        return None;
+    }
+    if let Some(written) = conditions::write(api, &inputs.schedule, status).await.ok()? {
+        lock().schedule = written;
+    }
+    Some(plan.requeue)
 }
 
 #[cfg(test)]

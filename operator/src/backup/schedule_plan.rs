@@ -39,6 +39,8 @@ pub(super) struct Observed<'a> {
     pub has_store: bool,
     /// The incremental files need a full backup to start from.
     pub needs_full: bool,
+    /// The delay of the schedule's runs, in seconds.
+    pub offset: i64,
     /// A whole second.
     pub now: Timestamp,
 }
@@ -56,9 +58,16 @@ pub(super) struct Plan<'a> {
     pub requeue: Duration,
 }
 
+impl Plan<'_> {
+    /// Returns true if there is nothing to do besides writing the status.
+    pub fn is_idle(&self) -> bool {
+        self.create.is_none() && self.verify.is_none() && self.delete.is_empty() && self.warnings.is_empty()
+    }
+}
+
 /// Returns the actions to take, and updates `status` to the state after them.
 pub(super) fn plan<'a>(observed: &Observed<'a>, status: &mut ScheduleStatus) -> Plan<'a> {
-    let Observed { schedule, backups, cluster, has_store, needs_full, now } = *observed;
+    let Observed { schedule, backups, cluster, has_store, needs_full, offset, now } = *observed;
     let (spec, generation, mut plan) = (&schedule.spec, schedule.metadata.generation, Plan::default());
     let results = [plan_backup(observed, status, &mut plan), plan_verification(observed, status, &mut plan)];
     let invalid = results.into_iter().filter_map(Result::err).collect::<Vec<_>>().join("; ");
@@ -89,7 +98,7 @@ pub(super) fn plan<'a>(observed: &Observed<'a>, status: &mut ScheduleStatus) -> 
     };
     summarize(status, missing.as_deref(), generation, now);
     plan_final_backup(observed, status, &mut plan);
-    plan.backup_due = wanting(schedule, newest).filter(|_| !is_resting(cluster));
+    plan.backup_due = wanting(schedule, newest, offset).filter(|_| !is_resting(cluster));
     if let Some((keep, cluster)) = keep_of(spec, now).zip(cluster) {
         // A backup whose object could not be deleted is still usable.
         let gone: BTreeSet<&String> =
@@ -160,17 +169,17 @@ fn age(backup: &QuorateBackup) -> Option<Time> {
 }
 
 fn plan_backup(
-    &Observed { schedule, backups, cluster, now, .. }: &Observed<'_>,
+    &Observed { schedule, backups, cluster, offset, now, .. }: &Observed<'_>,
     status: &mut ScheduleStatus,
     plan: &mut Plan<'_>,
 ) -> Result<(), String> {
     status.next_at = None;
-    let cron = Cron::parse(&schedule.spec.schedule, schedule.spec.time_zone.as_deref())?;
+    let cron = Cron::parse(&schedule.spec.schedule, schedule.spec.time_zone.as_deref())?.delayed(offset);
     if schedule.spec.suspend || is_resting(cluster) {
         return Ok(());
     }
-    status.next_at = cron.next(now).map(Time);
     let from = status.last_scheduled_at.clone().or(schedule.creation_timestamp()).map_or(now, |from| from.0);
+    status.next_at = cron.upcoming(from, now).map(Time);
     let Some(due) = last_due(&cron, from, now) else { return Ok(()) };
     status.last_scheduled_at = Some(Time(due));
     match under_way(backups) {
@@ -186,13 +195,13 @@ fn plan_backup(
 /// A verification stays due until there is a backup, and no other verification is running. It also waits
 /// for a running backup, which may be about to delete the newest one.
 fn plan_verification<'a>(
-    &Observed { schedule, backups, cluster, now, .. }: &Observed<'a>,
+    &Observed { schedule, backups, cluster, offset, now, .. }: &Observed<'a>,
     status: &mut ScheduleStatus,
     plan: &mut Plan<'a>,
 ) -> Result<(), String> {
     let Some(text) = schedule.spec.verify.as_ref().and_then(|verify| verify.schedule.as_ref()) else { return Ok(()) };
     let cron = Cron::parse(text, schedule.spec.time_zone.as_deref()).map_err(|why| format!("verify.schedule: {why}"))?;
-    plan.verify = proof_due(schedule, &cron, backups, status, now)
+    plan.verify = proof_due(schedule, &cron.delayed(offset), backups, status, now)
         .filter(|_| plan.create.is_none() && !is_resting(cluster) && !backups.iter().any(coverage::is_running));
     if let Some((_, due)) = plan.verify {
         status.last_verification_due_at = Some(Time(due));
@@ -252,11 +261,11 @@ fn summarize(status: &mut ScheduleStatus, missing: Option<&str>, generation: Opt
 
 /// When the first full backup after the newest one that is in the store was due, or is, seconds since 1970: in the past while one is
 /// missing, however often later ones are skipped or fail. None while nothing is to be made.
-fn wanting(schedule: &QuorateBackupSchedule, newest: Option<&QuorateBackup>) -> Option<f64> {
+fn wanting(schedule: &QuorateBackupSchedule, newest: Option<&QuorateBackup>, offset: i64) -> Option<f64> {
     let since = newest.and_then(age).or_else(|| schedule.creation_timestamp())?.0;
     // By a schedule that cannot be read none is ever made.
-    let due =
-        Cron::parse(&schedule.spec.schedule, schedule.spec.time_zone.as_deref()).map_or(Some(since), |cron| cron.next(since))?;
+    let due = Cron::parse(&schedule.spec.schedule, schedule.spec.time_zone.as_deref())
+        .map_or(Some(since), |cron| cron.delayed(offset).next(since))?;
     (!schedule.spec.suspend).then(|| due.as_second() as f64)
 }
 
@@ -396,15 +405,15 @@ mod tests {
         let spec = json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "0 * * * *"});
         let mut schedule = QuorateBackupSchedule::new("hourly", serde_json::from_value(spec).unwrap());
         schedule.metadata.creation_timestamp = at(60);
-        assert_eq!(wanting(&schedule, None), Some(3600.0));
+        assert_eq!(wanting(&schedule, None, 0), Some(3600.0));
         let mut backup = QuorateBackup::new("b", QuorateBackupSpec::default());
         backup.metadata.creation_timestamp = at(7200);
-        assert_eq!(wanting(&schedule, Some(&backup)), Some(10800.0));
+        assert_eq!(wanting(&schedule, Some(&backup), 0), Some(10800.0));
         schedule.spec.suspend = true;
-        assert_eq!(wanting(&schedule, Some(&backup)), None);
+        assert_eq!(wanting(&schedule, Some(&backup), 0), None);
         schedule.spec.suspend = false;
         schedule.spec.schedule = "never".into();
-        assert_eq!(wanting(&schedule, None), Some(60.0));
+        assert_eq!(wanting(&schedule, None, 0), Some(60.0));
     }
 
     /// Of many missed times only the last counts, and none comes twice.
@@ -435,6 +444,7 @@ mod tests {
                 cluster: None,
                 has_store: true,
                 needs_full: false,
+                offset: 0,
                 now: at(3700),
             };
             let mut status = ScheduleStatus::default();
@@ -473,8 +483,15 @@ mod tests {
         let cluster =
             serde_json::from_value(json!({"metadata": {}, "spec": {"hibernated": true}, "status": cluster_status})).unwrap();
         let (schedule, now) = (serde_json::from_value(object(0, &json!({}))).unwrap(), Timestamp::from_second(3700).unwrap());
-        let observed =
-            Observed { schedule: &schedule, backups: &backups, cluster: Some(&cluster), has_store: true, needs_full: false, now };
+        let observed = Observed {
+            schedule: &schedule,
+            backups: &backups,
+            cluster: Some(&cluster),
+            has_store: true,
+            needs_full: false,
+            offset: 0,
+            now,
+        };
         let plan = plan(&observed, &mut serde_json::from_value(status).unwrap());
         assert!(plan.warnings.is_empty() && plan.backup_due.is_none(), "{:?}", plan.warnings);
         plan.create.map(|backup| backup.name_any())
@@ -515,8 +532,15 @@ mod tests {
             "status": {"clusterID": "c", "finalRevision": 9},
         });
         let (cluster, now) = (serde_json::from_value(cluster).unwrap(), Timestamp::from_second(6).unwrap());
-        let observed =
-            Observed { schedule: &schedule, backups: &backups, cluster: Some(&cluster), has_store: true, needs_full: false, now };
+        let observed = Observed {
+            schedule: &schedule,
+            backups: &backups,
+            cluster: Some(&cluster),
+            has_store: true,
+            needs_full: false,
+            offset: 0,
+            now,
+        };
         let plan = plan(&observed, &mut ScheduleStatus::default());
         assert!(plan.create.is_none());
         assert_eq!(plan.verify.map(|(backup, due)| (backup.name_any(), due.as_second())), Some(("b".into(), 5)));

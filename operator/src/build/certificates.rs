@@ -72,6 +72,8 @@ pub fn leaves(cluster: &ValidatedCluster) -> Vec<Leaf> {
     server.extend(["", ".svc", ".svc.cluster.local"].map(|end| format!("{service}.{namespace}{end}")));
     server.extend(["localhost".to_string(), "127.0.0.1".to_string()]);
     server.extend(cluster.spec.tls.extra_sans.iter().cloned());
+    let external = cluster.spec.service.members.iter().flat_map(|members| members.hosts());
+    server.extend(external.filter(|host| !cluster.spec.tls.extra_sans.contains(host)));
     let mut peer = members.to_vec();
     peer.extend(["localhost".to_string(), "127.0.0.1".to_string()]);
     // A shared issuer also signs for other clusters. Members tell their certificates apart by this name (--cert-scope).

@@ -26,12 +26,15 @@ pub use certificates::{Leaf, certificates, issued_name, leaves};
 pub use merge::{merge, merge_template};
 pub use network_policy::open_ports;
 pub use pod::{DEFAULT_CONTAINER, EVICTABLE, has_server, resources, template as member_template, whereabouts};
+pub use services::members as member_services;
 pub use stateful_set::{claim, claim_annotations, claim_hash, hashes, legacy_claim_hash, stateful_set};
 
 /// Label of volume claims of a cluster that went on with another's volumes: what their disks are stamped with.
 pub const STAMP_LABEL: &str = "quorate.io/disk-stamp";
 /// The label that holds the cluster's UID, on all objects and on volumes.
 pub const UID_LABEL: &str = "quorate.io/cluster-uid";
+/// The label of a member's own Service, which names its pod.
+pub const MEMBER_LABEL: &str = "quorate.io/member";
 /// The label that gives a pod's role: voter, learner or operator.
 pub const ROLE_LABEL: &str = "quorate.io/role";
 /// The annotation of pods that names the template they were made from.
@@ -90,6 +93,7 @@ pub fn surroundings(cluster: &ValidatedCluster, ticket: &BootstrapConfig, budget
     objects.extend(account::service_account(cluster));
     objects.extend(budget::disruption_budget(cluster, budget).filter(|_| cluster.has_disruption_budget()));
     objects.extend(network_policy::network_policy(cluster));
+    objects.extend(member_services(cluster));
     objects
 }
 

@@ -60,6 +60,10 @@ fn container(cluster: &ValidatedCluster) -> Value {
     if spec.tls.mode == TlsMode::CertManager {
         env.push(json!({"name": "QUORATE_CERT_SCOPE", "value": cluster.domain()}));
     }
+    if spec.service.members.is_some() {
+        let index = json!({"apiVersion": "v1", "fieldPath": "metadata.labels['apps.kubernetes.io/pod-index']"});
+        env.push(json!({"name": "POD_INDEX", "valueFrom": {"fieldRef": index}}));
+    }
     env.extend(reloaded_files(cluster));
     let mut mounts = vec![
         json!({"name": "data", "mountPath": DATA}),
@@ -124,12 +128,14 @@ fn probe(path: &str, period: u32, failures: u32) -> Value {
 fn arguments(cluster: &ValidatedCluster) -> Vec<String> {
     let scheme = cluster.scheme();
     let (host, listen) = (cluster.host("$(POD_NAME)"), cluster.listens_at());
+    let external =
+        cluster.spec.service.members.as_ref().map(|members| format!(",{scheme}://{}", members.authority("$(POD_INDEX)")));
     let mut args = vec![
         "--name=$(POD_NAME)".to_string(),
         format!("--data-dir={DATA}/data"),
         "--bootstrap-config=/etc/quorate/boot/ticket.json".to_string(),
         format!("--listen-client-urls={scheme}://{listen}:2379"),
-        format!("--advertise-client-urls={scheme}://{host}:2379"),
+        format!("--advertise-client-urls={scheme}://{host}:2379{}", external.unwrap_or_default()),
         format!("--listen-peer-urls={scheme}://{listen}:2380"),
         format!("--initial-advertise-peer-urls={scheme}://{host}:2380"),
         format!("--listen-metrics-urls=http://{listen}:2381"),

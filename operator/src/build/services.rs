@@ -1,8 +1,9 @@
-//! The two Services: one without an address, for members to find each other before they are ready, and one for clients.
+//! The Services: a headless one for members to find each other before they are ready, one for clients, and optionally one for
+//! each member.
 
 use serde_json::{Value, json};
 
-use super::{labels, merge, metadata, selector};
+use super::{MEMBER_LABEL, labels, merge, metadata, selector};
 use crate::crd::cluster::ServiceKind;
 use crate::spec::ValidatedCluster;
 
@@ -41,14 +42,36 @@ const NOBODY: &str = "quorate.io/handed-over";
 /// Only ready members are behind it, and learners never are ready. It does not select by role: that label is the operator's, and
 /// clients must not depend on the operator. While another store is imported it leads nowhere, since a write by anybody else would part both.
 pub(super) fn client(cluster: &ValidatedCluster) -> Value {
+    for_clients(cluster, "client", &json!(cluster.spec.service.annotations))
+}
+
+/// Returns the Services of `spec.service.members`.
+pub fn members(cluster: &ValidatedCluster) -> Vec<Value> {
+    let Some(members) = &cluster.spec.service.members else { return Vec::new() };
+    let service = |slot| {
+        let mut service = for_clients(cluster, &format!("client-{slot}"), &json!(members.annotations_for(slot)));
+        service["metadata"]["labels"][MEMBER_LABEL] = cluster.pod(slot).into();
+        service["spec"]["selector"]["statefulset.kubernetes.io/pod-name"] = cluster.pod(slot).into();
+        let port = members.port(slot);
+        let ports = match cluster.spec.service.kind {
+            ServiceKind::NodePort => json!({"nodePort": port}),
+            _ => json!({"port": port, "nodePort": null}),
+        };
+        merge(&mut service["spec"]["ports"][0], &ports);
+        service
+    };
+    (0..cluster.size).map(service).collect()
+}
+
+fn for_clients(cluster: &ValidatedCluster, ending: &str, annotations: &Value) -> Value {
     let kind = match cluster.spec.service.kind {
         ServiceKind::ClusterIp => "ClusterIP",
         ServiceKind::NodePort => "NodePort",
         ServiceKind::LoadBalancer => "LoadBalancer",
     };
-    let mut metadata = metadata(cluster, &cluster.named("client"));
-    if !cluster.spec.service.annotations.is_empty() {
-        merge(&mut metadata["annotations"], &json!(cluster.spec.service.annotations));
+    let mut metadata = metadata(cluster, &cluster.named(ending));
+    if *annotations != json!({}) {
+        merge(&mut metadata["annotations"], annotations);
     }
     let mut selector = selector(cluster);
     if cluster.awaits_import {

@@ -114,6 +114,9 @@ pub fn hashes(cluster: &ValidatedCluster) -> (String, String) {
     if spec.pod_template.is_some() {
         wishes["podTemplate"] = pod_template::for_members(cluster);
     }
+    if let Some(members) = &spec.service.members {
+        wishes["address"] = json!(members.address);
+    }
     let files = pod::reloaded_files(cluster);
     if !files.is_empty() {
         wishes["files"] = files.into();

@@ -7,6 +7,8 @@
 
 pub mod admission;
 mod deletion;
+mod healing;
+mod rest;
 
 use std::time::Duration;
 
@@ -15,8 +17,6 @@ use kube::{Api, ResourceExt};
 use crate::act::journal::write_status;
 use crate::act::{self, claims, contents, metadata, restore, surroundings};
 use crate::context::ReconcileContext;
-use crate::crd::cluster::TlsMode;
-use crate::crd::import::ImportStatus;
 use crate::crd::{ClusterStatus, QuorateCluster, QuorateClusterSpec};
 use crate::error::Error;
 use crate::kubernetes::has_finalizer;
@@ -24,33 +24,34 @@ use crate::kubernetes::write::Write;
 use crate::member_client::{ClusterProbe, Members};
 use crate::names::Reason;
 use crate::observe::{self, import, leader_zone, placement, requests, start_failure};
-use crate::pki::certificates::Rotation;
 use crate::pki::secrets;
-use crate::pki::secrets::CertificateStatus;
 use crate::plan::Step;
-use crate::resting::RestingCluster;
+use crate::resting::cluster::{Glance, RestingCluster};
 use crate::spec::ValidatedCluster;
 use crate::status::{BUSY, QUIET};
 use crate::view::task::ExternalStep;
 use crate::view::{self, Seconds, import_state, maintenance};
-use crate::{build, error, plan, resting, status};
+use crate::{build, error, plan, status};
 
 /// How long pods on volumes that were taken up may be silent before the others' word is enough, seconds.
 const HEARD_WITHIN: Seconds = 60;
 
 /// One reconcile. Returns when to look again.
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
-    if context.resting.lasts(namespace, name).await {
-        return Ok(resting::PACE);
+    if let Some(pace) = rest::lasts(context, namespace, name).await {
+        return Ok(pace);
     }
-    let changes = context.resting.changes(namespace, name);
-    context.resting.found(namespace, name, changes, None);
+    let token = context.resting.begin(namespace, name);
     let api: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
     let Some(object) = api.get_opt(name).await? else {
         context.resting.forget(namespace, name);
         return Ok(QUIET);
     };
     let uid = object.uid().unwrap_or_default();
+    let rollout = object.status.as_ref().and_then(|status| status.rollout.as_ref()).map(|rollout| rollout.state);
+    if object.metadata.deletion_timestamp.is_some() {
+        context.fleet.record(namespace, name, None);
+    }
     if object.metadata.deletion_timestamp.is_some() && has_finalizer(&object, deletion::FINALIZER) {
         return deletion::reconcile(context, &api, &object, now()).await;
     }
@@ -65,11 +66,18 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         return Ok(QUIET);
     }
     let (object, now) = (crate::migration::apply(&api, object).await?, now());
-    match observe_plan_act(context, &api, &object, now).await {
+    let result = observe_plan_act(context, &api, &object, now).await;
+    if result.is_err() {
+        // A cluster that cannot be reconciled must not keep a turn that its status does not show. Pausing it always ends its turn.
+        context.fleet.record(namespace, name, rollout.filter(|_| !object.spec.paused));
+    }
+    match result {
         Ok((next, rest)) => {
             context.failing.over(&uid);
-            context.resting.found(namespace, name, changes, rest);
-            Ok(next)
+            let Some((rest, limit)) = rest else { return Ok(next) };
+            let pace = next.min(rest.pace());
+            context.resting.rest(namespace, name, token, rest, limit);
+            Ok(pace)
         }
         Err(error) if error.is_conflict() => Err(error),
         Err(error) => {
@@ -153,7 +161,7 @@ async fn observe_plan_act(
     api: &Api<QuorateCluster>,
     object: &QuorateCluster,
     now: Seconds,
-) -> Result<(Duration, Option<RestingCluster>), Error> {
+) -> Result<(Duration, Option<(RestingCluster, Duration)>), Error> {
     let client = &context.client;
     let admission::Admitted { mut cluster, mut objects, rejection } = admission::admit(context, object, now).await?;
     let old = object.status.clone().unwrap_or_default();
@@ -230,6 +238,10 @@ async fn observe_plan_act(
     errors.extend(contents::observe_access(client, &cluster, store, (&mut old_now, &mut observed.data)).await);
     trouble.extend(lasting_problems(context, &cluster.uid, &errors, now));
     trouble.extend(record_settings(&mut old_now, &cluster, is_admitted.then_some(&object.spec), &survey));
+    let crowding = healing::observe(context, &cluster, (&objects, &placement), &old, &mut observed).await;
+    let (namespace, name) = (&cluster.namespace, &cluster.name);
+    let previous = old.rollout.as_ref().map(|rollout| rollout.state);
+    let turn = plan::pacing::claim(&mut observed, previous, || context.fleet.request(namespace, name));
     let plan = plan_for(&observed, stage, from_volumes);
     let seen = status::StatusInput {
         cluster: &cluster,
@@ -242,24 +254,23 @@ async fn observe_plan_act(
     };
     let mut status = status::report(&old_now, object.metadata.generation, &seen);
     status::fault_tolerance::record(&mut status, &observed, &placement);
-    let pace = status::pace(&status, now);
+    status::rollout::record(&mut status, &seen, turn);
+    let nodes = healing::record(&mut status, crowding, &plan);
+    let (pace, limit) = (status::pace(&status, now), rest::limit(&status, &observed, standing.as_ref()));
+    let rollout = status.rollout.as_ref().map(|rollout| rollout.state);
     // The journal and the cluster id are on record before anything is done because of them.
     let settled = status::is_settled(&status) && objects.nodes_off.is_empty() && !placement.needs_retry();
     write_status(context, api, object, &old, status).await?;
+    context.fleet.record(namespace, name, rollout);
     if let Some(step) = plan.data_step {
         contents::change(context, &cluster, (&members, &survey), &observed.data, step).await;
     }
     let done = act::act(context, &cluster, &objects, &members, &survey, &plan).await;
     note_failure(context, &cluster, &plan, done);
     let is_idle = plan.step == Step::Nothing && plan.data_step.is_none() && asked.request.is_none() && errors.is_empty();
-    let rest = (settled && is_idle && is_told_of_changes(&cluster, old_now.import.as_ref())).then(|| RestingCluster {
-        targets: objects.targets(&cluster),
-        identity,
-        store: known,
-        survey,
-        by_the_clock: has_maintenance_windows(&cluster)
-            || cluster.spec.update.window.is_some()
-            || is_changing_authority(standing.as_ref()),
+    let rest = (settled && is_idle && rest::is_watched(&cluster, old_now.import.as_ref())).then(|| {
+        let (targets, seen) = (objects.targets(&cluster), Glance::of(&survey));
+        (RestingCluster { targets, identity, store: known, seen, waits_for_fleet: observed.wish.waits_for_fleet, nodes }, limit)
     });
     Ok((pace, rest))
 }
@@ -289,15 +300,6 @@ fn record_settings(
 
 fn has_maintenance_windows(cluster: &ValidatedCluster) -> bool {
     cluster.spec.maintenance.compaction.is_some() || cluster.spec.maintenance.reclaim.is_some()
-}
-
-/// Nobody tells of changes of Secrets and certificates that others look after, nor of what an import does.
-fn is_told_of_changes(cluster: &ValidatedCluster, import: Option<&ImportStatus>) -> bool {
-    matches!(cluster.spec.tls.mode, TlsMode::SelfSigned | TlsMode::Disabled) && !import_state::is_under_way(import)
-}
-
-fn is_changing_authority(standing: Option<&CertificateStatus>) -> bool {
-    standing.is_some_and(|standing| !matches!(standing, CertificateStatus::Made { rotation: Rotation::Steady, .. }))
 }
 
 /// A step that failed is decided anew; meanwhile the status tells why it did not happen.

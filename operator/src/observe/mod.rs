@@ -1,9 +1,11 @@
 //! Turns the objects of a cluster and the responses of its members into a [`ClusterView`]. `objects` reads the former.
 
 pub mod abandoned_claims;
+pub mod crowding;
 pub mod import;
 pub mod inherit;
 pub mod leader_zone;
+pub mod nodes;
 mod objects;
 pub mod placement;
 mod pods;
@@ -27,7 +29,6 @@ use self::pods::pod_view;
 use crate::build::{TEMPLATE_ANNOTATION, UID_LABEL};
 use crate::crd::cluster::{BootstrapSpec, RepairMode, UpdateStrategy, VolumePolicy};
 use crate::crd::status::ClusterStatus;
-use crate::cron::Cron;
 use crate::member_client::ClusterProbe;
 use crate::names::MemberRole;
 use crate::observe::abandoned_claims::Contents;
@@ -157,8 +158,11 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
             paused: spec.paused,
             automatic_update: spec.update.strategy == UpdateStrategy::Automatic,
             update_from: spec.update.window.as_ref().and_then(|window| maintenance::closed_until(window, now)),
+            waits_for_fleet: None,
             update_deadline: spec.update.deadline_seconds,
             automatic_repair: spec.repair.mode == RepairMode::Auto,
+            automatic_restore: spec.repair.mode == RepairMode::Auto
+                && spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.auto.is_some()),
             repair_after: spec.repair.after_seconds,
             spare_member: spec.storage.spare_member != Some(false),
             extra_election_time: spec.config.extra_election_seconds(),
@@ -199,6 +203,8 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         lacks_client_service: false,
         schedules: objects.schedule_progress(status, coverage::Since::new(status, None, look.now)),
         final_revision: status.final_revision.filter(|_| was_stopped_as_planned(status, objects)),
+        movable: Vec::new(),
+        has_no_detached_volume: false,
     }
 }
 
@@ -245,7 +251,7 @@ fn upkeep(cluster: &ValidatedCluster, survey: &ClusterProbe, status: &ClusterSta
     let revision = revision(survey, status);
     // A schedule that was just written is first due at its next minute; the mark is made when it is first seen.
     let compaction = spec.compaction.as_ref().and_then(|window| {
-        let schedule = Cron::parse(&window.schedule, spec.time_zone.as_deref()).ok()?;
+        let schedule = cluster.maintenance_schedule(&window.schedule).ok()?;
         let (due, _) = maintenance::due(&schedule, at(&done.last_compaction_at)?, now);
         let marks: Vec<_> = done.marks.iter().map(|mark| (seconds(&mark.at), mark.revision)).collect();
         let to = match &window.keep_for {
@@ -255,7 +261,7 @@ fn upkeep(cluster: &ValidatedCluster, survey: &ClusterProbe, status: &ClusterSta
         Some(maintenance::Compaction { due: due?, to })
     });
     let reclaim = spec.reclaim.as_ref().and_then(|window| {
-        let schedule = Cron::parse(&window.schedule, spec.time_zone.as_deref()).ok()?;
+        let schedule = cluster.maintenance_schedule(&window.schedule).ok()?;
         let (due, _) = maintenance::due(&schedule, at(&done.last_reclaim_at)?, now);
         let (min_free_percent, min_free_bytes) = (i64::from(window.min_free_percent), window.min_free_bytes);
         Some(maintenance::Reclaim { due: due?, min_free_percent, min_free_bytes })

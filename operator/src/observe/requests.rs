@@ -84,7 +84,7 @@ pub async fn read(client: &Client, (namespace, name): (&str, &str), status: &Clu
         }
     }
     let order = |(created, request): &(Option<Time>, TaskRequest)| {
-        (rank(&request.ask, created.as_ref().map_or(0, |at| at.0.as_second())), request.uid.clone())
+        (rank(request, created.as_ref().map_or(0, |at| at.0.as_second())), request.uid.clone())
     };
     let request = open.into_iter().min_by_key(order).map(|(_, request)| request);
     let backed_up_revision = match (&request, &status.cluster_id) {
@@ -95,13 +95,14 @@ pub async fn read(client: &Client, (namespace, name): (&str, &str), status: &Clu
 }
 
 /// Orders the requests, lowest first. Maintenance waits for a healthy cluster, so it must not delay a
-/// remedy. A newer recovery replaces an older one that cannot start.
-fn rank(task: &PendingTask, created: i64) -> (u8, i64) {
-    match task {
+/// remedy. A newer recovery replaces an older one that cannot start. A person's remedy precedes the operator's.
+fn rank(request: &TaskRequest, created: i64) -> (u8, i64) {
+    match request.ask {
+        _ if request.is_automatic() => (3, created),
         PendingTask::Restore { .. } => (0, created),
         PendingTask::Recover { .. } => (1, -created),
         PendingTask::Cutover { failover: true } => (2, created),
-        _ => (3, created),
+        _ => (4, created),
     }
 }
 

@@ -79,7 +79,7 @@ async fn a_volume_without_its_labels_is_not_lost() {
         let claim = json!({"metadata": {"name": format!("data-kv-{slot}"), "namespace": "ns", "uid": format!("c{slot}")}});
         fake.put(&format!("/api/v1/namespaces/ns/persistentvolumeclaims/data-kv-{slot}"), claim);
     }
-    let known = |slot: i32, uid: &str| VolumeStatus { slot, uid: uid.into(), member: "1".into() };
+    let known = |slot: i32, uid: &str| VolumeStatus { slot, uid: uid.into(), member: "1".into(), volume: None };
     let seen = ObservedObjects::read(&client, &cluster, &[known(0, "c0"), known(1, "c1"), known(2, "before")]).await.unwrap();
     assert_eq!(seen.claims.keys().copied().collect::<Vec<_>>(), [1]);
 }

@@ -6,7 +6,9 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use crate::crd::cluster::RepairMode;
+use crate::crd::status::VolumeStatus;
 use crate::spec::ValidatedCluster;
+use crate::view::ClusterView;
 
 /// The label that every node has.
 const HOST: &str = "kubernetes.io/hostname";
@@ -146,6 +148,19 @@ pub fn untold(claim: &str, pod: &str, asked: &str) -> String {
             permanently lost, add {label} to volumeNodeLabels of the operator's chart, or delete the volume claim {claim} and the pod: \
             the member is then replaced"
     )
+}
+
+/// Returns true if each volume in `written` is known to be deleted, or is still bound to its slot's claim.
+pub async fn has_no_detached_volume(client: &Client, written: &[VolumeStatus], observed: &ClusterView) -> bool {
+    let api: Api<PersistentVolume> = Api::all(client.clone());
+    for known in written {
+        let Some(name) = &known.volume else { return false };
+        let is_attached = observed.volume(known.slot.unsigned_abs()).is_some_and(|volume| volume.name == *name);
+        if !is_attached && !matches!(api.get_opt(name).await, Ok(None)) {
+            return false;
+        }
+    }
+    true
 }
 
 /// Returns true if the claim's PersistentVolume is known to have the reclaim policy Retain.

@@ -166,7 +166,8 @@ pub async fn ensure(
         return Ok(SecretState::default());
     }
     let metadata = secret(cluster, "", "", Data::new(), BTreeMap::new()).metadata;
-    let inputs = format!("{:?} {} {:?} {metadata:?}", cluster.spec.tls, cluster.spec.paused, object.annotations().get(ROTATE));
+    let addresses = (endpoint_entries(cluster), leaves(cluster));
+    let inputs = format!("{:?}", (&cluster.spec.tls, cluster.spec.paused, object.annotations().get(ROTATE), metadata, addresses));
     let (entries, started) = (|| known.entries.lock().expect("no one panics in there"), Instant::now());
     {
         let mut entries = entries();
@@ -358,6 +359,33 @@ async fn ours(api: &Api<Secret>, name: &str, cluster: &ValidatedCluster) -> Resu
         known = api.update(name, &known).await?;
     }
     Ok(Some(known))
+}
+
+/// The entries in which a Secret for clients lists the URLs.
+const ENDPOINT_KEYS: [&str; 2] = ["endpoints", "externalEndpoints"];
+
+/// Returns the entries with the cluster's URLs, which are separated by commas.
+pub fn endpoint_entries(cluster: &ValidatedCluster) -> Data {
+    let lists = ENDPOINT_KEYS.into_iter().zip([cluster.endpoints(), cluster.external_endpoints()]);
+    lists.filter(|(_, urls)| !urls.is_empty()).map(|(key, urls)| (key.into(), urls.join(",").into_bytes())).collect()
+}
+
+/// Returns what a certificate's Secret holds besides the URLs.
+fn credentials_of(secret: Option<&Secret>) -> Data {
+    data_of(secret).into_iter().filter(|(key, _)| !ENDPOINT_KEYS.contains(&key.as_str())).collect()
+}
+
+/// Returns the Secret with the `credentials` of `leaf`. That for clients also lists the URLs.
+fn leaf_secret(
+    cluster: &ValidatedCluster,
+    leaf: &build::Leaf,
+    mut credentials: Data,
+    annotations: BTreeMap<String, String>,
+) -> Secret {
+    if leaf.ending == "client-tls" {
+        credentials.extend(endpoint_entries(cluster));
+    }
+    secret(cluster, &cluster.named(leaf.ending), "kubernetes.io/tls", credentials, annotations)
 }
 
 /// What a Secret holds.

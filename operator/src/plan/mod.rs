@@ -8,7 +8,7 @@
 //!
 //! Order: what is paused rests; what somebody asked for that stops everything (tasks); forming; sleeping and waking; without a
 //! quorum nothing but restarts of what does not work anyway; then a full store, where there is anything to try, a learner under way, lost members, empty slots, volumes
-//! of no use, changes of pods, size, storage class, and maintenance last.
+//! of no use, changes of pods, size, storage class, placement, and maintenance last.
 //!
 //! Invariants, which the tests check over random worlds:
 //! - no step takes a working member away when the others are no quorum, except for the only member of a cluster of one;
@@ -20,6 +20,8 @@
 //! - a volume is deleted only when no member of the list wrote on it; old volumes of a task go only when the new store serves, or
 //!   are kept;
 //! - the volume of a member is kept if it refused its data, or if the operator did not remove it;
+//! - a restore begins unasked only while all data is provably lost (`total_loss`);
+//! - the fleet postpones only changes to healthy members, never a repair (`pacing`);
 //! - a repair removes no running member whose data differs;
 //! - members leave permanently only when the spec has fewer, when they have lost their data or have no space to catch up, or, while all
 //!   are well and a spare member has a volume of the new storage class, to join again with one.
@@ -30,6 +32,8 @@ pub mod final_backup;
 mod import;
 pub mod last_copy;
 mod maintenance;
+pub mod pacing;
+mod rebalance;
 mod repair;
 mod rollout;
 mod scale;
@@ -37,6 +41,7 @@ mod storage_class;
 mod task;
 #[cfg(test)]
 mod tests;
+mod total_loss;
 
 use crate::names::{DataStep, Reason};
 use crate::view::step_id::StepId;
@@ -193,6 +198,11 @@ pub enum Step {
     },
     /// Let writes in again.
     Disarm,
+    /// Create a QuorateRestore of the newest backup.
+    RequestRestore {
+        /// The ID of the lost data.
+        cluster_id: String,
+    },
 }
 
 impl Step {
@@ -214,6 +224,7 @@ impl Step {
             Step::Compact { .. } => "Compact",
             Step::Defragment { .. } => "Defragment",
             Step::Disarm => "Disarm",
+            Step::RequestRestore { .. } => "RequestRestore",
         })
     }
 
@@ -227,6 +238,7 @@ impl Step {
                 | Self::DeleteVolume { .. }
                 | Self::RetireVolume { .. }
                 | Self::ReleaseVolume { .. }
+                | Self::RequestRestore { .. }
         )
     }
 }
@@ -408,6 +420,7 @@ fn decide(observed: &ClusterView) -> Option<Decision> {
             .or_else(|| scale::make_room_for_quorum(observed, set))
             .or_else(|| scale::waking(observed))
             .or_else(|| task::nobody(observed))
+            .or_else(|| total_loss::request_restore(observed))
             .or_else(|| rollout::wait_for_proof(observed, set));
     };
     let view = PlanInput { observed, set, members };
@@ -441,6 +454,7 @@ fn with_quorum(view: &PlanInput<'_>, move_volume: fn(&PlanInput<'_>) -> Option<D
         .or_else(|| if_safe(scale::towards(view)))
         .or_else(|| scale::leaving(view))
         .or_else(|| if_safe(move_volume(view)))
+        .or_else(|| rebalance::next(view))
         .or_else(|| requested_or_due(view))
 }
 

@@ -154,7 +154,7 @@ pub(super) fn next(view: &PlanInput<'_>) -> Option<Decision> {
     }
     let voters = view.voters().count();
     // Of two, each is needed; they are two only on the way to another size, which goes on.
-    let closed = observed.wish.update_from.is_some();
+    let closed = !observed.wish.may_update_now();
     if !observed.wish.automatic_update || voters == 2 || (closed && !restarting) {
         return None;
     }
@@ -170,14 +170,8 @@ pub(super) fn next(view: &PlanInput<'_>) -> Option<Decision> {
     if !view.calm() {
         return Some(halted.unwrap_or_else(|| Decision::wait(Kind::Rollout, slot, StepId::WaitForReady, wait_text(slot))));
     }
-    let fresh = |slot: &Ordinal| observed.pod(*slot).is_some_and(|pod| pod.current && observed.now - pod.since < SETTLED_AFTER);
-    if let Some(slot) = (0..set.replicas).find(fresh) {
-        return Some(Decision::wait(
-            Kind::Rollout,
-            Some(slot),
-            StepId::WaitForSettled,
-            format!("wait for member {slot} to stay ready"),
-        ));
+    if let Some(wait) = wait_until_settled(view) {
+        return Some(wait);
     }
     // The others are restarted in the next window.
     if closed {
@@ -202,7 +196,15 @@ pub(super) fn next(view: &PlanInput<'_>) -> Option<Decision> {
     }
 }
 
-fn restart(view: &PlanInput<'_>, slot: Ordinal, id: StepId, text: String) -> Option<Decision> {
+/// Waits while a member has only just become ready.
+pub(super) fn wait_until_settled(view: &PlanInput<'_>) -> Option<Decision> {
+    let observed = view.observed;
+    let is_fresh = |slot: &Ordinal| observed.pod(*slot).is_some_and(|pod| pod.current && observed.now - pod.since < SETTLED_AFTER);
+    let slot = (0..view.set.replicas).find(is_fresh)?;
+    Some(Decision::wait(Kind::Rollout, Some(slot), StepId::WaitForSettled, format!("wait for member {slot} to stay ready")))
+}
+
+pub(super) fn restart(view: &PlanInput<'_>, slot: Ordinal, id: StepId, text: String) -> Option<Decision> {
     let member = view.at(slot)?;
     let alone = view.voters().count() == 1;
     if !alone && !member.learner && view.healthy_without(member.id) < view.quorum() {

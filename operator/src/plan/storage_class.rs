@@ -15,7 +15,7 @@ fn is_outdated(observed: &ClusterView, slot: Ordinal) -> bool {
 /// Returns true if a member must move and may do so now.
 fn is_due(observed: &ClusterView) -> bool {
     let wish = &observed.wish;
-    let may = wish.automatic_update && wish.automatic_repair && wish.update_from.is_none();
+    let may = wish.automatic_update && wish.automatic_repair && wish.may_update_now();
     let moves = |slot| is_outdated(observed, slot) && observed.volume(slot).is_some_and(|volume| !volume.unused);
     // With two voters each is needed for the quorum, so a single member does not move.
     may && wish.replicas >= 3 && (0..wish.replicas).any(moves)

@@ -4,7 +4,7 @@
 //! In: the request, then the journal of the task. Out: a step, the journal's next form, or the end. Old data is deleted only when
 //! the new store serves; until then its volumes are where they were, or kept aside.
 
-use super::{Decision, Plan, Step, journal, repair, rollout};
+use super::{Decision, Plan, Step, journal, repair, rollout, total_loss};
 use crate::names::Reason;
 use crate::view::step_id::StepId;
 use crate::view::task::{ActiveTask, ExternalStep, PendingTask, ReplacedVolume, TaskPurpose, TaskRequest, TaskResult, TaskStage};
@@ -29,6 +29,9 @@ pub(super) fn begin(observed: &ClusterView, request: &TaskRequest) -> Option<Pla
     };
     if let Some(why) = unfit(observed, request) {
         return Some(refuse(observed, request, why));
+    }
+    if request.is_automatic() && !total_loss::allows_restore(observed) {
+        return None;
     }
     if observed.serves_unheard().is_some() {
         return unheard(observed, request);
@@ -110,7 +113,7 @@ fn unfit(observed: &ClusterView, request: &TaskRequest) -> Option<String> {
         let id = observed.cluster_id.as_deref().unwrap_or("unknown");
         return Some(format!("spec.confirm is not this cluster's id, which is {id}: nothing was changed"));
     }
-    let serves = observed.members.is_some() && matches!(request.ask, PendingTask::Recover { .. });
+    let serves = observed.members.is_some() && (matches!(request.ask, PendingTask::Recover { .. }) || request.is_automatic());
     serves.then(|| "the cluster has a quorum: nothing to recover, nothing was changed".into())
 }
 

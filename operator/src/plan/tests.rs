@@ -5,6 +5,7 @@
 
 mod backups;
 mod data;
+mod fleet;
 mod histories;
 mod journal;
 mod maintenance;
@@ -18,6 +19,7 @@ mod trouble;
 use std::collections::BTreeMap;
 
 use self::backups::Backups;
+use self::fleet::Tenant;
 use self::mistakes::{MISSING_CLASS, Rejections};
 use self::model::*;
 use self::platform::{Platform, SetState};

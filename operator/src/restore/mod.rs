@@ -23,6 +23,7 @@ use crate::crd::{QuorateCluster, QuorateRestore};
 use crate::error::Error;
 use crate::names::{Phase, Reason};
 use crate::task::kept;
+use crate::view::task::automatic_restore_name;
 use crate::{expiry, once};
 
 /// Until the next look at one that waits or runs.
@@ -189,6 +190,12 @@ async fn prepare(
         && let Some(outcome) = check_source(context, restore, cluster, &source, status).await?
     {
         return Ok(outcome);
+    }
+    let backed_up = status.plan.as_ref().and_then(|plan| plan.cluster_id.as_ref());
+    if restore.name_any() == automatic_restore_name(&restore.spec.confirm) && backed_up != Some(&restore.spec.confirm) {
+        let why =
+            "the newest backup predates the cluster's last restore or recovery: choose a source in a QuorateRestore of your own";
+        return Ok((Phase::Failed, why.into()));
     }
     if let Some(loss) = unaccepted_loss(status.plan.as_ref(), &restore.spec.source) {
         let advice = "To accept that loss, create a restore with spec.source.acceptDataLoss (kubectl quorate: --accept-data-loss)";

@@ -84,8 +84,8 @@ fn assess(observed: &ClusterView, placement: &Placement) -> (ConditionUpdate, Ve
             FailureDomainKind::Zone => (Reason::QuorumInOneZone, "provide nodes in three zones"),
         };
         let message = format!(
-            "{domain} runs {} of {total} voters, so its loss would cost the quorum: {remedy}, and evict one of those pods while all \
-             members are healthy. If its volume cannot move, delete its volume claim first",
+            "{domain} runs {} of {total} voters, so its loss would cost the quorum: {remedy}. Unless the operator then moves one, evict \
+             one of those pods while all members are healthy. If its volume cannot move, delete its volume claim first",
             inside.len()
         );
         finding(CONDITION, false, reason, message)

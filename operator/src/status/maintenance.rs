@@ -1,5 +1,7 @@
 //! Maintenance in the status: when it was done, when it is due, why it waits.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
 use super::{ConditionUpdate, StatusInput, finding, time};
 use crate::crd::status::{ClusterStatus, MaintenanceStatus, RevisionMark};
 use crate::cron::Cron;
@@ -21,13 +23,12 @@ pub(super) fn record(status: &mut ClusterStatus, seen: &StatusInput<'_>) {
     let mut state = status.maintenance.clone().unwrap_or_default();
     let now = observed.now;
     let window = seen.plan.window.as_ref();
-    let schedule = |text: &str| Cron::parse(text, spec.time_zone.as_deref()).ok();
-    let next = |schedule: &Cron| maintenance::due(schedule, now, now).1.map(time);
+    let schedule = |text: &str| seen.cluster.maintenance_schedule(text).ok();
+    let next = |schedule: &Cron, last: &Time| maintenance::due(schedule, observe::seconds(last), now).1.map(time);
     match spec.compaction.as_ref().map(|window| (window, schedule(&window.schedule))) {
         Some((wish, Some(cron))) => {
             // A schedule that was just written begins now: what it named before is not made up for.
-            state.last_compaction_at.get_or_insert_with(|| time(now));
-            state.next_compaction_at = next(&cron);
+            state.next_compaction_at = next(&cron, state.last_compaction_at.get_or_insert_with(|| time(now)));
             if let Some(MaintenanceOutcome::Compacted(due, to)) = window {
                 state.last_compaction_at = Some(time(*due));
                 state.compacted_revision = to.or(state.compacted_revision);
@@ -42,8 +43,7 @@ pub(super) fn record(status: &mut ClusterStatus, seen: &StatusInput<'_>) {
     }
     match spec.reclaim.as_ref().and_then(|window| schedule(&window.schedule)) {
         Some(cron) => {
-            state.last_reclaim_at.get_or_insert_with(|| time(now));
-            state.next_reclaim_at = next(&cron);
+            state.next_reclaim_at = next(&cron, state.last_reclaim_at.get_or_insert_with(|| time(now)));
             if let Some(MaintenanceOutcome::Reclaimed(due)) = window {
                 state.last_reclaim_at = Some(time(*due));
             }
@@ -82,7 +82,7 @@ pub(super) fn maintained(status: &ClusterStatus, seen: &StatusInput<'_>) -> Opti
     let spec = &seen.cluster.spec.maintenance;
     let schedules = [spec.compaction.as_ref().map(|window| &window.schedule), spec.reclaim.as_ref().map(|window| &window.schedule)];
     let scheduled = schedules.iter().any(Option::is_some);
-    let bad = schedules.into_iter().flatten().find_map(|text| Cron::parse(text, spec.time_zone.as_deref()).err());
+    let bad = schedules.into_iter().flatten().find_map(|text| seen.cluster.maintenance_schedule(text).err());
     if let Some(why) = bad {
         return Some(finding("Maintained", false, Reason::ScheduleUnreadable, why));
     }

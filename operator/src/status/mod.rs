@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use crate::build;
 use crate::crd::cluster::TlsMode;
-use crate::crd::status::{ClusterStatus, MemberStatus, OperationStatus, SecretsStatus, VolumeStatus};
+use crate::crd::status::{ClusterStatus, MemberStatus, OperationStatus, RolloutState, SecretsStatus, VolumeStatus};
 use crate::member_client::ClusterProbe;
 use crate::names::{DataStep, EventReason, ImportPhase, MemberPhase, MemberRole, Reason};
 use crate::observe::{start_failure::StartFailure, time};
@@ -27,6 +27,7 @@ mod import;
 pub(crate) mod lag;
 mod maintenance;
 mod quorum;
+pub(crate) mod rollout;
 mod space;
 mod task;
 #[cfg(test)]
@@ -147,7 +148,7 @@ pub fn report(old: &ClusterStatus, generation: Option<i64>, seen: &StatusInput<'
     let sizes = sizes.filter_map(|volume| Some((crate::quantity(&volume.size)?, &volume.size)));
     status.volume_size = sizes.max().map(|(_, size)| size.clone()).or(status.volume_size);
     status.leader = leader(observed).map(|slot| cluster.pod(slot));
-    status.endpoints = vec![cluster.endpoint()];
+    (status.endpoints, status.external_endpoints) = (cluster.endpoints(), cluster.external_endpoints());
     status.secrets = matches!(cluster.spec.tls.mode, TlsMode::SelfSigned | TlsMode::CertManager)
         .then(|| SecretsStatus { client: cluster.named("client-tls") });
     status.tls = certificates::validity(*standing);
@@ -172,9 +173,11 @@ fn with_object_names(text: &str, cluster: &ValidatedCluster) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Nothing is under way, and all is as wished.
+/// Returns true if nothing is under way, and the cluster is as desired or only waits for its turn.
 pub fn is_settled(status: &ClusterStatus) -> bool {
-    let unmet = |known: &Condition| known.type_ == "Ready" && known.status != "True";
+    let is_queued = status.rollout.as_ref().is_some_and(|rollout| rollout.state == RolloutState::Waiting);
+    let is_met = |known: &Condition| known.status == "True" || (is_queued && known.reason == Reason::UpdatePending.as_str());
+    let unmet = |known: &Condition| known.type_ == "Ready" && !is_met(known);
     status.operation.is_none() && !status.conditions.iter().any(unmet)
 }
 
@@ -284,7 +287,8 @@ fn record_volumes(status: &mut ClusterStatus, observed: &ClusterView, members: &
         let Some(volume) = observed.volume(slot) else { continue };
         // A healthy member is the claim's only owner. It has no other claim, even if its volume was bound again.
         kept.retain(|known| known.uid != volume.uid && known.member != id);
-        kept.push(VolumeStatus { slot: i32::try_from(slot).unwrap_or(i32::MAX), uid: volume.uid.clone(), member: id });
+        let (uid, volume) = (volume.uid.clone(), Some(volume.name.clone()).filter(|name| !name.is_empty()));
+        kept.push(VolumeStatus { slot: i32::try_from(slot).unwrap_or(i32::MAX), uid, member: id, volume });
     }
     kept.sort_by(|a, b| (a.slot, &a.uid).cmp(&(b.slot, &b.uid)));
     status.volumes = kept;
@@ -420,11 +424,15 @@ fn up_to_date(seen: &StatusInput<'_>) -> ConditionUpdate {
             Some(_) => "; they move when spec.update.window opens",
             None => "",
         };
-        format!("some volumes are of another storage class{when}")
+        format!("some volumes are of another storage class{when}{}", fleet_text(wish))
     } else {
         return finding("UpToDate", true, Reason::AsWished, "the pods and volumes match the spec in effect");
     };
     finding("UpToDate", false, Reason::UpdatePending, message)
+}
+
+fn fleet_text(wish: &DesiredState) -> String {
+    wish.waits_for_fleet.as_ref().map(|why| format!("; {why}")).unwrap_or_default()
 }
 
 /// Why pods keep their old form.
@@ -435,7 +443,7 @@ fn pending_text(wish: &DesiredState) -> String {
             Ok(from) => format!("{OLD}; they are restarted from {from} on, when spec.update.window opens, or when you delete them"),
             Err(_) => format!("{OLD}, and spec.update.window never opens: check its schedule, or delete the pods to update them"),
         },
-        None if wish.automatic_update => OLD.into(),
+        None if wish.automatic_update => format!("{OLD}{}", fleet_text(wish)),
         _ => format!("{OLD}; delete them to update (spec.update.strategy is Supervised)"),
     }
 }

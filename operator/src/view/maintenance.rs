@@ -102,7 +102,7 @@ impl MaintenancePlan {
 pub fn due(schedule: &Cron, done: Seconds, now: Seconds) -> (Option<Seconds>, Option<Seconds>) {
     let stamp = |seconds: Seconds| Timestamp::from_second(seconds).unwrap_or(Timestamp::UNIX_EPOCH);
     let last = crate::cron::last_due(schedule, stamp(done), stamp(now)).map(|due| due.as_second());
-    (last, schedule.next(stamp(now)).map(|next| next.as_second()))
+    (last, schedule.upcoming(stamp(done), stamp(now)).map(|next| next.as_second()))
 }
 
 /// When a window for changes opens next. None: it is open. One whose schedule cannot be read or names no minute never opens.

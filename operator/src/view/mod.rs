@@ -86,6 +86,10 @@ pub struct ClusterView {
     pub schedules: Vec<ScheduleProgress>,
     /// The revision at which the operator stopped the members.
     pub final_revision: Option<i64>,
+    /// The voters for which another node would make the quorum depend less on one node or zone.
+    pub movable: Vec<Ordinal>,
+    /// Each PersistentVolume that a member wrote to is deleted, or is still its slot's. Observed only if all pods are empty.
+    pub has_no_detached_volume: bool,
 }
 
 /// How far a schedule has backed up the cluster.
@@ -164,10 +168,14 @@ pub struct DesiredState {
     pub automatic_update: bool,
     /// When the next window opens in which healthy members may be restarted for a change. None: they may now.
     pub update_from: Option<Seconds>,
+    /// Why other clusters keep this one from restarting healthy members now.
+    pub waits_for_fleet: Option<String>,
     /// A restarted member that is not ready by then halts the rollout, seconds.
     pub update_deadline: Seconds,
     /// Members without data may be replaced.
     pub automatic_repair: bool,
+    /// A cluster that has lost all its data is restored from its backups.
+    pub automatic_restore: bool,
     /// How long to wait for a pod whose node is gone or off, seconds.
     pub repair_after: Seconds,
     /// Volumes of members that scale-in removed are deleted.
@@ -178,6 +186,13 @@ pub struct DesiredState {
     pub extra_election_time: Seconds,
 }
 
+impl DesiredState {
+    /// Returns true if neither the update window nor the fleet postpones changes to healthy members.
+    pub fn may_update_now(&self) -> bool {
+        self.update_from.is_none() && self.waits_for_fleet.is_none()
+    }
+}
+
 impl Default for DesiredState {
     fn default() -> Self {
         Self {
@@ -185,8 +200,10 @@ impl Default for DesiredState {
             paused: false,
             automatic_update: true,
             update_from: None,
+            waits_for_fleet: None,
             update_deadline: 600,
             automatic_repair: true,
+            automatic_restore: false,
             repair_after: 300,
             delete_scaled_volumes: true,
             spare_member: true,
@@ -414,6 +431,14 @@ impl ClusterView {
         let pods = self.slots.values().filter_map(|place| place.pod.as_ref());
         let ready = pods.filter(|pod| pod.is_server_ready && !pod.terminating).count();
         (self.members.is_none() && !self.leaderless && ready > self.voter_count() / 2).then_some(ready)
+    }
+
+    /// Returns true if every member and every volume has a running server that reports an empty disk.
+    pub fn are_all_empty(&self) -> bool {
+        let is_empty = |slot| self.pod(slot).is_some_and(|pod| pod.at_gate && pod.running && !pod.terminating);
+        let written = self.volumes.iter().map(|written| written.slot);
+        let mut slots = (0..self.founders).chain(written).chain(self.slots.keys().copied());
+        self.formed && self.members.is_none() && !self.volumes.is_empty() && slots.all(is_empty)
     }
 
     /// Returns true if servers are ready but no pod is, so that the client Service has no endpoints.

@@ -54,6 +54,8 @@ names! {
         RestartMember,
         RestartLeader,
         ResizePod,
+        /// It shares a node or zone with too many voters.
+        MoveMember,
         /// Somebody shall come up in the new form before others get it.
         WaitForProof,
         WaitForController,
@@ -68,6 +70,8 @@ names! {
         // Imports.
         WaitForCutover,
         // Recoveries and restores.
+        /// All data is lost.
+        RequestRestore,
         /// It was asked for, and can be begun.
         Begin,
         /// Pods are ready, and no quorum answers.

@@ -99,7 +99,18 @@ pub struct TaskRequest {
     pub ask: PendingTask,
 }
 
+/// Returns the name of the QuorateRestore that the operator creates when the cluster with this ID has lost all its data.
+pub fn automatic_restore_name(cluster_id: &str) -> String {
+    format!("auto-{cluster_id}")
+}
+
 impl TaskRequest {
+    /// Returns true if the operator made the request.
+    pub fn is_automatic(&self) -> bool {
+        matches!(self.ask, PendingTask::Restore { .. })
+            && self.confirm.as_ref().is_some_and(|id| self.name == automatic_restore_name(id))
+    }
+
     /// It is meant for the store with this cluster id.
     pub fn fits(&self, cluster_id: Option<&String>) -> bool {
         self.confirm.is_none() || self.confirm.as_ref() == cluster_id

@@ -11,6 +11,7 @@ mod input;
 mod liveness;
 mod member_dir;
 mod new_member;
+mod objects;
 mod output;
 mod progress;
 mod recover;

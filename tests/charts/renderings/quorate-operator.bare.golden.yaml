@@ -57,6 +57,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             - name: QUORATE_WATCH_NAMESPACE
               value: ""
+            - name: QUORATE_MAX_ROLLOUTS
+              value: "3"
             - name: QUORATE_LEASE
               value: quorate
             - name: QUORATE_IMAGE

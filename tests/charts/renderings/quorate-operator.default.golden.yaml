@@ -48,6 +48,10 @@ rules:
   - apiGroups: [quorate.io]
     resources: [quoratetasks, quoraterestores]
     verbs: [get, list, watch, patch, delete]
+  # bootstrap.auto restores a cluster that has lost all its data
+  - apiGroups: [quorate.io]
+    resources: [quoraterestores]
+    verbs: [create]
   - apiGroups: [quorate.io]
     resources: ["*/status"]
     verbs: [update, patch]
@@ -82,18 +86,18 @@ rules:
     resources: [controllerrevisions]
     verbs: [list, patch]
   - apiGroups: [""]
-    resources: [services, configmaps]
+    resources: [configmaps, serviceaccounts]
     verbs: [get, list, watch, create, patch]
+  # these three also go when the spec no longer asks for them
   - apiGroups: [""]
-    resources: [serviceaccounts]
-    verbs: [get, create, patch]
-  # these two also go when the spec no longer asks for them
+    resources: [services]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
-    verbs: [get, list, create, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
-    verbs: [get, create, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   # certificates are swapped whole, never merged
   - apiGroups: [""]
     resources: [secrets]
@@ -293,6 +297,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
             - name: QUORATE_WATCH_NAMESPACE
               value: ""
+            - name: QUORATE_MAX_ROLLOUTS
+              value: "3"
             - name: QUORATE_LEASE
               value: trial-quorate-operator
             - name: QUORATE_IMAGE

@@ -91,9 +91,9 @@ fn the_operators_role_is_no_wider_than_its_calls() {
         ("deployments", "get create patch delete"),
         ("events", "create list patch"),
         ("jobs", "get list watch create patch delete"),
-        ("networkpolicies", "get create patch delete"),
+        ("networkpolicies", "get list watch create patch delete"),
         ("persistentvolumeclaims", "get list watch create patch delete"),
-        ("poddisruptionbudgets", "get list create patch delete"),
+        ("poddisruptionbudgets", "get list watch create patch delete"),
         ("pods", "get list watch create patch delete"),
         ("pods/eviction", "create"),
         ("pods/resize", "patch"),
@@ -101,13 +101,13 @@ fn the_operators_role_is_no_wider_than_its_calls() {
         ("quoratebackupschedules", "get list watch patch"),
         ("quoratebackupstores", "get list watch"),
         ("quorateclusters", "get list watch patch"),
-        ("quoraterestores", "get list watch patch delete"),
+        ("quoraterestores", "get list watch create patch delete"),
         ("quorateroles", "get list watch patch"),
         ("quoratetasks", "get list watch patch delete"),
         ("quorateusers", "get list watch patch"),
         ("secrets", "get list watch create update"),
-        ("serviceaccounts", "get create patch"),
-        ("services", "get list watch create patch"),
+        ("serviceaccounts", "get list watch create patch"),
+        ("services", "get list watch create patch delete"),
         ("statefulsets", "get list watch create patch delete"),
         ("volumesnapshots", "get create delete"),
     ];
@@ -277,6 +277,25 @@ fn the_cluster_chart_judges_names() {
     assert!(template.contains(&format!("\"^{pattern}$\"")), "{pattern}");
 }
 
+/// The value `backup` has the fields of a store and of a schedule, and the contents of their Secrets.
+fn backup_schema() -> Value {
+    let mut properties = Map::new();
+    for (file, is_store) in [("quoratebackupstores.yaml", true), ("quoratebackupschedules.yaml", false)] {
+        let spec = &definition(file)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+        let fields = spec["properties"].as_object().unwrap().iter();
+        for (name, field) in
+            fields.filter(|(name, _)| !["clusterRef", "storeRef", "deltas", "volumeSnapshot"].contains(&name.as_str()))
+        {
+            let is_listed = text("charts/quorate-cluster/templates/backup.yaml").contains(&format!(" \"{name}\""));
+            assert!(is_listed || !is_store, "the template does not pass {name} to the store");
+            properties.insert(name.clone(), json_schema(field));
+        }
+    }
+    properties.insert("credentials".into(), json!({"type": "object", "additionalProperties": {"type": "string"}}));
+    properties.insert("encryptionKey".into(), json!({"type": "string", "pattern": "^[0-9a-fA-F]{64}\\s*$"}));
+    json!({"type": "object", "properties": properties, "additionalProperties": false})
+}
+
 #[test]
 fn the_cluster_charts_schema_is_the_definitions() {
     let definition = definition("quorateclusters.yaml");
@@ -287,7 +306,7 @@ fn the_cluster_charts_schema_is_the_definitions() {
     map.insert("$schema".to_string(), json!("http://json-schema.org/draft-07/schema#"));
     map.insert(
         "title".to_string(),
-        json!("Values of the quorate-cluster chart: the spec of a QuorateCluster, plus nameOverride, labels, annotations and keep"),
+        json!("Values of the quorate-cluster chart: the spec of a QuorateCluster, plus nameOverride, labels, annotations, keep and backup"),
     );
     let strings = json!({"type": "object", "additionalProperties": {"type": "string"}});
     let properties = map["properties"].as_object_mut().unwrap();
@@ -296,6 +315,7 @@ fn the_cluster_charts_schema_is_the_definitions() {
         ("labels", strings.clone()),
         ("annotations", strings),
         ("keep", json!({"type": "boolean"})),
+        ("backup", backup_schema()),
         ("global", json!({"type": "object"})),
     ] {
         assert!(properties.insert(name.to_string(), own).is_none(), "{name} is a field of the spec and of the chart");

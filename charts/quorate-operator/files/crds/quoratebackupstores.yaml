@@ -345,7 +345,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               listing:
-                description: The last listing that `kubectl quorate backups` requested.
+                description: The last request of `kubectl quorate backups` or `restore-object`.
                 nullable: true
                 properties:
                   error:
@@ -353,7 +353,7 @@ spec:
                     nullable: true
                     type: string
                   job:
-                    description: The Job whose log holds the catalog.
+                    description: The Job that reads the store.
                     nullable: true
                     type: string
                   request:

@@ -80,7 +80,8 @@ spec:
                   auto:
                     description: |-
                       Adopt the volumes of a deleted cluster with the same name. If there are none, restore the newest
-                      backup of that name. Start empty only if the backup store has nothing under that name.
+                      backup of that name. Start empty only if the backup store has nothing under that name. If the
+                      cluster later loses all its volumes, restore its newest backup, unless `repair.mode` is Manual.
                     nullable: true
                     properties:
                       acceptDataLoss:
@@ -4760,6 +4761,30 @@ spec:
                       type: string
                     type: array
                     x-kubernetes-list-type: atomic
+                  members:
+                    description: |-
+                      One more Service for each member, NAME-client-N, with the same settings. A change of the
+                      address restarts the members. Default: none.
+                    nullable: true
+                    properties:
+                      address:
+                        description: |-
+                          HOST or HOST:PORT of a member, in which `{ordinal}` stands for its number, such as
+                          `kv-{ordinal}.example.com`. Members advertise it, and generated certificates include it. The
+                          port is the Service's, or the node port for the type NodePort. Default port: 2379.
+                        maxLength: 253
+                        pattern: ^[-a-z0-9.:]*(\{ordinal\}[-a-z0-9.:]*)+$
+                        type: string
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: |-
+                          Annotations of these Services, in place of `service.annotations`. In a value, `{ordinal}`
+                          stands for the member's number. Default: none.
+                        type: object
+                    required:
+                    - address
+                    type: object
                   nodePort:
                     description: 'The port on each node, for the types NodePort and LoadBalancer. Default: Kubernetes chooses one.'
                     format: int32
@@ -5351,7 +5376,13 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               endpoints:
-                description: Client URLs of the cluster.
+                description: 'Client URLs: the Service''s, and then each member''s. During an import, only the Service''s.'
+                items:
+                  type: string
+                type: array
+                x-kubernetes-list-type: atomic
+              externalEndpoints:
+                description: Each member's client URL outside Kubernetes, from `spec.service.members`.
                 items:
                   type: string
                 type: array
@@ -5412,6 +5443,21 @@ spec:
                     type: boolean
                 required:
                 - phase
+                type: object
+              lastMove:
+                description: The last attempt to move a voter off a shared node or zone.
+                nullable: true
+                properties:
+                  crowding:
+                    description: Number of voters beyond those that the quorum can lose, summed over the nodes and zones.
+                    format: int32
+                    type: integer
+                  nodes:
+                    description: Hash of the schedulable nodes.
+                    type: string
+                required:
+                - crowding
+                - nodes
                 type: object
               lastTask:
                 description: The result of the last QuorateTask or QuorateRestore.
@@ -5701,6 +5747,24 @@ spec:
                 description: The `clusterID` of the data from which deleted users and roles were last removed.
                 nullable: true
                 type: string
+              rollout:
+                description: The cluster's place among the operator's rollouts, while it has one.
+                nullable: true
+                properties:
+                  message:
+                    description: What the rollout waits for.
+                    nullable: true
+                    type: string
+                  state:
+                    description: Waiting, Running or Failed. While one rollout has failed, the operator starts no other.
+                    enum:
+                    - Waiting
+                    - Running
+                    - Failed
+                    type: string
+                required:
+                - state
+                type: object
               secrets:
                 description: Secrets for clients.
                 nullable: true
@@ -5790,6 +5854,10 @@ spec:
                     uid:
                       description: UID of the PersistentVolumeClaim.
                       type: string
+                    volume:
+                      description: Name of the PersistentVolume.
+                      nullable: true
+                      type: string
                   required:
                   - member
                   - slot
@@ -5820,7 +5888,7 @@ spec:
           rule: quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))
         - fieldPath: .spec.bootstrap
           message: 'bootstrap cannot be changed after the members were created: create a new cluster, or use a QuorateRestore if this one has formed'
-          rule: '!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : has(self.spec.bootstrap.auto) ? has(oldSelf.spec.bootstrap.auto) && self.spec.bootstrap.auto.storeRef == oldSelf.spec.bootstrap.auto.storeRef : self.spec.bootstrap == oldSelf.spec.bootstrap)'
+          rule: '!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : has(self.spec.bootstrap.auto) ? (has(oldSelf.spec.bootstrap.auto) ? self.spec.bootstrap.auto.storeRef == oldSelf.spec.bootstrap.auto.storeRef : has(self.status.clusterID) && (!has(self.status.__import__) || self.status.__import__.phase == ''HandedOver'')) : self.spec.bootstrap == oldSelf.spec.bootstrap)'
         - fieldPath: .spec.bootstrap
           message: 'bootstrap cannot be removed during an import: cut over or fail over first'
           rule: has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.clusterID) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'

@@ -76,7 +76,7 @@ pub struct StoreStatus {
     /// The generation of the spec that this status is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The last listing that `kubectl quorate backups` requested.
+    /// The last request of `kubectl quorate backups` or `restore-object`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listing: Option<ListingStatus>,
     /// Condition Ready, which is True if the referenced Secrets and PersistentVolumeClaim exist.
@@ -90,7 +90,7 @@ pub struct StoreStatus {
 pub struct ListingStatus {
     /// Value of the annotation quorate.io/list.
     pub request: String,
-    /// The Job whose log holds the catalog.
+    /// The Job that reads the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,
     /// Why there is no Job.
@@ -381,7 +381,8 @@ pub struct QuorateBackupScheduleSpec {
     /// The QuorateBackupStore in the same namespace.
     pub store_ref: NameReference,
     /// Cron schedule with five fields (minute, hour, day of month, month, day of week), or a macro
-    /// such as @daily. Backups of one schedule never overlap.
+    /// such as @daily. Each run starts with a fixed delay of up to ten minutes. Backups of one
+    /// schedule never overlap.
     #[schemars(length(max = 128))]
     pub schedule: String,
     /// Time zone of the schedules and retention rules, such as Europe/Berlin. Default: UTC.

@@ -15,6 +15,7 @@ use super::import::ImportSource;
 pub use super::inherited_metadata::InheritedMetadata;
 use super::kubernetes_types;
 use super::maintenance::MaintenanceSpec;
+use super::member_services::MemberServices;
 use super::prefix_quota::PrefixQuota;
 pub use super::reference::NameReference;
 use super::rules::{OWN_FLAGS, TAG, amounts, any_object, byte_count, keeps_revocations, quota_within_volume, request_within_limit};
@@ -57,7 +58,7 @@ pub use super::update::{RepairMode, RepairSpec, UpdateSpec, UpdateStrategy, Upda
         .message("metadata.name becomes part of host names: use at most 40 lower-case letters, digits and dashes, a letter first"),
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(self.status) && has(self.status.volumeSize) && quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0) || (has(self.status) && has(self.status.phase) && !has(self.status.volumeSize) && !has(self.status.clusterID))")
         .message("size cannot be reduced below status.volumeSize: volumes only grow").field_path(".spec.storage.size"),
-    validation = Rule::new("!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : has(self.spec.bootstrap.auto) ? has(oldSelf.spec.bootstrap.auto) && self.spec.bootstrap.auto.storeRef == oldSelf.spec.bootstrap.auto.storeRef : self.spec.bootstrap == oldSelf.spec.bootstrap)")
+    validation = Rule::new("!has(self.status) || (!has(self.status.clusterID) && (!has(self.status.replicas) || self.status.replicas == 0)) || !has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.spec.bootstrap.importFrom) ? has(oldSelf.spec.bootstrap.importFrom) : has(self.spec.bootstrap.auto) ? (has(oldSelf.spec.bootstrap.auto) ? self.spec.bootstrap.auto.storeRef == oldSelf.spec.bootstrap.auto.storeRef : has(self.status.clusterID) && (!has(self.status.__import__) || self.status.__import__.phase == 'HandedOver')) : self.spec.bootstrap == oldSelf.spec.bootstrap)")
         .message("bootstrap cannot be changed after the members were created: create a new cluster, or use a QuorateRestore if this one has formed").field_path(".spec.bootstrap"),
     validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || !has(self.status) || !has(self.status.clusterID) || !has(self.status.__import__) || self.status.__import__.phase == 'HandedOver'")
         .message("bootstrap cannot be removed during an import: cut over or fail over first").field_path(".spec.bootstrap"),
@@ -177,7 +178,8 @@ fn three() -> i32 {
     .message("set exactly one of restore, importFrom and fromVolumes: true, or set only auto"))]
 pub struct BootstrapSpec {
     /// Adopt the volumes of a deleted cluster with the same name. If there are none, restore the newest
-    /// backup of that name. Start empty only if the backup store has nothing under that name.
+    /// backup of that name. Start empty only if the backup store has nothing under that name. If the
+    /// cluster later loses all its volumes, restore its newest backup, unless `repair.mode` is Manual.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto: Option<AutoBootstrap>,
     /// Start from a backup. The restore raises the revision far above the backup's, so that clients
@@ -625,6 +627,10 @@ pub struct ServiceSpec {
     /// client's zone, and `PreferSameNode` members on its node. Default: no preference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic_distribution: Option<TrafficDistribution>,
+    /// One more Service for each member, NAME-client-N, with the same settings. A change of the
+    /// address restarts the members. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub members: Option<MemberServices>,
 }
 
 impl ServiceSpec {

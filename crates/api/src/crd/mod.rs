@@ -14,6 +14,7 @@ pub mod import;
 mod inherited_metadata;
 mod kubernetes_types;
 pub mod maintenance;
+pub mod member_services;
 pub mod prefix_quota;
 mod reference;
 pub mod renamed;

@@ -83,6 +83,12 @@ pub struct ClusterStatus {
     /// The current operation. There is never more than one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<OperationStatus>,
+    /// The cluster's place among the operator's rollouts, while it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutStatus>,
+    /// The last attempt to move a voter off a shared node or zone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_move: Option<MoveStatus>,
     /// The current change to the store's contents, which runs alongside `operation`: Import,
     /// CutOver, FailOver, StopImport, EnableAuth, DisableAuth or DeleteRevoked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -122,9 +128,12 @@ pub struct ClusterStatus {
     /// Alarms of the store: NOSPACE, CORRUPT.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<String>,
-    /// Client URLs of the cluster.
+    /// Client URLs: the Service's, and then each member's. During an import, only the Service's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<String>,
+    /// Each member's client URL outside Kubernetes, from `spec.service.members`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub external_endpoints: Vec<String>,
     /// Secrets for clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets: Option<SecretsStatus>,
@@ -246,6 +255,37 @@ pub struct VolumeStatus {
     pub uid: String,
     /// Member ID, in hexadecimal.
     pub member: String,
+    /// Name of the PersistentVolume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<String>,
+}
+
+/// A cluster's place among the operator's rollouts.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+pub struct RolloutStatus {
+    /// Waiting, Running or Failed. While one rollout has failed, the operator starts no other.
+    pub state: RolloutState,
+    /// What the rollout waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// The state of a rollout.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum RolloutState {
+    Waiting,
+    Running,
+    Failed,
+}
+
+/// The situation before a move. Another move needs less crowding or other nodes.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+pub struct MoveStatus {
+    /// Number of voters beyond those that the quorum can lose, summed over the nodes and zones.
+    pub crowding: i32,
+    /// Hash of the schedulable nodes.
+    pub nodes: String,
 }
 
 /// How many voters answer, and how many must.

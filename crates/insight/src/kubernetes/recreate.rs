@@ -15,12 +15,17 @@ const METADATA: &[&str] = &[
     "deletionGracePeriodSeconds",
     "ownerReferences",
 ];
+/// The finalizers by which the API server records the propagation policy of a deletion.
+const DELETION_FINALIZERS: &[&str] = &["foregroundDeletion", "orphan"];
 const JOB_LABELS: &[&str] = &["controller-uid", "batch.kubernetes.io/controller-uid"];
 
 /// Removes the status, and the generated fields that the API server rejects or that refer to old UIDs.
 pub fn make_anew(object: &mut Value) {
     if has_allocated_address(object) {
         remove(object, "/spec", &["clusterIP", "clusterIPs"]);
+    }
+    if let Some(finalizers) = object.pointer_mut("/metadata/finalizers").and_then(Value::as_array_mut) {
+        finalizers.retain(|name| !DELETION_FINALIZERS.iter().any(|added| name == added));
     }
     remove(object, "", &["status"]);
     remove(object, "/metadata", METADATA);

@@ -1,15 +1,18 @@
 //! Snapshot files.
 //!
 //! [`export`] writes a member's state in Quorate's format, which [`file`] defines, and [`etcd`] reads and writes etcd's.
-//! [`restore`] loads either into a database, and [`replay`] applies incremental files to it. [`salvage()`] reads a damaged file.
+//! [`restore`] loads either into a database, and [`replay`] applies incremental files to it. [`salvage()`] reads a damaged file,
+//! and [`LastVersions`] finds selected keys in a series of backups.
 
 mod etcd;
 pub mod export;
 pub mod file;
 mod history_row;
+mod last_versions;
 pub mod replay;
 pub mod restore;
 mod salvage;
+mod scratch;
 
 pub use etcd::{
     EtcdAlarms, EtcdCluster, EtcdMember, EtcdMemberFiles, etcd_database_bytes, etcd_proposal, etcd_v2_keys, read_etcd_cluster,
@@ -18,6 +21,7 @@ pub use etcd::{Founding, etcd_auth_rows, export_for_etcd, export_without_checkpo
 pub use etcd::{ImportProgress, LiveImport, WalOutline};
 pub use export::{Export, export, export_with};
 pub use file::is_pipe;
+pub use last_versions::{Generation, LastVersion, LastVersions};
 pub use quorate_core::snapshot::*;
 pub(crate) use replay::read_file;
 pub use replay::{ChangeFiles, ReplayResult, ReplayTarget, preflight};

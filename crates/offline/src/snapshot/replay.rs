@@ -6,11 +6,12 @@
 //!
 //! [`chain`] reads the files, [`partial`] holds a revision until it is complete, and [`side`]
 //! restores leases, alarms and authentication. [`preflight()`] runs the same replay without the keys and
-//! values. Memory is bounded by the largest file.
+//! values, and [`scan()`] only reports them. Memory is bounded by the largest file.
 
 mod chain;
 mod partial;
 mod preflight;
+mod scan;
 mod side;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ mod tests;
 use self::chain::Chain;
 use self::partial::PartialRevision;
 pub use self::preflight::preflight;
+pub(super) use self::scan::{Scanned, scan};
 use self::side::SideWriter;
 use super::{SnapshotError, history_row};
 use crate::engine::schema::sys;
@@ -31,6 +33,7 @@ use quorate_backup::store::LocalFile;
 use quorate_proto::backup::{Delta, Row};
 use quorate_proto::segment;
 use quorate_proto::state::Applied;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -87,8 +90,8 @@ impl ReplayResult {
 const UNDATED_AUTH: &str =
     "no incremental backup was running at that point: the keys are exact, but recent changes to users and roles may be missing";
 
-/// Applies one row of a complete revision, which is in the named file.
-type ApplyRow = fn(&Store, &Path, Row) -> Result<(), SnapshotError>;
+/// Applies one row of a complete revision, which is in the named file and was written within the period, in Unix milliseconds.
+type ApplyRow<'a> = &'a dyn Fn(&Store, &Path, Row, &RangeInclusive<i64>) -> Result<(), SnapshotError>;
 
 fn damaged(text: impl Into<String>) -> SnapshotError {
     SnapshotError::Damaged(text.into())
@@ -116,11 +119,11 @@ pub(super) fn replay(
     until: ReplayTarget,
     spool_dir: Option<&Path>,
 ) -> Result<ReplayResult, SnapshotError> {
-    replay_with(apply_row, base, cluster, applied, files, until, spool_dir)
+    replay_with(&|store, path, row, _| apply_row(store, path, row), base, cluster, applied, files, until, spool_dir)
 }
 
 fn replay_with(
-    apply_row: ApplyRow,
+    apply_row: ApplyRow<'_>,
     base: &Arc<dyn Engine>,
     cluster: u64,
     applied: &mut Applied,
@@ -228,7 +231,7 @@ struct ReplayWriter<'a> {
     early: Option<Delta>,
     /// See [`ReplayResult::compare_auth`].
     next_auth_version: Option<u64>,
-    apply_row: ApplyRow,
+    apply_row: ApplyRow<'a>,
 }
 
 impl ReplayWriter<'_> {
@@ -259,9 +262,10 @@ impl ReplayWriter<'_> {
                 ReplayTarget::Newest => false,
             };
             let rows = std::mem::take(&mut delta.rows);
+            let period = delta.earliest_ms.unwrap_or(self.reached.time_ms).min(delta.time_ms)..=delta.time_ms;
             if is_beyond {
                 if let ReplayTarget::Revision(wanted) = until {
-                    self.apply_rows(path, rows.into_iter().take_while(|row| row.main <= wanted), wanted)?;
+                    self.apply_rows(path, rows.into_iter().take_while(|row| row.main <= wanted), wanted, &period)?;
                 }
                 let skipped: Vec<Delta> = std::iter::once(delta).chain(deltas).collect();
                 self.next_auth_version = side::auth_gap_before(&skipped);
@@ -269,7 +273,7 @@ impl ReplayWriter<'_> {
                 return Ok(true);
             }
             let is_only_a_part = rows.first().is_some_and(|row| row.main > delta.revision);
-            self.apply_rows(path, rows.into_iter(), delta.revision)?;
+            self.apply_rows(path, rows.into_iter(), delta.revision, &period)?;
             if is_newer && !is_only_a_part {
                 self.reached.time_ms = delta.time_ms;
             }
@@ -293,16 +297,22 @@ impl ReplayWriter<'_> {
     }
 
     /// Applies the revisions up to `complete`, and keeps the rows of a later one.
-    fn apply_rows(&mut self, path: &Path, rows: impl Iterator<Item = Row>, complete: i64) -> Result<(), SnapshotError> {
+    fn apply_rows(
+        &mut self,
+        path: &Path,
+        rows: impl Iterator<Item = Row>,
+        complete: i64,
+        period: &RangeInclusive<i64>,
+    ) -> Result<(), SnapshotError> {
         let (store, known, apply_row) = (self.store, self.reached.revision, self.apply_row);
         let mut rows = rows.skip_while(|row| row.main <= known).peekable();
         if let Some(first) = rows.peek() {
             self.partial.continue_with(path, first)?;
         }
-        self.partial.drain_through(complete, |row| apply_row(store, path, row))?;
+        self.partial.drain_through(complete, |row| apply_row(store, path, row, period))?;
         for row in rows {
             match row.main <= complete {
-                true => apply_row(store, path, row)?,
+                true => apply_row(store, path, row, period)?,
                 false => self.partial.push(path, &row)?,
             }
         }

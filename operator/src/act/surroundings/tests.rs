@@ -24,7 +24,7 @@ impl Setup {
     async fn new(spec: Value, claims: Vec<Value>) -> Self {
         let (fake, mut object) = (Fake::default(), sample());
         object.spec = serde_json::from_value(spec).unwrap();
-        for path in ["/api/v1/namespaces/ns/pods", "/apis/batch/v1/namespaces/ns/jobs"] {
+        for path in ["/api/v1/namespaces/ns/pods", "/api/v1/namespaces/ns/services", "/apis/batch/v1/namespaces/ns/jobs"] {
             fake.put(path, json!({"metadata": {}, "items": []}));
         }
         fake.put(CLAIMS, json!({"metadata": {}, "items": claims}));

@@ -59,6 +59,14 @@ pub async fn read<T: DeserializeOwned>(
     name: &str,
     selector: &str,
 ) -> kube::Result<Result<T, NoReport>> {
+    Ok(match address(client, namespace, name, selector).await? {
+        Ok(address) => report(address).await.map_err(NoReport::Unreachable),
+        Err(why) => Err(why),
+    })
+}
+
+/// Returns the address of the page that [`read`] reads.
+pub async fn address(client: &Client, namespace: &str, name: &str, selector: &str) -> kube::Result<Result<SocketAddr, NoReport>> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let pods = pods.list(&ListParams::default().labels(selector)).await?;
     let alive = pods.items.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
@@ -77,10 +85,7 @@ pub async fn read<T: DeserializeOwned>(
         };
         return Ok(Err(why.map_or(NoReport::Starting, NoReport::Blocked)));
     };
-    Ok(match address.parse::<IpAddr>() {
-        Ok(ip) => report((ip, PORT).into()).await.map_err(NoReport::Unreachable),
-        Err(error) => Err(NoReport::Unreachable(format!("{address}: {error}"))),
-    })
+    Ok(address.parse::<IpAddr>().map(|ip| (ip, PORT).into()).map_err(|error| NoReport::Unreachable(format!("{address}: {error}"))))
 }
 
 /// Why an agent's status page was not read.
@@ -97,7 +102,8 @@ pub enum NoReport {
     Unreachable(String),
 }
 
-async fn report<T: DeserializeOwned>(address: SocketAddr) -> Result<T, String> {
+/// Reads the page at `address`.
+pub async fn report<T: DeserializeOwned>(address: SocketAddr) -> Result<T, String> {
     let response = crate::pod_page::get(address, "/status", PATIENCE).await;
     let response = response.map_err(|error| format!("cannot reach the agent: {error}"))?;
     if !response.status().is_success() {

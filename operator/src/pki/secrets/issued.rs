@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client, ResourceExt};
 
 use super::standing::{Flaw, Shown, given};
-use super::{CertificateStatus, Error, Failures, SINCE, complete, data_of, ours, secret, write};
+use super::{CertificateStatus, Error, Failures, SINCE, complete, credentials_of, data_of, leaf_secret, ours, write};
 use crate::build::{self, issued_name};
 use crate::crd::cluster::BundleReference;
 use crate::kubernetes::apply::{Applied, apply};
@@ -43,7 +43,7 @@ pub(super) async fn ensure(
         let used = failures.tolerate(&name, ours(&api, &name, cluster).await)?;
         unwritable.extend(used.is_none().then_some(name));
         let used = used.flatten();
-        stored.push((used.clone(), used.map(|secret| data_of(Some(&secret))), issued.map(|secret| data_of(Some(&secret)))));
+        stored.push((used.clone(), used.map(|secret| credentials_of(Some(&secret))), issued.map(|secret| data_of(Some(&secret)))));
     }
     let (more, lacks) = named(client, cluster).await?;
     let handed = leaves.iter().zip(&stored).map(|(leaf, (_, used, issued))| Handed {
@@ -61,7 +61,7 @@ pub(super) async fn ensure(
         let name = cluster.named(leaf.ending);
         // The newest time counts. It advances while one Secret is rejected, which must not rewrite the others.
         let since = since(known).filter(|_| used.as_ref() == Some(data)).unwrap_or(in_use.since);
-        let next = secret(cluster, &name, "kubernetes.io/tls", data.clone(), BTreeMap::from([(SINCE.into(), since.to_string())]));
+        let next = leaf_secret(cluster, leaf, data.clone(), BTreeMap::from([(SINCE.into(), since.to_string())]));
         if !unwritable.contains(&name) {
             failures.tolerate(&name, write(client, known.as_ref(), next).await)?;
         }
@@ -122,7 +122,7 @@ mod tests {
         let (certificate, key) = signer.leaf(&["a"], NOW - DAY, NOW + 89 * DAY);
         let parts = [("tls.crt", certificate), ("tls.key", key), ("ca.crt", signer.pem.clone())];
         let data: Data = parts.into_iter().map(|(key, text)| (key.to_string(), text.into_bytes())).collect();
-        let mut made = secret(cluster, name, "kubernetes.io/tls", data, BTreeMap::new());
+        let mut made = crate::pki::secrets::secret(cluster, name, "kubernetes.io/tls", data, BTreeMap::new());
         made.metadata.owner_references = None;
         fake.put(&format!("{PATH}{name}"), serde_json::to_value(made).unwrap());
     }

@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 
-use super::{CertificateStatus, Error, Failures, Flaw, ROTATE, SINCE, complete, data_of, ours, revocations, secret, write};
+use super::{
+    CertificateStatus, Error, Failures, Flaw, ROTATE, SINCE, complete, credentials_of, data_of, leaf_secret, ours, revocations,
+    secret, write,
+};
 use crate::crd::QuorateCluster;
 use crate::member_client::Identity;
 use crate::pki::certificates::{self, Authority, Data, Leaf, Rotation, leaves};
@@ -49,7 +52,7 @@ pub(super) async fn ensure(
             found => failures.tolerate(&name, found)?,
         };
         let (is_writable, secret) = (found.is_some(), found.flatten());
-        stored.push(Stored { leaf, data: data_of(secret.as_ref()), secret, is_writable });
+        stored.push(Stored { leaf, data: credentials_of(secret.as_ref()), secret, is_writable });
     }
     let [server, peer, _, operator] = &stored[..] else { unreachable!("a cluster has four certificates") };
     let asked = object.annotations().get(ROTATE).cloned().unwrap_or_default();
@@ -98,7 +101,7 @@ pub(super) async fn ensure(
         let name = cluster.named(one.leaf.ending);
         let (wanted, mut until) =
             authority.leaf(&one.leaf, Seconds::from(cluster.spec.tls.certificate_days), Some(&one.data), now)?;
-        let object = secret(cluster, &name, "kubernetes.io/tls", wanted.clone(), BTreeMap::new());
+        let object = leaf_secret(cluster, &one.leaf, wanted.clone(), BTreeMap::new());
         if !one.is_writable || failures.tolerate(&name, write(client, one.secret.as_ref(), object).await)?.is_none() {
             are_members_written &= !one.leaf.server;
             until = one.data.get("tls.crt").and_then(|pem| certificates::serial_and_end(pem)).map_or(until, |(_, end)| end);

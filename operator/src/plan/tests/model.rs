@@ -138,6 +138,7 @@ pub(super) struct Model {
     pub(super) revision: i64,
     /// Rounds for which no member is heard by the operator, though all may serve.
     pub(super) deaf: u64,
+    pub(super) tenant: Tenant,
 }
 
 impl Model {
@@ -188,6 +189,7 @@ impl Model {
             upkeep: MaintenancePlan::default(),
             revision: 5000,
             deaf: 0,
+            tenant: Tenant::default(),
         }
     }
 
@@ -504,6 +506,8 @@ impl Model {
             is_bootstrap_config_stale: self.platform.lacks_bootstrap_config,
             schedules: self.backups.schedules(),
             final_revision: self.backups.final_revision,
+            movable: self.tenant.movable.clone(),
+            has_no_detached_volume: self.tenant.detached.is_empty(),
         }
     }
 
@@ -527,8 +531,8 @@ impl Model {
         self.write_ticket();
         self.keep_up();
         let outside = if self.wish.paused { None } else { self.outside() };
-        let observed = ClusterView { outside, ..self.look() };
-        let plan = plan(&observed);
+        let mut observed = ClusterView { outside, ..self.look() };
+        let plan = self.plan_in_fleet(&mut observed);
         if self.checks_status {
             self.check_status(&observed, &plan);
         }
@@ -642,6 +646,7 @@ impl Model {
             Step::Compact { revision } => self.upkeep.compacted = Some(*revision),
             Step::Defragment { .. } => (),
             Step::Disarm => self.upkeep.full = false,
+            Step::RequestRestore { cluster_id } => self.request_restore(cluster_id),
         }
     }
 

@@ -52,7 +52,7 @@ impl Platform {
         !self.has_sidecars || !(self.unready_sidecars.contains(&slot) || self.broken_sidecar == Some(template))
     }
 
-    fn relent(&mut self) {
+    pub(super) fn relent(&mut self) {
         let set = if self.set == SetState::Active { SetState::Active } else { SetState::Missing };
         let retained = std::mem::take(&mut self.retained);
         *self = Self {
@@ -127,7 +127,7 @@ impl Model {
     }
 
     /// Returns the slots of the voters whose claims are being deleted under pods that run.
-    fn doomed_voters(&self) -> Vec<Ordinal> {
+    pub(super) fn doomed_voters(&self) -> Vec<Ordinal> {
         let is_running = |slot: &Ordinal| self.pods.get(slot).is_some_and(|pod| !pod.terminating);
         let slots = self.voters().filter(|member| self.holds_data(member)).map(|member| member.slot);
         slots.filter(|slot| self.volumes[slot].terminating).filter(is_running).collect()
@@ -165,7 +165,7 @@ impl Model {
         self.require(!had_quorum || may_stop || self.has_quorum(), "the budget keeps the quorum");
     }
 
-    fn harass(&mut self) {
+    pub(super) fn harass(&mut self) {
         let slot = self.dice.below(5) as Ordinal;
         let action = self.dice.below(34);
         let platform = &mut self.platform;
@@ -228,7 +228,7 @@ impl Model {
     }
 
     /// Follows the manual's rescue: with three healthy members, deletes one pod with a deleted claim at a time.
-    fn rescue(&mut self) {
+    pub(super) fn rescue(&mut self) {
         let is_whole = self.members.len() >= 3 && self.members.iter().all(|member| !member.learner && self.healthy(member));
         if let Some(slot) = self.doomed_voters().first().filter(|_| is_whole) {
             self.pods.get_mut(slot).unwrap().terminating = true;
@@ -236,7 +236,7 @@ impl Model {
     }
 
     /// Checks a planned step against the truth, even if the platform will reject it.
-    fn judge(&self, plan: &Plan) {
+    pub(super) fn judge(&self, plan: &Plan) {
         let platform = &self.platform;
         let target = match &plan.step {
             Step::SetReplicas(count) => {
@@ -268,7 +268,7 @@ impl Model {
         }
     }
 
-    fn hostile_round(&mut self, dies: bool) {
+    pub(super) fn hostile_round(&mut self, dies: bool) {
         self.pass();
         let plan = self.operate(true);
         self.judge(&plan);

@@ -1,6 +1,7 @@
 //! Restores a state from a backup store, or checks that it can be restored.
 
 use std::pin::pin;
+use std::time::Duration;
 
 use quorate_backup::catalog::abridge;
 use quorate_backup::download::{self, Download, DownloadError};
@@ -13,6 +14,14 @@ use super::member::{self, Member};
 use crate::data_dir::{RestoreSource, StartError};
 use crate::snapshot::{self, RestoreOptions, SnapshotError};
 use crate::startup::limit_or_available;
+
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns a line that shows how much of `store` was read.
+pub(super) fn progress(store: &Store) -> String {
+    let (objects, bytes) = store.progress();
+    format!("listed {objects} objects, read {} MiB", bytes >> 20)
+}
 
 /// Runs the plan of `planner`. If one of its files is damaged, plans again without that file.
 pub(super) async fn with_fallback(
@@ -62,7 +71,7 @@ fn describe(Planned { plan, segments, .. }: &Planned, shortfalls: &[String]) -> 
 }
 
 /// Downloads the `planned` files while `work` reads them. A failed download explains a failure of `work`.
-async fn consume<T: Send + 'static>(
+pub(super) async fn consume<T: Send + 'static>(
     store: &Store,
     source: &Source,
     planned: &Planned,

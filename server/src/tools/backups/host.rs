@@ -16,12 +16,11 @@ use serde_json::{Value, json};
 
 use super::member::{Member, raise_by};
 use super::temporary_server::own_program;
-use super::{from_store, verify};
+use super::{from_store, object_search, verify};
 use crate::exit::ExitError;
 use crate::snapshot::RestoreOptions;
+use crate::tools::objects::{self, Selection};
 use quorate_cli::exit_code;
-
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Lists, checks, verifies and restores continuous backups
 #[derive(Debug, clap::Parser)]
@@ -142,8 +141,7 @@ struct State {
 
 impl State {
     fn source(&self, location: &str) -> Source {
-        let directory = directory(location);
-        let object = if location.ends_with(".snapshot") { directory.trim_end_matches('/').into() } else { directory };
+        let object = object_at(location);
         Source { object, revision: self.revision, time: self.time, branch: self.branch, accept_data_loss: self.accept_data_loss }
     }
 }
@@ -152,17 +150,12 @@ impl State {
 /// error. Exits the process after help or a usage error.
 pub fn run(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<String, ExitError> {
     let command = &<Arguments as clap::Parser>::parse_from(arguments).command;
-    let failed = |error: &dyn std::fmt::Display| ExitError { text: error.to_string(), code: exit_code::FAILED };
-    let _ = tracing_subscriber::fmt().with_env_filter("warn").with_ansi(false).with_writer(std::io::stderr).try_init();
-    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-    // The proxy variables are meant for the backup store, not for a temporary server.
-    quorate_client::proxy::disable();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
+    let runtime = start_runtime()?;
     let (BackupsCommand::List { location, common }
     | BackupsCommand::Check { location, common }
     | BackupsCommand::Verify { state: State { location, .. }, common, .. }
     | BackupsCommand::Restore { state: State { location, .. }, common, .. }) = command;
-    let (flags, location) = bucket::resolve_location(location, &common.store).map_err(|error| failed(&error))?;
+    let (flags, location) = bucket::resolve_location(location, &common.store).map_err(|error| to_exit(&error))?;
     // A path is a name in the store `/`. Users may copy it from a message.
     let top = format!("{}/", location.split('/').next().unwrap_or_default());
     let is_path = flags.folder != common.store.folder && top != "/";
@@ -171,11 +164,42 @@ pub fn run(arguments: impl IntoIterator<Item = std::ffi::OsString>) -> Result<St
     match runtime.block_on(with_progress(command, &flags, &location)) {
         Ok((json, _)) if common.output == "json" => Ok(format!("{json:#}")),
         Ok((_, text)) => Ok(show(text)),
-        Err(error) => Err(ExitError {
-            text: show(error.to_string()),
-            code: if error.refutes() { exit_code::REFUTED } else { exit_code::FAILED },
-        }),
+        Err(error) => Err(ExitError { text: show(error.to_string()), ..to_exit(&error) }),
     }
+}
+
+/// Prints the `selection` from the backups at `url`. `source` selects their state.
+pub(in crate::tools) fn print_objects(
+    url: &str,
+    flags: &StoreFlags,
+    source: Source,
+    selection: Selection,
+) -> Result<(), ExitError> {
+    let work = async {
+        let (flags, location) = bucket::resolve_location(url, flags)?;
+        let source = Source { object: object_at(&location), ..source };
+        object_search::run(&Store::open(&flags)?, &source, selection, &objects::print).await
+    };
+    start_runtime()?.block_on(Box::pin(unless_stopped(work, told_to_stop()))).map_err(|error| to_exit(&error))
+}
+
+/// Returns the name of the full backup or the directory at `location`.
+fn object_at(location: &str) -> String {
+    let directory = directory(location);
+    if location.ends_with(".snapshot") { directory.trim_end_matches('/').into() } else { directory }
+}
+
+fn start_runtime() -> Result<tokio::runtime::Runtime, ExitError> {
+    let _ = tracing_subscriber::fmt().with_env_filter("warn").with_ansi(false).with_writer(std::io::stderr).try_init();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    // The proxy variables are meant for the backup store, not for a temporary server.
+    quorate_client::proxy::disable();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| ExitError { text: error.to_string(), code: exit_code::FAILED })
+}
+
+fn to_exit(error: &Error) -> ExitError {
+    ExitError { text: error.to_string(), code: if error.refutes() { exit_code::REFUTED } else { exit_code::FAILED } }
 }
 
 async fn with_progress(command: &BackupsCommand, flags: &StoreFlags, location: &str) -> Result<(Value, String), Error> {
@@ -188,11 +212,10 @@ async fn with_progress(command: &BackupsCommand, flags: &StoreFlags, location: &
     };
     let mut work = Box::pin(unless_stopped(execute(command, &store, (flags, location), &is_downloaded), stop));
     loop {
-        if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
+        if let Ok(result) = tokio::time::timeout(from_store::PROGRESS_INTERVAL, &mut work).await {
             return result;
         }
-        let (objects, bytes) = store.progress();
-        eprintln!("listed {objects} objects, read {} MiB", bytes >> 20);
+        eprintln!("{}", from_store::progress(&store));
     }
 }
 

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::member::{Member, raise_by};
 use super::temporary_server::own_program;
 use super::verify::{self, Expected};
-use super::{from_store, volume};
+use super::{from_store, object_server, volume};
 
 /// Restores and verifies backups in the operator's pods
 #[derive(Debug, Parser)]
@@ -74,6 +74,21 @@ enum Command {
         /// An empty scratch directory
         #[arg(long, default_value = "/scratch", value_name = "DIR")]
         scratch: PathBuf,
+    },
+    /// Serve Kubernetes objects from the backups to one `kubectl quorate restore-object`
+    ServeObjects {
+        /// The store
+        #[command(flatten)]
+        store: StoreFlags,
+        /// The directory of the cluster's backups, ending in a slash
+        #[arg(long, value_name = "NAME")]
+        object: String,
+        /// The port on loopback
+        #[arg(long, default_value_t = quorate_backup::objects::PORT)]
+        port: u16,
+        /// The client key that the caller must know; default: serve any caller
+        #[arg(long, value_name = "FILE")]
+        client_key: Option<PathBuf>,
     },
     /// Initialize a member from a volume that was created from a VolumeSnapshot
     RestoreVolume(MemberFlags),
@@ -143,6 +158,10 @@ async fn execute(Arguments { command, server }: Arguments) -> Result<Value, Erro
         Command::Preflight { store, source, allow_empty } => json!(preflight(&Store::open(store)?, source, *allow_empty).await?),
         Command::Verify { store, object, expected, chain, scratch } => {
             json!(verify::verify(&Store::open(store)?, object, expected, *chain, scratch, server).await?)
+        }
+        Command::ServeObjects { store, object, port, client_key } => {
+            object_server::serve(store, object, *port, client_key.as_deref()).await?;
+            json!("served")
         }
         Command::RestoreVolume(flags) => json!(volume::restore(&flags.member(), flags.bump_revision).await?),
         Command::VerifyVolume { data_dir, expect_revision, endpoint, tls } => {

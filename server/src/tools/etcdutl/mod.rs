@@ -6,7 +6,6 @@
 
 mod hashkv;
 mod migrate;
-mod object_filter;
 mod objects;
 mod place;
 mod print;
@@ -77,7 +76,7 @@ const COMMANDS: &[Command<Run>] = &[
         children: &[
             command(
                 "objects",
-                "<file or data directory> [key or prefix]",
+                "<file, data directory or backup URL> [key or prefix]",
                 "Prints Kubernetes objects as manifests for kubectl apply",
                 utl::OBJECTS,
                 Some(objects::run),

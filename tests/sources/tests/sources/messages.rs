@@ -12,6 +12,7 @@ const COLUMNS: &[&str] = &[
     "crates/cli/src/help.rs",
     "crates/cli/src/completion.rs",
     "crates/ctl/src/commands/top.rs",
+    "crates/kubectl/src/rollouts.rs",
     "crates/kubectl/src/status.rs",
     "crates/backup/src/catalog/summary.rs",
     "server/src/config/help.rs",

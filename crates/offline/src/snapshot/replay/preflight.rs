@@ -16,14 +16,14 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{ReplayResult, ReplayTarget, SnapshotError, checkpoint_if_full, damaged, replay_with};
 use crate::engine::schema::sys;
-use crate::engine::{Batch, ColumnFamilyId, Engine, RocksEngine, RocksOptions};
+use crate::engine::{Batch, ColumnFamilyId, Engine};
 use crate::mvcc::Store;
+use crate::snapshot::scratch::ScratchDatabase;
 use crate::snapshot::{file, rows};
 use crate::types::LeaseId;
 
 /// The tag of the outline's rows that map a key's hash to its `LEASE_KEY` row. No member's database has it.
 const ATTACHMENT: u8 = 0xf0;
-const ROCKS: RocksOptions = RocksOptions { block_cache: 4 << 20, write_buffer: 4 << 20, background_jobs: 2, max_open_files: 128 };
 
 /// Reads and checks all files of `download`. Returns the shortfalls that a replay would add to that of the plan.
 ///
@@ -37,8 +37,8 @@ pub fn preflight(download: Download) -> Result<Vec<String>, SnapshotError> {
     if files.len() == 0 && next_auth_version.is_none() {
         return std::io::copy(&mut snapshot, &mut std::io::sink()).map(|_| Vec::new()).map_err(io);
     }
-    let dir = quorate_cli::private::temp_dir().map_err(|error| SnapshotError::Io { path: std::env::temp_dir(), error })?;
-    let base: Arc<dyn Engine> = Arc::new(RocksEngine::open(dir.path(), ROCKS)?);
+    let scratch = ScratchDatabase::create()?;
+    let ScratchDatabase { base, dir } = &scratch;
     let contents = file::read_verified(name, snapshot, |_, family, chunk| {
         if family != ColumnFamilyId::Sys as u32 {
             return Ok(());
@@ -51,7 +51,7 @@ pub fn preflight(download: Download) -> Result<Vec<String>, SnapshotError> {
         Ok(base.write(batch)?)
     })?;
     let (applied, files) = (contents.header.applied.unwrap_or_default(), files.map(|file| file.map_err(io)));
-    let mut reached = replay_outline(&base, contents.header.cluster, applied, files, until, dir.path())?;
+    let mut reached = replay_outline(base, contents.header.cluster, applied, files, until, dir.path())?;
     reached.compare_auth(next_auth_version);
     Ok(reached.shortfalls)
 }
@@ -65,7 +65,15 @@ pub(super) fn replay_outline(
     until: ReplayTarget,
     spool_dir: &Path,
 ) -> Result<ReplayResult, SnapshotError> {
-    replay_with(attach, base, cluster, &mut applied, files.map(|file| outline_file(file?)), until, Some(spool_dir))
+    replay_with(
+        &|store, _, row, _| attach(store, row),
+        base,
+        cluster,
+        &mut applied,
+        files.map(|file| outline_file(file?)),
+        until,
+        Some(spool_dir),
+    )
 }
 
 fn attachment_key(key: &[u8]) -> Bytes {
@@ -96,7 +104,7 @@ fn outline_file(mut file: IncrementalFile) -> Result<IncrementalFile, SnapshotEr
 }
 
 /// Moves the key of a row from [`outline_file`] to its lease.
-fn attach(store: &Store, _: &Path, Row { kv: attached, .. }: Row) -> Result<(), SnapshotError> {
+fn attach(store: &Store, Row { kv: attached, .. }: Row) -> Result<(), SnapshotError> {
     let hashed = sys::lease_key_of(&attached);
     if let Some(previous) = store.sys_get(&hashed)? {
         store.put_sys(previous, None);

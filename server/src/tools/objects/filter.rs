@@ -1,4 +1,4 @@
-//! Decides which objects of a namespace or prefix `snapshot objects` leaves out, and the order of the others.
+//! Decides which objects of a namespace or prefix `restore-object` leaves out, and the order of the others.
 
 use serde_json::Value;
 

@@ -1,0 +1,120 @@
+//! What a resting cluster is compared with: its members' responses, its place in the fleet, and the nodes.
+
+use std::time::Duration;
+
+use quorate_client::proto::etcdserverpb::Member;
+
+use crate::member_client::{ClusterProbe, Identity, MemberAddress, Members};
+use crate::observe::is_up_to_date;
+use crate::status::lag;
+use crate::types::Ordinal;
+
+/// A cluster for which the last full reconcile found nothing to do.
+pub struct RestingCluster {
+    pub targets: Vec<MemberAddress>,
+    pub identity: Option<Identity>,
+    /// The cluster ID.
+    pub store: Option<u64>,
+    pub seen: Glance,
+    /// Why its rollout waits.
+    pub waits_for_fleet: Option<String>,
+    /// The hash of the schedulable nodes, if other nodes could let a voter move.
+    pub nodes: Option<String>,
+}
+
+impl RestingCluster {
+    /// Returns true if the members respond as before.
+    pub async fn has_same_members(&self) -> bool {
+        // A timeout only causes a full reconcile, which waits longer.
+        let Ok(members) = Members::new(self.targets.clone(), self.identity.as_ref(), Duration::ZERO) else { return false };
+        members.is_empty() || Glance::of(&members.survey(self.store, false).await) == self.seen
+    }
+
+    /// Returns the time until the next comparison.
+    pub fn pace(&self) -> Duration {
+        Duration::from_secs(if self.waits_for_fleet.is_some() { 5 } else { 30 })
+    }
+}
+
+/// What members say that makes a difference.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Glance {
+    /// The number of errors in each status. A full disk changes nothing in Kubernetes.
+    errors: Vec<usize>,
+    /// The lag that the status shows for each member.
+    lags: Vec<Option<i64>>,
+    members: Option<Vec<Member>>,
+    /// Slots that answer, each with the leader it knows and whether it is up to date.
+    answers: Vec<(Ordinal, u64, bool)>,
+    alarms: Vec<String>,
+    is_full: bool,
+    /// The highest use of the quota, in percent.
+    used: Option<i64>,
+}
+
+impl Glance {
+    pub fn of(survey: &ClusterProbe) -> Self {
+        let answers = survey.answers.iter().map(|(slot, answer)| (*slot, answer.leader, is_up_to_date(answer, survey))).collect();
+        let errors = survey.answers.values().map(|status| status.errors.len()).collect();
+        let lags = survey.answers.values().map(|status| lag::of(status, survey)).collect();
+        let used =
+            survey.answers.values().filter_map(|status| status.db_size.saturating_mul(100).checked_div(status.db_size_quota)).max();
+        Self {
+            errors,
+            lags,
+            used,
+            members: survey.members.clone(),
+            answers,
+            alarms: survey.alarms.clone(),
+            is_full: survey.is_full,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_status_error_ends_the_rest() {
+        let glance = |errors: Vec<String>| {
+            let status = quorate_client::proto::etcdserverpb::StatusResponse { errors, ..Default::default() };
+            Glance::of(&ClusterProbe { answers: [(0, status)].into(), ..ClusterProbe::default() })
+        };
+        assert!(glance(Vec::new()) != glance(vec![quorate_client::proto::DISK_FULL.into()]));
+    }
+
+    #[test]
+    fn lag_ends_the_rest_and_writes_do_not() {
+        let glance = |applied: [u64; 2]| {
+            let status = |index| quorate_client::proto::etcdserverpb::StatusResponse {
+                leader: 1,
+                raft_index: index,
+                raft_applied_index: index,
+                ..Default::default()
+            };
+            Glance::of(&ClusterProbe {
+                answers: (0..).zip(applied.map(status)).collect(),
+                members: Some(Vec::new()),
+                ..ClusterProbe::default()
+            })
+        };
+        assert_eq!(glance([10, 10]), glance([9000, 8990]));
+        assert_ne!(glance([10, 10]), glance([9000, 7000]));
+    }
+
+    /// A member that does not answer any more, or another leader, is a difference; another size is none.
+    #[test]
+    fn what_members_say() {
+        use quorate_client::proto::etcdserverpb::StatusResponse;
+        let survey = |leader: u64, size: i64, slots: u32| {
+            let answer = StatusResponse { leader, db_size: size, ..StatusResponse::default() };
+            Glance::of(&ClusterProbe {
+                answers: (0..slots).map(|slot| (slot, answer.clone())).collect(),
+                ..ClusterProbe::default()
+            })
+        };
+        assert_eq!(survey(1, 5, 3), survey(1, 9, 3));
+        assert!(survey(1, 5, 3) != survey(2, 5, 3) && survey(1, 5, 3) != survey(1, 5, 2));
+    }
+}

@@ -1,0 +1,281 @@
+//! Finds Kubernetes objects in a backup store: those of one state, or the deleted ones.
+//!
+//! The search for deleted objects reads one full backup with its incremental files at a time, newest first. It ends with
+//! the first that has a deleted object, unless the deletion began before it.
+
+use std::cell::RefCell;
+use std::pin::pin;
+
+use quorate_backup::catalog::{folder, format_time};
+use quorate_backup::download::DownloadError;
+use quorate_backup::objects::Reply;
+use quorate_backup::plan::{Planned, Planner};
+use quorate_backup::store::Store;
+use quorate_backup::{Error, Restored, Source, io};
+use quorate_insight::kubernetes::{Stored, read};
+use quorate_insight::listing::shown;
+use quorate_proto::mvccpb::KeyValue;
+
+use super::{from_store, member};
+use crate::snapshot::{Generation, LastVersion, LastVersions, SnapshotError};
+use crate::tools::objects::{Emit, Manifests, OtherKeys, Selection, service_key, to_object};
+
+/// Emits the objects of the state that `source` names. If it names only a directory, emits the deleted objects.
+pub(super) async fn run(store: &Store, source: &Source, selection: Selection, emit: Emit<'_>) -> Result<(), Error> {
+    let mut work = pin!(search_and_emit(store, source, selection, emit));
+    loop {
+        if let Ok(result) = tokio::time::timeout(from_store::PROGRESS_INTERVAL, &mut work).await {
+            return result;
+        }
+        note(emit, from_store::progress(store))?;
+    }
+}
+
+fn note(emit: Emit<'_>, text: String) -> Result<(), Error> {
+    emit(Reply::Note(text)).map_err(io("the output"))
+}
+
+async fn search_and_emit(store: &Store, source: &Source, selection: Selection, emit: Emit<'_>) -> Result<(), Error> {
+    let wants_deleted = source.time.is_none() && source.revision.is_none() && folder(&source.object) == source.object;
+    let newest = RefCell::new(None);
+    let read_newest = async |planned: &Planned| {
+        if let Some(shortfall) = planned.plan.shortfall.as_ref().filter(|_| !source.accept_data_loss) {
+            return Err(Error::Refuted(format!("{shortfall}. To accept that, pass --accept-data-loss")).into());
+        }
+        note(emit, format!("reading {}", planned.plan))?;
+        let search = Search::new(selection.clone(), wants_deleted).map_err(to_error)?;
+        newest.replace(Some(search.add(store, source, planned).await?));
+        Ok(Restored::default())
+    };
+    from_store::with_fallback(Planner::new(store, source, |_| false).await?, read_newest).await?;
+    let mut search = newest.into_inner().expect("a successful attempt stores its search");
+    let mut has_found = false;
+    while wants_deleted {
+        let (count, undated) = search.count_deleted().map_err(to_error)?;
+        // One more generation dates every deletion that the last full backup still had in its history.
+        if count > 0 && (undated == 0 || has_found) && search.namespace.unexplained_in.is_none() {
+            break;
+        }
+        has_found = count > 0;
+        let Some((source, planned)) = plan_older(store, source, search.base_revision).await? else { break };
+        note(emit, format!("reading {}", planned.plan))?;
+        search = search.add(store, &source, &planned).await?;
+    }
+    let since = format_time(search.generation.start_ms);
+    let (count, has_keys) = search.emit(emit).map_err(|error| Error::Refused(error.to_string()))?;
+    match (count, has_keys, wants_deleted) {
+        (0, false, _) => Err(Error::Refused(format!("the backups hold no such object. {}", search.others.describe()))),
+        (0, true, false) => Err(Error::Refused("the matching objects are left out, or did not exist then".into())),
+        (0, true, true) => {
+            Err(Error::Refused(format!("found no deleted object to restore since {since}: for others, give a --time")))
+        }
+        (_, _, true) => note(emit, format!("searched the deletions since {since}: for earlier ones, give a --name or a --time")),
+        (_, _, false) => Ok(()),
+    }
+}
+
+/// Plans the generation that ends at `revision`. Without its incremental files, that is only the previous full backup.
+async fn plan_older(store: &Store, source: &Source, revision: i64) -> Result<Option<(Source, Planned)>, Error> {
+    let with_files = Source { revision: Some(revision), ..source.clone() };
+    let mut planner = Planner::new(store, &with_files, |manifest| manifest.revision >= revision).await?;
+    let Some(object) = planner.newest_backup() else { return Ok(None) };
+    match planner.plan().await {
+        Ok(planned) => return Ok(Some((with_files.clone(), planned))),
+        Err(error) if error.refutes() => {}
+        Err(error) => return Err(error),
+    }
+    let only_full = Source { object, ..source.clone() };
+    let planned = Planner::new(store, &only_full, |_| false).await?.plan().await?;
+    Ok(Some((only_full, planned)))
+}
+
+fn to_error(error: SnapshotError) -> Error {
+    member::to_error(error.into())
+}
+
+fn is_terminating(pair: &KeyValue) -> bool {
+    matches!(read(&pair.value, 0), Stored::Object(object) if !object["metadata"]["deletionTimestamp"].is_null())
+}
+
+/// The last deletion of the selected namespace, from the versions of its own object.
+#[derive(Default)]
+struct NamespaceDeletion {
+    /// The revision at which it began.
+    revision: Option<i64>,
+    /// The generation that has a deletion without its beginning.
+    unexplained_in: Option<u32>,
+    /// The generation of the previous version, if that version was not terminating.
+    active_in: Option<u32>,
+}
+
+impl NamespaceDeletion {
+    fn add(&mut self, revision: i64, is_terminating: bool, generation: u32) {
+        if !is_terminating {
+            self.active_in = Some(generation);
+            self.unexplained_in.take_if(|newer| *newer != generation);
+        } else if self.active_in.take() == Some(generation) {
+            (self.revision, self.unexplained_in) = (self.revision.max(Some(revision)), None);
+        } else if self.revision.is_none() {
+            self.unexplained_in = Some(generation);
+        }
+    }
+}
+
+/// What the generations that were read so far hold of the selection.
+struct Search {
+    selection: Selection,
+    wants_deleted: bool,
+    versions: LastVersions,
+    namespace: NamespaceDeletion,
+    others: OtherKeys,
+    /// The number of generations.
+    count: u32,
+    /// The oldest of them, and the revision of its full backup.
+    generation: Generation,
+    base_revision: i64,
+}
+
+/// Whether a selected key belongs in the output.
+enum Verdict {
+    Included,
+    LeftOut(String),
+    /// It did not exist in the requested state.
+    Absent,
+}
+
+impl Search {
+    fn new(selection: Selection, wants_deleted: bool) -> Result<Self, SnapshotError> {
+        let (namespace, others, generation) = Default::default();
+        let versions = LastVersions::create()?;
+        Ok(Self { selection, wants_deleted, versions, namespace, others, count: 0, generation, base_revision: 0 })
+    }
+
+    /// Adds the next older generation.
+    async fn add(mut self, store: &Store, source: &Source, planned: &Planned) -> Result<Self, DownloadError> {
+        let (start_ms, base_revision) = planned.manifest.as_ref().map_or((0, 0), |manifest| (manifest.time_ms, manifest.revision));
+        let end_ms = planned.segments.last().map_or(0, |file| file.time_ms).max(start_ms);
+        let next_start_ms = self.generation.start_ms;
+        self.generation = Generation { number: self.count, start_ms, end_ms: end_ms.min(next_start_ms), next_start_ms };
+        (self.count, self.base_revision) = (self.count + 1, base_revision);
+        let read = move |download| {
+            let Self { selection, versions, namespace, others, generation, .. } = &mut self;
+            let own_key = selection.namespace_key();
+            let is_needed = |key: &[u8]| {
+                others.add(selection, key);
+                // A Service decides whether its Endpoints are restored.
+                let is_service =
+                    || selection.contains(String::from_utf8_lossy(key).replacen("/specs/", "/endpoints/", 1).as_bytes());
+                selection.contains(key) || selection.is_under_other_prefix(key) || own_key.as_deref() == Some(key) || is_service()
+            };
+            versions.add(download, *generation, is_needed, |pair| {
+                if own_key.as_ref() == Some(&pair.key) {
+                    namespace.add(pair.mod_revision, is_terminating(pair), generation.number);
+                }
+            })?;
+            Ok(self)
+        };
+        from_store::consume(store, source, planned, read, || ()).await
+    }
+
+    /// Visits the keys that were found, each with its verdict.
+    fn for_each<E: From<SnapshotError>>(&self, mut visit: impl FnMut(&LastVersion, Verdict) -> Result<(), E>) -> Result<(), E> {
+        let own = self.selection.namespace_key().map(|key| self.versions.get(&key)).transpose()?.flatten();
+        // The backups may end before Kubernetes has deleted everything in it.
+        let is_namespace_terminating = own.is_some_and(|own| own.is_live && is_terminating(&own.pair));
+        self.versions.for_each(|version| {
+            let is_earlier = (1..self.namespace.revision.unwrap_or(0)).contains(&version.deleted_revision);
+            let verdict = match (self.wants_deleted, version.is_live) {
+                (false, true) => Verdict::Included,
+                (false, false) => Verdict::Absent,
+                (true, true) if is_namespace_terminating || is_terminating(&version.pair) => Verdict::Included,
+                (true, true) => Verdict::LeftOut("it still exists".into()),
+                (true, false) if is_earlier && !self.selection.is_explicit() => {
+                    Verdict::LeftOut(format!("it {}, before its namespace", describe_deletion(&version)))
+                }
+                (true, false) => Verdict::Included,
+            };
+            visit(&version, verdict)
+        })
+    }
+
+    fn service_of(&self, endpoints: &KeyValue) -> Option<KeyValue> {
+        Some(self.versions.get(&service_key(&endpoints.key)).ok()??.pair)
+    }
+
+    /// Returns the number of manifests, and of those whose deletion has no earliest time.
+    fn count_deleted(&self) -> Result<(usize, usize), SnapshotError> {
+        let (mut count, mut undated) = (0, 0);
+        self.for_each(|LastVersion { pair, is_live, deleted_after_ms, .. }, verdict| {
+            let is_included = matches!(verdict, Verdict::Included) && self.selection.contains(&pair.key);
+            if is_included && to_object(&self.selection, pair, || self.service_of(pair)).is_ok() {
+                count += 1;
+                undated += usize::from(!is_live && *deleted_after_ms == 0);
+            }
+            Ok::<_, SnapshotError>(())
+        })?;
+        Ok((count, undated))
+    }
+
+    /// Emits the result. Returns the number of manifests, and whether any key was selected.
+    fn emit(&self, emit: Emit<'_>) -> Result<(usize, bool), Box<dyn std::error::Error>> {
+        let (mut manifests, mut has_keys) = (Manifests::new(emit), false);
+        self.for_each::<Box<dyn std::error::Error>>(|version, verdict| {
+            let (pair, is_selected) = (&version.pair, self.selection.contains(&version.pair.key));
+            has_keys |= is_selected;
+            let object = || to_object(&self.selection, pair, || self.service_of(pair));
+            match (verdict, is_selected) {
+                (Verdict::Absent, _) => {}
+                (_, false) => manifests.check_prefix(&self.selection, pair)?,
+                (Verdict::LeftOut(reason), true) => match object() {
+                    Ok(_) => manifests.leave_out(&pair.key, &reason)?,
+                    omitted => manifests.add(&pair.key, omitted)?,
+                },
+                (Verdict::Included, true) => {
+                    let object = object();
+                    if self.wants_deleted && object.is_ok() {
+                        emit(Reply::Note(format!("{} {}", shown(&pair.key), describe_deletion(version))))?;
+                    }
+                    manifests.add(&pair.key, object)?;
+                }
+            }
+            Ok(())
+        })?;
+        Ok((manifests.finish()?, has_keys))
+    }
+}
+
+/// Returns the rest of a sentence whose subject is the key.
+fn describe_deletion(version: &LastVersion) -> String {
+    let [after, before] = [version.deleted_after_ms, version.deleted_before_ms].map(format_time);
+    let when = match version.deleted_after_ms {
+        _ if version.is_live => return "was being deleted when the backups ended".into(),
+        0 => format!("before {before}"),
+        after_ms if version.deleted_before_ms - after_ms <= 1000 => format!("at {after}"),
+        _ => format!("between {after} and {before}"),
+    };
+    let caveat = if version.deleted_revision == 0 { "; the backups lack any changes just before that" } else { "" };
+    format!("was deleted {when}{caveat}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each generation lists the revisions of the namespace's versions. Negative ones are terminating.
+    fn deletion(generations: &[&[i64]]) -> (Option<i64>, bool) {
+        let mut deletion = NamespaceDeletion::default();
+        for (generation, revisions) in (0..).zip(generations) {
+            revisions.iter().for_each(|revision| deletion.add(revision.abs(), *revision < 0, generation));
+        }
+        (deletion.revision, deletion.unexplained_in.is_some())
+    }
+
+    #[test]
+    fn search_continues_to_the_beginning_of_the_last_namespace_deletion() {
+        assert_eq!(deletion(&[&[1, -5, -6]]), (Some(5), false));
+        assert_eq!(deletion(&[&[1, -5, 7, -9, 11]]), (Some(9), false));
+        assert_eq!(deletion(&[&[-6, 8]]), (None, true));
+        assert_eq!(deletion(&[&[-6, 8], &[-6], &[1, -5, -6]]), (Some(5), false));
+        assert_eq!(deletion(&[&[-6], &[1]]), (None, false));
+    }
+}
