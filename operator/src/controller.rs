@@ -141,6 +141,11 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
         .watches(scoped::<Pod>(client, namespace), ours(), told(&shared, of_cluster))
         .watches(scoped::<PersistentVolumeClaim>(client, namespace), ours(), told(&shared, of_cluster))
         .watches(
+            scoped::<Guarded<QuorateBackup>>(client, namespace),
+            watcher::Config::default(),
+            told(&shared, |backup: &Guarded<QuorateBackup>| Some(backup.0.as_ref().ok()?.spec.cluster_ref.name.clone())),
+        )
+        .watches(
             scoped::<Guarded<QuorateTask>>(client, namespace),
             watcher::Config::default(),
             told(&shared, |task: &Guarded<QuorateTask>| Some(task.0.as_ref().ok()?.spec.cluster_ref.name.clone())),

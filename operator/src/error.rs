@@ -28,6 +28,9 @@ pub enum Error {
     /// The spec cannot be built.
     #[error("{0}")]
     Invalid(#[from] ValidationError),
+    /// An automatic restore waits for a person's.
+    #[error("QuorateRestore {0} is unfinished: wait for it, or delete it")]
+    OtherRestore(String),
     /// The reconcile was cut short.
     #[error("reconciling took longer than {0:?}")]
     Slow(Duration),
@@ -76,6 +79,6 @@ pub(crate) fn reason_of(error: &Error) -> (Reason, bool) {
         Error::Secrets(secrets::Error::Pending(_)) => (Reason::CertificatesPending, false),
         Error::Secrets(_) => (Reason::CertificatesFailed, true),
         Error::Member(_) => (Reason::MemberFailed, false),
-        Error::Slow(_) => (Reason::KubernetesFailed, false),
+        Error::Slow(_) | Error::OtherRestore(_) => (Reason::KubernetesFailed, false),
     }
 }

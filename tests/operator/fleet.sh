@@ -30,6 +30,7 @@ fleet_is_installed() {
   done
   within 400 is 10 count quorateclusters "$(holds Ready)" &&
     within 300 is 10 count quoratebackupschedules "($(holds ContinuousBackup)) and ($(holds Verified))" || show_fleet || return 1
+  refused 'the existing backups need' release t0 --set backup.encryptionKey=null || return 1
   [ "$(lab exec kubectl get quoratebackupschedules -A -o json | jq '[.items[].status.nextAt] | unique | length')" -gt 7 ]
 }
 

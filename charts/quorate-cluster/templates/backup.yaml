@@ -4,24 +4,39 @@
 {{- if ne (len $kinds) 1 }}{{ fail "set exactly one of backup.s3, backup.gcs, backup.azure and backup.volume" }}{{ end }}
 {{- $store := pick . "s3" "gcs" "azure" "volume" "encryption" "pods" | deepCopy }}
 {{- $schedule := omit . "s3" "gcs" "azure" "volume" "encryption" "pods" "credentials" "encryptionKey" | deepCopy }}
-{{- $secrets := dict }}
 {{- with .credentials }}
 {{- $location := get $store (first $kinds) }}
 {{- if or $store.volume $location.credentialsSecretRef }}{{ fail "backup.credentials needs a bucket without credentialsSecretRef" }}{{ end }}
 {{- $_ := set $location "credentialsSecretRef" (dict "name" (print $name "-backup-credentials")) }}
-{{- $_ := set $secrets (print $name "-backup-credentials") . }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-backup-credentials
+  {{- include "cluster.metadata" $ | nindent 2 }}
+data:
+  {{- range $key, $value := . }}
+  {{ quote $key }}: {{ b64enc $value | quote }}
+  {{- end }}
+{{- end }}
+{{- $keySecret := print $name "-backup-key" }}
+{{- $stored := dig "data" "key" "" (lookup "v1" "Secret" $.Release.Namespace $keySecret) | b64dec }}
+{{- if and $stored (not .encryption) (ne $stored (trim (default "" .encryptionKey))) }}
+{{- fail (printf "backup.encryptionKey is missing or differs from the Secret %s, which the existing backups need: pass that key, or rotate it with backup.encryption" $keySecret) }}
 {{- end }}
 {{- with .encryptionKey }}
 {{- if $store.encryption }}{{ fail "set either backup.encryptionKey or backup.encryption" }}{{ end }}
-{{- $secret := print $name "-backup-key" }}
-{{- /* Earlier backups need the earlier keys, which the operator finds under any other name. */}}
-{{- $keys := dict }}
-{{- range $key := dig "data" (dict) (lookup "v1" "Secret" $.Release.Namespace $secret) }}
-{{- $_ := set $keys (print "key-" (sha256sum $key | trunc 8)) (b64dec $key) }}
-{{- end }}
-{{- $_ := unset $keys (print "key-" (trim . | b64enc | sha256sum | trunc 8)) }}
-{{- $_ := set $secrets $secret (set $keys "key" (trim .)) }}
-{{- $_ := set $store "encryption" (dict "secretRef" (dict "name" $secret)) }}
+{{- $_ := set $store "encryption" (dict "secretRef" (dict "name" $keySecret)) }}
+---
+{{- /* The backups outlive the release, and must stay readable. */}}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $keySecret }}
+  {{- include "cluster.metadata" (dict "Values" (merge (dict "keep" true) $.Values) "Release" $.Release "Chart" $.Chart) | nindent 2 }}
+immutable: true
+data:
+  key: {{ trim . | b64enc | quote }}
 {{- end }}
 {{- if not (pick . "keepLast" "keepFor" "keepDaily" "keepWeekly" "keepMonthly") }}
 {{- $_ := set $schedule "keepFor" "7d" }}
@@ -29,18 +44,6 @@
 {{- $defaults := dict "schedule" "@daily" "incremental" (dict "interval" "5s") "clusterRef" (dict "name" $name) "storeRef" (dict "name" $name) }}
 {{- if not .verify }}
 {{- $_ := set $schedule "verify" (dict "every" 1) }}
-{{- end }}
-{{- range $secret, $entries := $secrets }}
----
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ $secret }}
-  {{- include "cluster.metadata" $ | nindent 2 }}
-data:
-  {{- range $key, $value := $entries }}
-  {{ quote $key }}: {{ b64enc $value | quote }}
-  {{- end }}
 {{- end }}
 ---
 apiVersion: quorate.io/v1alpha1

@@ -156,9 +156,16 @@ impl<'a> Planner<'a> {
         Some(self.resolve(self.source.target()?).ok()?.full.name)
     }
 
-    /// Returns the name of the usable full backup with the highest revision.
-    pub fn newest_backup(&self) -> Option<String> {
-        self.catalog.fulls().filter(|full| full.is_usable()).max_by_key(|full| full.manifest.revision).map(|full| full.name.clone())
+    /// Returns the full backup with the highest revision, and the highest revision up to `limit` that its files reach.
+    pub fn furthest_state(&self, limit: i64) -> Option<Source> {
+        let full = self.catalog.fulls().filter(|full| full.is_usable()).max_by_key(|full| full.manifest.revision)?;
+        let histories = self.catalog.histories.iter().filter(|history| history.cluster_id == full.manifest.cluster_id);
+        let mut ends: Vec<_> = histories.flat_map(|history| history.graph.files()).map(|file| file.revision.min(limit)).collect();
+        ends.retain(|revision| *revision > full.manifest.revision);
+        ends.sort_unstable();
+        let reached =
+            ends.partition_point(|end| self.catalog.resolve(RestoreTarget::Revision(*end), Choice::Backup(&full.name)).is_ok());
+        Some(Source { object: full.name.clone(), revision: ends[..reached].last().copied(), ..Source::default() })
     }
 
     /// Returns the plan for the files that are not known to be damaged.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt};
 use quorate_api::crd::QuorateCluster;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -113,10 +113,13 @@ async fn relay(stream: TcpStream, pods: &Api<Pod>, routes: &BTreeMap<String, Str
     let mut lines = (&mut stream).take(MAX_HEADER_BYTES).lines();
     let request = lines.next_line().await?.unwrap_or_default();
     while lines.next_line().await?.is_some_and(|line| !line.is_empty()) {}
-    // For any other host, quoratectl then connects directly.
-    let Some(pod) = request.split(' ').nth(1).and_then(|authority| routes.get(authority)) else { return Ok(()) };
+    let Some(authority) = request.strip_prefix("CONNECT ").and_then(|rest| rest.split(' ').next()) else { return Ok(()) };
     // The API server may take longer than quoratectl waits for a proxy.
     stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-    let _ = tokio::io::copy_bidirectional(&mut stream, &mut access::forward(pods, pod, 2379).await?).await;
+    let _ = match routes.get(authority) {
+        Some(pod) => copy_bidirectional(&mut stream, &mut access::forward(pods, pod, 2379).await?).await,
+        // Such as a bucket, or a host of the command that `lock` runs.
+        None => copy_bidirectional(&mut stream, &mut TcpStream::connect(authority).await?).await,
+    };
     Ok(())
 }

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::build;
 use crate::crd::{QuorateBackupStore, QuorateRestore};
+use crate::error::Error;
 use crate::kubernetes::list_readable;
 use crate::kubernetes::write::{self, Write};
 use crate::spec::ValidatedCluster;
@@ -16,19 +17,19 @@ use crate::view::task::automatic_restore_name;
 const RETRY_AFTER: i64 = 600;
 
 /// Does nothing while any restore of the cluster is unfinished.
-pub(super) async fn request(client: &Client, cluster: &ValidatedCluster, cluster_id: &str) -> kube::Result<()> {
+pub(super) async fn request(client: &Client, cluster: &ValidatedCluster, cluster_id: &str) -> Result<(), Error> {
     let Some(auto) = cluster.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.auto.as_ref()) else { return Ok(()) };
     let (api, name) = (Api::<QuorateRestore>::namespaced(client.clone(), &cluster.namespace), automatic_restore_name(cluster_id));
     let mut restores: Vec<QuorateRestore> =
         list_readable(Api::namespaced(client.clone(), &cluster.namespace), &ListParams::default()).await?;
     restores.retain(|restore| restore.spec.cluster_ref.name == cluster.name);
     let finished_at = |restore: &QuorateRestore| Some(restore.status.as_ref()?.finished_at.as_ref()?.0.as_second());
-    if restores.iter().any(|restore| finished_at(restore).is_none()) {
-        return Ok(());
+    if let Some(open) = restores.iter().find(|restore| finished_at(restore).is_none()).map(ResourceExt::name_any) {
+        return if open == name { Ok(()) } else { Err(Error::OtherRestore(open)) };
     }
     if let Some(failed) = restores.iter().find(|restore| restore.name_any() == name) {
         let is_due = finished_at(failed) <= Some(crate::now().0.as_second() - RETRY_AFTER);
-        return if is_due { api.discard(failed).await } else { Ok(()) };
+        return if is_due { Ok(api.discard(failed).await?) } else { Ok(()) };
     }
     let store = Api::<QuorateBackupStore>::namespaced(client.clone(), &cluster.namespace).get(&auto.store_ref.name).await?;
     // The directory of its name may also hold the backups of another cluster.
@@ -40,5 +41,5 @@ pub(super) async fn request(client: &Client, cluster: &ValidatedCluster, cluster
         "apiVersion": "quorate.io/v1alpha1", "kind": "QuorateRestore", "metadata": metadata,
         "spec": {"clusterRef": {"name": cluster.name}, "confirm": cluster_id, "source": source, "safetyBackup": {"enabled": false}},
     });
-    write::create(client, &cluster.namespace, &restore, &PostParams::default()).await
+    Ok(write::create(client, &cluster.namespace, &restore, &PostParams::default()).await?)
 }

@@ -2,13 +2,17 @@
 
 use crate::context::ReconcileContext;
 use crate::crd::ClusterStatus;
+use crate::crd::status::MoveStatus;
 use crate::observe::crowding::{self, Crowding};
 use crate::observe::placement::Placement;
-use crate::observe::{ObservedObjects, volumes};
+use crate::observe::{ObservedObjects, seconds, volumes};
 use crate::plan::Plan;
 use crate::spec::ValidatedCluster;
 use crate::view::step_id::StepId;
-use crate::view::{ClusterView, Operation};
+use crate::view::{ClusterView, Operation, Seconds};
+
+/// Seconds before other nodes justify another attempt. An autoscaler changes the nodes all the time.
+const RETRY_AFTER: Seconds = 3600;
 
 fn is_move(operation: Option<&Operation>) -> bool {
     operation.is_some_and(|operation| operation.step_id == Some(StepId::MoveMember))
@@ -29,7 +33,9 @@ pub(super) async fn observe(
     let crowding = crowding::read((&context.client, &context.nodes), cluster, (objects, placement), observed).await;
     if let Crowding::Crowded(now, movable) = &crowding {
         // The scheduler may have put the last pod back, and would do so again.
-        let was_tried = status.last_move.as_ref().is_some_and(|last| last.crowding <= now.crowding && last.nodes == now.nodes);
+        let is_recent = |last: &MoveStatus| observed.now - seconds(&last.at) < RETRY_AFTER;
+        let is_same = |last: &MoveStatus| last.crowding <= now.crowding && (last.nodes == now.nodes || is_recent(last));
+        let was_tried = status.last_move.as_ref().is_some_and(is_same);
         if !was_tried || is_move(observed.operation.as_ref()) {
             observed.movable.clone_from(movable);
         }

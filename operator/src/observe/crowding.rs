@@ -75,10 +75,12 @@ pub async fn read(
             continue;
         }
         let Ok(volume) = Api::<PersistentVolume>::all(client.clone()).get(&volume.name).await else { continue };
-        let reach = volume.spec.and_then(|spec| spec.node_affinity?.required);
+        // A host path names no node, but has its data on only one.
+        let Some(volume) = volume.spec.filter(|spec| spec.host_path.is_none()) else { continue };
+        let reach = volume.node_affinity.and_then(|affinity| affinity.required);
         movable.extend(better.iter().any(|node| node.matches(reach.as_ref())).then_some(slot));
     }
-    Crowding::Crowded(MoveStatus { crowding, nodes: nodes.hash.clone() }, movable)
+    Crowding::Crowded(MoveStatus { crowding, nodes: nodes.hash.clone(), at: super::time(observed.now) }, movable)
 }
 
 #[cfg(test)]

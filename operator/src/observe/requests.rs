@@ -106,7 +106,8 @@ fn rank(request: &TaskRequest, created: i64) -> (u8, i64) {
     }
 }
 
-async fn backed_up_revision(client: &Client, namespace: &str, cluster_id: &str) -> kube::Result<Option<(i64, String)>> {
+/// Returns the highest revision of this cluster ID in any backup, and the restore source that holds it.
+pub async fn backed_up_revision(client: &Client, namespace: &str, cluster_id: &str) -> kube::Result<Option<(i64, String)>> {
     let all = ListParams::default();
     let schedules: Vec<QuorateBackupSchedule> = list_readable(Api::namespaced(client.clone(), namespace), &all).await?;
     let backups: Vec<QuorateBackup> = list_readable(Api::namespaced(client.clone(), namespace), &all).await?;

@@ -4,6 +4,7 @@
 
 use super::{Plan, PlanInput, Step, plan, rollout};
 use crate::crd::status::RolloutState;
+use crate::names::Reason;
 use crate::view::step_id::StepId;
 use crate::view::{ClusterView, MemberResources};
 
@@ -33,8 +34,8 @@ pub fn claim(observed: &mut ClusterView, previous: Option<RolloutState>, request
 }
 
 impl Turn {
-    /// Returns the state after `plan`. `is_stalled` is the condition Stalled, and `lacks_pod` says that a pod does not start.
-    pub fn state(self, observed: &ClusterView, plan: &Plan, is_stalled: bool, lacks_pod: bool) -> Option<RolloutState> {
+    /// Returns the state after `plan`. `is_stuck`: a pod cannot start, the quorum is lost, or the operation makes no progress.
+    pub fn state(self, observed: &ClusterView, plan: &Plan, is_stuck: bool) -> Option<RolloutState> {
         if observed.wish.waits_for_fleet.is_some() {
             return Some(RolloutState::Waiting);
         }
@@ -48,7 +49,8 @@ impl Turn {
             || view.as_ref().and_then(rollout::wait_until_settled).is_some()
             || (plan.operation.is_some() && observed.slots.values().any(is_outdated));
         let is_active = !observed.wish.paused && observed.wish.replicas > 0;
-        let has_failed = (!is_calm || lacks_pod) && (is_stalled || self.previous == Some(RolloutState::Failed));
+        let is_blocked = plan.blocked.as_ref().is_some_and(|blocked| blocked.reason != Reason::StoreFull);
+        let has_failed = is_stuck || is_blocked || (!is_calm && self.previous == Some(RolloutState::Failed));
         let state = if has_failed { RolloutState::Failed } else { RolloutState::Running };
         (self.is_needed || (holds_turn(self.previous) && is_active && is_unfinished)).then_some(state)
     }

@@ -9,7 +9,7 @@ mod safety_backup;
 
 use std::time::Duration;
 
-use kube::{Api, ResourceExt};
+use kube::{Api, Client, ResourceExt};
 
 use crate::act::preflight::{self, Preflight, PreflightResult};
 use crate::act::restore::{Located, NotLocated, locate, unaccepted_loss};
@@ -18,10 +18,12 @@ use crate::cluster::admission;
 use crate::conditions::{self, LifecycleFields, PhaseUpdate, set_condition, target_covered};
 use crate::context::ReconcileContext;
 use crate::crd::restore::RestoreStatus;
+use crate::crd::restore_plan::RestorePlan;
 use crate::crd::status::ClusterStatus;
 use crate::crd::{QuorateCluster, QuorateRestore};
 use crate::error::Error;
 use crate::names::{Phase, Reason};
+use crate::observe::requests::backed_up_revision;
 use crate::task::kept;
 use crate::view::task::automatic_restore_name;
 use crate::{expiry, once};
@@ -155,6 +157,17 @@ async fn check_source(
     })
 }
 
+/// Returns why an automatic restore must not settle for `plan`.
+async fn better_source(client: &Client, restore: &QuorateRestore, plan: Option<&RestorePlan>) -> kube::Result<Option<String>> {
+    let id = &restore.spec.confirm;
+    let Some(plan) = plan.filter(|plan| plan.cluster_id.as_ref() == Some(id)) else {
+        return Ok(Some("the newest backup predates the cluster's last restore or recovery".into()));
+    };
+    let newest = backed_up_revision(client, &restore.namespace().unwrap_or_default(), id).await?;
+    let newer = newest.filter(|(revision, _)| Some(*revision) > plan.revision && !restore.spec.source.accept_data_loss);
+    Ok(newer.map(|(revision, source)| format!("the source {source} reaches revision {revision}, and this one does not")))
+}
+
 /// What comes before: the source is there, the cluster is the one that was meant, and what it holds is safe.
 async fn prepare(
     context: &ReconcileContext,
@@ -191,11 +204,10 @@ async fn prepare(
     {
         return Ok(outcome);
     }
-    let backed_up = status.plan.as_ref().and_then(|plan| plan.cluster_id.as_ref());
-    if restore.name_any() == automatic_restore_name(&restore.spec.confirm) && backed_up != Some(&restore.spec.confirm) {
-        let why =
-            "the newest backup predates the cluster's last restore or recovery: choose a source in a QuorateRestore of your own";
-        return Ok((Phase::Failed, why.into()));
+    if restore.name_any() == automatic_restore_name(&restore.spec.confirm)
+        && let Some(why) = better_source(client, restore, status.plan.as_ref()).await?
+    {
+        return Ok((Phase::Failed, format!("{why}: choose a source in a QuorateRestore of your own")));
     }
     if let Some(loss) = unaccepted_loss(status.plan.as_ref(), &restore.spec.source) {
         let advice = "To accept that loss, create a restore with spec.source.acceptDataLoss (kubectl quorate: --accept-data-loss)";

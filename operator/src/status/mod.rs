@@ -178,7 +178,7 @@ pub fn is_settled(status: &ClusterStatus) -> bool {
     let is_queued = status.rollout.as_ref().is_some_and(|rollout| rollout.state == RolloutState::Waiting);
     let is_met = |known: &Condition| known.status == "True" || (is_queued && known.reason == Reason::UpdatePending.as_str());
     let unmet = |known: &Condition| known.type_ == "Ready" && !is_met(known);
-    status.operation.is_none() && !status.conditions.iter().any(unmet)
+    status.operation.is_none() && (status.rollout.is_none() || is_queued) && !status.conditions.iter().any(unmet)
 }
 
 /// Until the next look: soon while something moves or is not as wished, at leisure where that has been so for long. A change of pods

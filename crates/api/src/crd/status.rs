@@ -279,13 +279,15 @@ pub enum RolloutState {
     Failed,
 }
 
-/// The situation before a move. Another move needs less crowding or other nodes.
+/// The situation before a move. Another move needs less crowding, or an hour and other nodes.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 pub struct MoveStatus {
     /// Number of voters beyond those that the quorum can lose, summed over the nodes and zones.
     pub crowding: i32,
     /// Hash of the schedulable nodes.
     pub nodes: String,
+    /// Time of the move.
+    pub at: Time,
 }
 
 /// How many voters answer, and how many must.

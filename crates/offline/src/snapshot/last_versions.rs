@@ -46,7 +46,7 @@ pub struct LastVersion {
     pub deleted_before_ms: i64,
     /// The last generation that changed this record.
     #[prost(uint32, tag = "6")]
-    generation: u32,
+    pub generation: u32,
 }
 
 impl LastVersion {

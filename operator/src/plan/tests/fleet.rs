@@ -23,7 +23,7 @@ impl Model {
         let Some((fleet, name)) = self.tenant.fleet.clone() else { return plan(observed) };
         let turn = pacing::claim(observed, self.tenant.state, || fleet.request("ns", &name));
         let plan = plan(observed);
-        self.tenant.state = turn.state(observed, &plan, plan.blocked.is_some(), false);
+        self.tenant.state = turn.state(observed, &plan, false);
         fleet.record("ns", &name, self.tenant.state);
         let step_id = plan.operation.as_ref().and_then(|operation| operation.step_id);
         let disturbs = [StepId::RestartMember, StepId::RestartLeader, StepId::MoveMember, StepId::RemoveToMoveVolume];

@@ -1,7 +1,8 @@
 //! Finds Kubernetes objects in a backup store: those of one state, or the deleted ones.
 //!
 //! The search for deleted objects reads one full backup with its incremental files at a time, newest first. It ends with
-//! the first that has a deleted object, unless the deletion began before it.
+//! the first that has a deleted object, unless the deletion began before it. It does not go past a restore or a new cluster,
+//! because the earlier history may have been abandoned.
 
 use std::cell::RefCell;
 use std::pin::pin;
@@ -11,7 +12,7 @@ use quorate_backup::download::DownloadError;
 use quorate_backup::objects::Reply;
 use quorate_backup::plan::{Planned, Planner};
 use quorate_backup::store::Store;
-use quorate_backup::{Error, Restored, Source, io};
+use quorate_backup::{Error, Manifest, Restored, Source, io};
 use quorate_insight::kubernetes::{Stored, read};
 use quorate_insight::listing::shown;
 use quorate_proto::mvccpb::KeyValue;
@@ -37,8 +38,42 @@ fn note(emit: Emit<'_>, text: String) -> Result<(), Error> {
 
 async fn search_and_emit(store: &Store, source: &Source, selection: Selection, emit: Emit<'_>) -> Result<(), Error> {
     let wants_deleted = source.time.is_none() && source.revision.is_none() && folder(&source.object) == source.object;
+    let mut limit = if wants_deleted { u32::MAX } else { 1 };
+    let search = loop {
+        let newest = read_newest(store, source, &selection, wants_deleted, emit).await?;
+        match read_older(store, source, newest, &mut limit, emit).await {
+            Err(error) if error.refutes() => note(emit, format!("searching again without an unusable backup: {error}"))?,
+            result => break result?,
+        }
+    };
+    let since = format_time(search.generation.start_ms);
+    if wants_deleted && search.namespace.unexplained_in.is_some() && !selection.is_explicit() && !source.accept_data_loss {
+        let advice = "give a --time before it, or pass --accept-data-loss";
+        return Err(Error::Refuted(format!("the namespace's deletion began before {since}, so objects may be missing: {advice}")));
+    }
+    let (count, has_keys) = search.emit(emit).map_err(|error| Error::Refused(error.to_string()))?;
+    let none_deleted = format!("found no deleted object since {since}: for an earlier state, give a --time");
+    Err(Error::Refused(match (count, has_keys, wants_deleted) {
+        (0, false, false) => format!("the backups hold no such object. {}", search.others.describe()),
+        (0, false, true) => format!("{none_deleted}. {}", search.others.describe()),
+        (0, true, false) => "the matching objects are left out, or did not exist then".into(),
+        (0, true, true) => none_deleted,
+        (_, _, true) => {
+            return note(emit, format!("searched the deletions since {since}: for earlier ones, give a --name or a --time"));
+        }
+        (_, _, false) => return Ok(()),
+    }))
+}
+
+async fn read_newest(
+    store: &Store,
+    source: &Source,
+    selection: &Selection,
+    wants_deleted: bool,
+    emit: Emit<'_>,
+) -> Result<Search, Error> {
     let newest = RefCell::new(None);
-    let read_newest = async |planned: &Planned| {
+    let read = async |planned: &Planned| {
         if let Some(shortfall) = planned.plan.shortfall.as_ref().filter(|_| !source.accept_data_loss) {
             return Err(Error::Refuted(format!("{shortfall}. To accept that, pass --accept-data-loss")).into());
         }
@@ -47,46 +82,29 @@ async fn search_and_emit(store: &Store, source: &Source, selection: Selection, e
         newest.replace(Some(search.add(store, source, planned).await?));
         Ok(Restored::default())
     };
-    from_store::with_fallback(Planner::new(store, source, |_| false).await?, read_newest).await?;
-    let mut search = newest.into_inner().expect("a successful attempt stores its search");
-    let mut has_found = false;
-    while wants_deleted {
+    from_store::with_fallback(Planner::new(store, source, |_| false).await?, read).await?;
+    Ok(newest.into_inner().expect("a successful attempt stores its search"))
+}
+
+/// Adds generations until the deletions are explained, up to `limit` in all. After an error, `limit` excludes the one that failed.
+async fn read_older(store: &Store, source: &Source, mut search: Search, limit: &mut u32, emit: Emit<'_>) -> Result<Search, Error> {
+    let (most, mut has_found) = (*limit, false);
+    while search.count < most {
+        *limit = search.count;
         let (count, undated) = search.count_deleted().map_err(to_error)?;
         // One more generation dates every deletion that the last full backup still had in its history.
         if count > 0 && (undated == 0 || has_found) && search.namespace.unexplained_in.is_none() {
             break;
         }
         has_found = count > 0;
-        let Some((source, planned)) = plan_older(store, source, search.base_revision).await? else { break };
+        let Some(base) = &search.base else { break };
+        let is_excluded = |full: &Manifest| full.cluster_id != base.cluster_id || full.revision >= base.revision;
+        let Some(older) = Planner::new(store, source, is_excluded).await?.furthest_state(base.revision) else { break };
+        let planned = Planner::new(store, &older, is_excluded).await?.plan().await?;
         note(emit, format!("reading {}", planned.plan))?;
-        search = search.add(store, &source, &planned).await?;
+        search = search.add(store, &older, &planned).await?;
     }
-    let since = format_time(search.generation.start_ms);
-    let (count, has_keys) = search.emit(emit).map_err(|error| Error::Refused(error.to_string()))?;
-    match (count, has_keys, wants_deleted) {
-        (0, false, _) => Err(Error::Refused(format!("the backups hold no such object. {}", search.others.describe()))),
-        (0, true, false) => Err(Error::Refused("the matching objects are left out, or did not exist then".into())),
-        (0, true, true) => {
-            Err(Error::Refused(format!("found no deleted object to restore since {since}: for others, give a --time")))
-        }
-        (_, _, true) => note(emit, format!("searched the deletions since {since}: for earlier ones, give a --name or a --time")),
-        (_, _, false) => Ok(()),
-    }
-}
-
-/// Plans the generation that ends at `revision`. Without its incremental files, that is only the previous full backup.
-async fn plan_older(store: &Store, source: &Source, revision: i64) -> Result<Option<(Source, Planned)>, Error> {
-    let with_files = Source { revision: Some(revision), ..source.clone() };
-    let mut planner = Planner::new(store, &with_files, |manifest| manifest.revision >= revision).await?;
-    let Some(object) = planner.newest_backup() else { return Ok(None) };
-    match planner.plan().await {
-        Ok(planned) => return Ok(Some((with_files.clone(), planned))),
-        Err(error) if error.refutes() => {}
-        Err(error) => return Err(error),
-    }
-    let only_full = Source { object, ..source.clone() };
-    let planned = Planner::new(store, &only_full, |_| false).await?.plan().await?;
-    Ok(Some((only_full, planned)))
+    Ok(search)
 }
 
 fn to_error(error: SnapshotError) -> Error {
@@ -100,8 +118,8 @@ fn is_terminating(pair: &KeyValue) -> bool {
 /// The last deletion of the selected namespace, from the versions of its own object.
 #[derive(Default)]
 struct NamespaceDeletion {
-    /// The revision at which it began.
-    revision: Option<i64>,
+    /// The revision at which it began, and the generation that has it.
+    start: Option<(i64, u32)>,
     /// The generation that has a deletion without its beginning.
     unexplained_in: Option<u32>,
     /// The generation of the previous version, if that version was not terminating.
@@ -114,10 +132,19 @@ impl NamespaceDeletion {
             self.active_in = Some(generation);
             self.unexplained_in.take_if(|newer| *newer != generation);
         } else if self.active_in.take() == Some(generation) {
-            (self.revision, self.unexplained_in) = (self.revision.max(Some(revision)), None);
-        } else if self.revision.is_none() {
+            (self.start, self.unexplained_in) = (self.start.max(Some((revision, generation))), None);
+        } else if self.start.is_none() {
             self.unexplained_in = Some(generation);
         }
+    }
+
+    /// Returns true if the deleted key was gone before the namespace's deletion began.
+    fn follows(&self, version: &LastVersion) -> bool {
+        self.start.is_some_and(|(revision, generation)| match version.deleted_revision {
+            // A compaction removed the key's deletion, but not the namespace's last active version.
+            0 => version.generation > generation || (version.generation == generation && version.deleted_after_ms == 0),
+            deleted => deleted < revision,
+        })
     }
 }
 
@@ -130,9 +157,9 @@ struct Search {
     others: OtherKeys,
     /// The number of generations.
     count: u32,
-    /// The oldest of them, and the revision of its full backup.
+    /// The oldest of them, and its full backup.
     generation: Generation,
-    base_revision: i64,
+    base: Option<Manifest>,
 }
 
 /// Whether a selected key belongs in the output.
@@ -147,16 +174,16 @@ impl Search {
     fn new(selection: Selection, wants_deleted: bool) -> Result<Self, SnapshotError> {
         let (namespace, others, generation) = Default::default();
         let versions = LastVersions::create()?;
-        Ok(Self { selection, wants_deleted, versions, namespace, others, count: 0, generation, base_revision: 0 })
+        Ok(Self { selection, wants_deleted, versions, namespace, others, count: 0, generation, base: None })
     }
 
     /// Adds the next older generation.
     async fn add(mut self, store: &Store, source: &Source, planned: &Planned) -> Result<Self, DownloadError> {
-        let (start_ms, base_revision) = planned.manifest.as_ref().map_or((0, 0), |manifest| (manifest.time_ms, manifest.revision));
+        let start_ms = planned.manifest.as_ref().map_or(0, |manifest| manifest.time_ms);
         let end_ms = planned.segments.last().map_or(0, |file| file.time_ms).max(start_ms);
         let next_start_ms = self.generation.start_ms;
         self.generation = Generation { number: self.count, start_ms, end_ms: end_ms.min(next_start_ms), next_start_ms };
-        (self.count, self.base_revision) = (self.count + 1, base_revision);
+        (self.count, self.base) = (self.count + 1, planned.manifest.clone());
         let read = move |download| {
             let Self { selection, versions, namespace, others, generation, .. } = &mut self;
             let own_key = selection.namespace_key();
@@ -183,7 +210,7 @@ impl Search {
         // The backups may end before Kubernetes has deleted everything in it.
         let is_namespace_terminating = own.is_some_and(|own| own.is_live && is_terminating(&own.pair));
         self.versions.for_each(|version| {
-            let is_earlier = (1..self.namespace.revision.unwrap_or(0)).contains(&version.deleted_revision);
+            let is_earlier = self.namespace.follows(&version);
             let verdict = match (self.wants_deleted, version.is_live) {
                 (false, true) => Verdict::Included,
                 (false, false) => Verdict::Absent,
@@ -267,7 +294,7 @@ mod tests {
         for (generation, revisions) in (0..).zip(generations) {
             revisions.iter().for_each(|revision| deletion.add(revision.abs(), *revision < 0, generation));
         }
-        (deletion.revision, deletion.unexplained_in.is_some())
+        (deletion.start.map(|(revision, _)| revision), deletion.unexplained_in.is_some())
     }
 
     #[test]
