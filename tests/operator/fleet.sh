@@ -13,7 +13,7 @@ of_tenant() { t "$1" get quoratecluster kv -o json | jq -r "$2"; }
 count() { lab exec kubectl get "$1" -A -o json | jq "[.items[] | select($2)] | length"; }
 holds() { echo "any(.status.conditions[]?; .type == \"$1\" and .status == \"True\") and .status.observedGeneration == .metadata.generation"; }
 is_ready() { is true of_tenant "$1" "$(holds Ready) and .status.summary == \"3/3\""; }
-show_fleet() { plugin demo rollouts -A; lab exec kubectl get quorateclusters,quoratebackups,quoraterestores -A -o wide; return 1; }
+show_fleet() { lab exec kubectl get quorateclusters,quoraterestores -A; plugin demo rollouts -A; return 1; }
 is_backed_up() {
   local covered
   covered=$(t "$1" get quoratebackupschedule kv -o 'jsonpath={.status.incremental.coveredUntil}') && [ "$(date -d "${covered:-@0}" +%s)" -gt "$2" ]
@@ -30,7 +30,7 @@ fleet_is_installed() {
   done
   within 400 is 10 count quorateclusters "$(holds Ready)" &&
     within 300 is 10 count quoratebackupschedules "($(holds ContinuousBackup)) and ($(holds Verified))" || show_fleet || return 1
-  refused 'the existing backups need' release t0 --set backup.encryptionKey=null || return 1
+  refused 'the existing backups need' release t0 --set-string "backup.encryptionKey=$(openssl rand -hex 32)" || return 1
   [ "$(lab exec kubectl get quoratebackupschedules -A -o json | jq '[.items[].status.nextAt] | unique | length')" -gt 7 ]
 }
 
@@ -85,9 +85,9 @@ fleet_rolls_three_at_once() {
 tolerance() { of_tenant t2 '.status.conditions[] | select(.type == "FaultTolerant") | .reason'; }
 voter_returns_after_a_drain() {
   local node
-  within 200 is SpreadOverNodes tolerance && node=$(t t2 get pod kv-1 -o 'jsonpath={.spec.nodeName}') &&
+  within 200 is SpreadOverZones tolerance && node=$(t t2 get pod kv-1 -o 'jsonpath={.spec.nodeName}') &&
     lab exec kubectl cordon "$node" && t t2 delete pod kv-1 && within 120 is QuorumOnOneNode tolerance && within 60 is_ready t2 &&
-    lab exec kubectl uncordon "$node" && within 240 is SpreadOverNodes tolerance && within 60 is_ready t2 || show_fleet
+    lab exec kubectl uncordon "$node" && within 240 is SpreadOverZones tolerance && within 60 is_ready t2 || show_fleet
 }
 
 # The operator keeps the volumes of claims that are deleted under their pods, and those prevent a restore.

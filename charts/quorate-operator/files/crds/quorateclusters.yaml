@@ -5448,6 +5448,10 @@ spec:
                 description: The last attempt to move a voter off a shared node or zone.
                 nullable: true
                 properties:
+                  at:
+                    description: Time of the move.
+                    format: date-time
+                    type: string
                   crowding:
                     description: Number of voters beyond those that the quorum can lose, summed over the nodes and zones.
                     format: int32
@@ -5456,6 +5460,7 @@ spec:
                     description: Hash of the schedulable nodes.
                     type: string
                 required:
+                - at
                 - crowding
                 - nodes
                 type: object

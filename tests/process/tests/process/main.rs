@@ -5,6 +5,7 @@ mod backup {
     mod health_model;
     mod long_chain;
     mod model;
+    mod objects;
     mod point_in_time;
     mod store;
     mod temporary_server;

@@ -41,19 +41,19 @@ fn restore_with_loss(place: &Place, time: Timestamp, data_dir: &Path) -> String 
     result.unwrap()["plan"]["shortfall"].as_str().unwrap().into()
 }
 
-fn back_up(place: &Place, source: &Server, name: &str) {
+pub(super) fn back_up(place: &Place, source: &Server, name: &str) {
     place.run("backup", &[format!("--object={DIRECTORY}{name}.snapshot"), format!("--endpoint={}", source.endpoint)]).unwrap();
 }
 
 /// Runs the incremental agent until it has stored everything up to now.
-async fn catch_up(place: &Place, source: &Server, dir: &Path) {
+pub(super) async fn catch_up(place: &Place, source: &Server, dir: &Path) {
     let (now, agent) = (Timestamp::now(), Follower::start(place, DIRECTORY, &[&source.endpoint], &dir.join("agent.log")));
     agent.until(|page| page["coveredMs"].as_i64() > Some(now.as_millisecond())).await;
     agent.stop();
 }
 
 /// Returns a time that is further from the previous write than the resolution of restores.
-async fn quiet_moment() -> Timestamp {
+pub(super) async fn quiet_moment() -> Timestamp {
     tokio::time::sleep(Duration::from_millis(260)).await;
     let now = Timestamp::now();
     tokio::time::sleep(Duration::from_millis(5)).await;
