@@ -37,7 +37,8 @@ use cleanup::Cleanup;
 /// Objects of one kind that are reconciled at the same time.
 const PARALLEL: u16 = 16;
 /// The same for clusters. A broken one spends its reconciles waiting for members, which must not delay another's repair.
-const PARALLEL_CLUSTERS: u16 = 128;
+/// Many more would exceed 128 MiB, and crowd the API server.
+const PARALLEL_CLUSTERS: u16 = 32;
 /// Changes within this time make one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(500);
 /// The first and the last pause after reconciles that failed.

@@ -59,8 +59,8 @@ disturb() {
 }
 repair_starts() {
   local began
-  began=$(milliseconds)
-  k delete pvc/data-kv-1 pod/kv-1 --wait=false && within 120 is Replace resource .status.operation.type || return 1
+  # The member is lost once Kubernetes has stopped its pod and removed its claim.
+  k delete pvc/data-kv-1 --wait=false && k delete pod/kv-1 && began=$(milliseconds) && within 120 is Replace resource .status.operation.type || return 1
   echo $(($(milliseconds) - began)) > "$work/delay"
   [ "$(<"$work/delay")" -le "$most_delay" ]
 }

@@ -87,7 +87,7 @@ voter_returns_after_a_drain() {
   local node
   within 200 is SpreadOverZones tolerance && node=$(t t2 get pod kv-1 -o 'jsonpath={.spec.nodeName}') &&
     lab exec kubectl cordon "$node" && t t2 delete pod kv-1 && within 120 is QuorumOnOneNode tolerance && within 60 is_ready t2 &&
-    lab exec kubectl uncordon "$node" && within 240 is SpreadOverZones tolerance && within 60 is_ready t2 || show_fleet
+    lab exec kubectl uncordon "$node" && within 150 is SpreadOverZones tolerance && within 60 is_ready t2 || show_fleet
 }
 
 # The operator keeps the volumes of claims that are deleted under their pods, and those prevent a restore.

@@ -3,7 +3,7 @@
 use quorate_client::proto::backup::Delta;
 use quorate_client::proto::segment::hides_time;
 
-use crate::catalog::{self, Catalog, Choice, Manifest, RestoreTarget, Segment, Selection, Withheld, format_time};
+use crate::catalog::{self, Catalog, Choice, FullBackup, Manifest, RestoreTarget, Segment, Selection, Withheld, format_time};
 use crate::restore_plan::RestorePlan;
 use crate::store::Store;
 use crate::{Error, Source};
@@ -156,9 +156,22 @@ impl<'a> Planner<'a> {
         Some(self.resolve(self.source.target()?).ok()?.full.name)
     }
 
-    /// Returns the full backup with the highest revision, and the highest revision up to `limit` that its files reach.
-    pub fn furthest_state(&self, limit: i64) -> Option<Source> {
-        let full = self.catalog.fulls().filter(|full| full.is_usable()).max_by_key(|full| full.manifest.revision)?;
+    /// Returns the last full backup before `next` in its history, and the furthest state up to `next` that the files lead to.
+    pub fn state_before(mut self, next: &str, damaged_files: &[String]) -> Option<Source> {
+        let Manifest { revision: limit, cluster_id, .. } = self.catalog.fulls().find(|full| full.name == next)?.manifest.clone();
+        // A disk rollback keeps the cluster ID.
+        let is_ancestor = |full: &&FullBackup| {
+            let selection = self.catalog.resolve(RestoreTarget::Revision(full.manifest.revision), Choice::Backup(next));
+            selection.is_ok_and(|selection| selection.full.name == full.name)
+        };
+        let mut earlier: Vec<_> =
+            self.catalog.fulls().filter(|full| full.manifest.cluster_id == cluster_id && full.manifest.revision < limit).collect();
+        earlier.sort_by_key(|full| full.manifest.revision);
+        let full = earlier.into_iter().rfind(is_ancestor)?.clone();
+        self.catalog.retain_fulls(|other| other.name == full.name);
+        for name in damaged_files {
+            self.catalog.mark_damaged(name, Segment::parse(&name[catalog::folder(name).len()..])?, "is unusable");
+        }
         let histories = self.catalog.histories.iter().filter(|history| history.cluster_id == full.manifest.cluster_id);
         let mut ends: Vec<_> = histories.flat_map(|history| history.graph.files()).map(|file| file.revision.min(limit)).collect();
         ends.retain(|revision| *revision > full.manifest.revision);

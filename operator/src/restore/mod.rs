@@ -164,7 +164,7 @@ async fn better_source(client: &Client, restore: &QuorateRestore, plan: Option<&
         return Ok(Some("the newest backup predates the cluster's last restore or recovery".into()));
     };
     let newest = backed_up_revision(client, &restore.namespace().unwrap_or_default(), id).await?;
-    let newer = newest.filter(|(revision, _)| Some(*revision) > plan.revision && !restore.spec.source.accept_data_loss);
+    let newer = newest.filter(|(revision, _)| Some(*revision) > plan.revision);
     Ok(newer.map(|(revision, source)| format!("the source {source} reaches revision {revision}, and this one does not")))
 }
 

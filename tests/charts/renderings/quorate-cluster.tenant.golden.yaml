@@ -25,8 +25,11 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: quorate
     helm.sh/chart: quorate-cluster-0.4.0
+  annotations:
+    helm.sh/resource-policy: keep
+immutable: true
 data:
-  "key": "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWYwMTIzNDU2Nzg5YWJjZGVmMDEyMzQ1Njc4OWFiY2RlZg=="
+  key: "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWYwMTIzNDU2Nzg5YWJjZGVmMDEyMzQ1Njc4OWFiY2RlZg=="
 ---
 # Source: quorate-cluster/templates/backup.yaml
 apiVersion: quorate.io/v1alpha1

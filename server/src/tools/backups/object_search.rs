@@ -12,7 +12,7 @@ use quorate_backup::download::DownloadError;
 use quorate_backup::objects::Reply;
 use quorate_backup::plan::{Planned, Planner};
 use quorate_backup::store::Store;
-use quorate_backup::{Error, Manifest, Restored, Source, io};
+use quorate_backup::{Error, Restored, Source, io};
 use quorate_insight::kubernetes::{Stored, read};
 use quorate_insight::listing::shown;
 use quorate_proto::mvccpb::KeyValue;
@@ -38,10 +38,10 @@ fn note(emit: Emit<'_>, text: String) -> Result<(), Error> {
 
 async fn search_and_emit(store: &Store, source: &Source, selection: Selection, emit: Emit<'_>) -> Result<(), Error> {
     let wants_deleted = source.time.is_none() && source.revision.is_none() && folder(&source.object) == source.object;
-    let mut limit = if wants_deleted { u32::MAX } else { 1 };
+    let mut limits = Limits { generations: if wants_deleted { u32::MAX } else { 1 }, damaged_files: Vec::new() };
     let search = loop {
         let newest = read_newest(store, source, &selection, wants_deleted, emit).await?;
-        match read_older(store, source, newest, &mut limit, emit).await {
+        match read_older(store, source, newest, &mut limits, emit).await {
             Err(error) if error.refutes() => note(emit, format!("searching again without an unusable backup: {error}"))?,
             result => break result?,
         }
@@ -86,23 +86,40 @@ async fn read_newest(
     Ok(newest.into_inner().expect("a successful attempt stores its search"))
 }
 
-/// Adds generations until the deletions are explained, up to `limit` in all. After an error, `limit` excludes the one that failed.
-async fn read_older(store: &Store, source: &Source, mut search: Search, limit: &mut u32, emit: Emit<'_>) -> Result<Search, Error> {
-    let (most, mut has_found) = (*limit, false);
+/// What a search must not read, because an earlier attempt failed there.
+struct Limits {
+    generations: u32,
+    damaged_files: Vec<String>,
+}
+
+/// Adds generations until the deletions are explained. After an error, `limits` exclude its cause.
+async fn read_older(
+    store: &Store,
+    source: &Source,
+    mut search: Search,
+    limits: &mut Limits,
+    emit: Emit<'_>,
+) -> Result<Search, Error> {
+    let (most, mut has_found) = (limits.generations, false);
     while search.count < most {
-        *limit = search.count;
+        limits.generations = search.count;
         let (count, undated) = search.count_deleted().map_err(to_error)?;
         // One more generation dates every deletion that the last full backup still had in its history.
         if count > 0 && (undated == 0 || has_found) && search.namespace.unexplained_in.is_none() {
             break;
         }
         has_found = count > 0;
-        let Some(base) = &search.base else { break };
-        let is_excluded = |full: &Manifest| full.cluster_id != base.cluster_id || full.revision >= base.revision;
-        let Some(older) = Planner::new(store, source, is_excluded).await?.furthest_state(base.revision) else { break };
-        let planned = Planner::new(store, &older, is_excluded).await?.plan().await?;
+        let planner = Planner::new(store, source, |_| false).await?;
+        let Some(older) = planner.state_before(&search.base, &limits.damaged_files) else { break };
+        let planned = Planner::new(store, &older, |full| Some(full.revision) == older.revision).await?.plan().await?;
         note(emit, format!("reading {}", planned.plan))?;
-        search = search.add(store, &older, &planned).await?;
+        search = search.add(store, &older, &planned).await.inspect_err(|error| match error {
+            DownloadError::IncrementalFile(name, _) if !limits.damaged_files.contains(name) => {
+                limits.damaged_files.push(name.clone());
+                limits.generations = most;
+            }
+            _ => {}
+        })?;
     }
     Ok(search)
 }
@@ -138,6 +155,14 @@ impl NamespaceDeletion {
         }
     }
 
+    /// Dates a deletion that began in a gap after `generation`, which ends at revision `end`. `own` is the namespace's record.
+    fn end_generation(&mut self, own: &LastVersion, end: i64, generation: u32) {
+        let has_ended_later = is_terminating(&own.pair) || (!own.is_live && !(1..=end).contains(&own.deleted_revision));
+        if self.start.is_none() && self.active_in == Some(generation) && generation > 0 && has_ended_later {
+            self.start = Some((end + 1, generation));
+        }
+    }
+
     /// Returns true if the deleted key was gone before the namespace's deletion began.
     fn follows(&self, version: &LastVersion) -> bool {
         self.start.is_some_and(|(revision, generation)| match version.deleted_revision {
@@ -157,9 +182,9 @@ struct Search {
     others: OtherKeys,
     /// The number of generations.
     count: u32,
-    /// The oldest of them, and its full backup.
+    /// The oldest of them, and the name of its full backup.
     generation: Generation,
-    base: Option<Manifest>,
+    base: String,
 }
 
 /// Whether a selected key belongs in the output.
@@ -174,7 +199,7 @@ impl Search {
     fn new(selection: Selection, wants_deleted: bool) -> Result<Self, SnapshotError> {
         let (namespace, others, generation) = Default::default();
         let versions = LastVersions::create()?;
-        Ok(Self { selection, wants_deleted, versions, namespace, others, count: 0, generation, base: None })
+        Ok(Self { selection, wants_deleted, versions, namespace, others, count: 0, generation, base: String::new() })
     }
 
     /// Adds the next older generation.
@@ -183,7 +208,8 @@ impl Search {
         let end_ms = planned.segments.last().map_or(0, |file| file.time_ms).max(start_ms);
         let next_start_ms = self.generation.start_ms;
         self.generation = Generation { number: self.count, start_ms, end_ms: end_ms.min(next_start_ms), next_start_ms };
-        (self.count, self.base) = (self.count + 1, planned.manifest.clone());
+        (self.count, self.base) = (self.count + 1, planned.plan.backup.clone());
+        let end = planned.plan.revision.unwrap_or(0);
         let read = move |download| {
             let Self { selection, versions, namespace, others, generation, .. } = &mut self;
             let own_key = selection.namespace_key();
@@ -199,6 +225,9 @@ impl Search {
                     namespace.add(pair.mod_revision, is_terminating(pair), generation.number);
                 }
             })?;
+            if let Some(own) = own_key.map(|key| versions.get(&key)).transpose()?.flatten() {
+                namespace.end_generation(&own, end, generation.number);
+            }
             Ok(self)
         };
         from_store::consume(store, source, planned, read, || ()).await

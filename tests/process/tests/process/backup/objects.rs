@@ -2,11 +2,11 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
-use std::process::Stdio;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use process_tests::backup::{Place, Server, loopback};
-use process_tests::cluster::offline;
+use process_tests::backup::{Place, Server, loopback, server};
 use quorate_backup::objects::{ObjectSelector, Reply, Request, proof};
 use quorate_client::proto::etcdserverpb as pb;
 use serde_json::{Value, json};
@@ -32,6 +32,7 @@ impl Tenant {
         tenant.put("settings", "first").await;
         tenant.put("revoked", "first").await;
         back_up(&tenant.place, &tenant.server, "1");
+        tenant.catch_up().await;
         tenant
     }
 
@@ -59,6 +60,8 @@ impl Tenant {
     /// Takes a full backup without any history.
     async fn compact_and_back_up(&self, name: &str) {
         let revision = self.server.put("other", "").await;
+        // The agent's hold would keep the history.
+        self.catch_up().await;
         self.server.client.compact(pb::CompactionRequest { revision, physical: true }).await.unwrap();
         back_up(&self.place, &self.server, name);
     }
@@ -66,7 +69,9 @@ impl Tenant {
     /// Returns standard output, or `None` after a failure, and standard error.
     fn objects(&self, flags: &[&str]) -> (Option<String>, String) {
         let url = format!("file://{}/store/ns/kv", self.dir.path().display());
-        let output = offline(&[&["snapshot", "objects", &url, "--namespace", "web"], flags].concat());
+        let mut command = Command::new(server());
+        let output =
+            command.arg0("etcdutl").args(["snapshot", "objects", &url, "--namespace", "web"]).args(flags).output().unwrap();
         (output.status.success().then(|| String::from_utf8(output.stdout).unwrap()), String::from_utf8(output.stderr).unwrap())
     }
 }
@@ -74,7 +79,6 @@ impl Tenant {
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_namespace_is_found_behind_later_full_backups() {
     let tenant = Tenant::start().await;
-    tenant.catch_up().await;
     let before = quiet_moment().await;
     tenant.put("settings", "last").await;
     tenant.delete("revoked").await;
@@ -84,7 +88,6 @@ async fn deleted_namespace_is_found_behind_later_full_backups() {
         tenant.delete(name).await;
     }
     for name in ["2", "3"] {
-        tenant.catch_up().await;
         tenant.compact_and_back_up(name).await;
     }
     tenant.catch_up().await;
@@ -92,7 +95,7 @@ async fn deleted_namespace_is_found_behind_later_full_backups() {
     let manifests = manifests.expect(&notes);
     assert!(manifests.contains("kind: Namespace") && manifests.contains("settings: last"), "{manifests}");
     assert!(!manifests.contains("revoked") && !manifests.contains("deletionTimestamp"), "{manifests}");
-    for note in ["web/settings was deleted ", "before its namespace", "web/sealed is left out: it is encrypted"] {
+    for note in ["1.snapshot", "web/settings was deleted ", "before its namespace", "web/sealed is left out: it is encrypted"] {
         assert!(notes.contains(note) && !notes.contains("lack"), "{notes}");
     }
     let (manifests, notes) = tenant.objects(&[&format!("--time={before}")]);
@@ -110,19 +113,45 @@ async fn search_uses_the_files_before_a_gap_and_names_a_damaged_backup() {
     tenant.catch_up().await;
     let is_lost = |name: &&String| !first.contains(name) && !name.ends_with(".json");
     let lost: Vec<String> = tenant.place.objects().await.iter().filter(is_lost).cloned().collect();
-    tenant.compact_and_back_up("2").await;
+    back_up(&tenant.place, &tenant.server, "2");
     tenant.catch_up().await;
     for name in &lost {
         tenant.place.remove(name).await;
     }
     let (manifests, notes) = tenant.objects(&["--name", "settings"]);
-    assert!(manifests.expect(&notes).contains("settings: last") && notes.contains("the backups lack"), "{notes}");
+    assert!(manifests.expect(&notes).contains("settings: last") && notes.contains("reading revision 5 "), "{notes}");
 
     let mut backup = tenant.place.read("ns/kv/uid/1.snapshot").await;
     backup.reverse();
     tenant.place.write("ns/kv/uid/1.snapshot", backup).await;
     let (manifests, notes) = tenant.objects(&["--name", "settings"]);
-    assert!(manifests.is_none() && notes.contains("1.snapshot") && notes.contains("no deleted object since"), "{notes}");
+    assert!(manifests.expect(&notes).contains("settings: last") && notes.contains("without an unusable backup"), "{notes}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_file_hides_only_the_changes_from_its_own_on() {
+    let tenant = Tenant::start().await;
+    tenant.delete("revoked").await;
+    tenant.put("settings", "last").await;
+    tenant.catch_up().await;
+    let intact = tenant.place.objects().await;
+    tenant.put_namespace("2027-01-01T00:00:00Z".into()).await;
+    tenant.delete("settings").await;
+    tenant.delete(NAMESPACE).await;
+    tenant.catch_up().await;
+    let mut later = tenant.place.objects().await;
+    later.retain(|name| !intact.contains(name) && !name.ends_with(".json"));
+    for name in ["2", "3"] {
+        tenant.compact_and_back_up(name).await;
+    }
+    tenant.catch_up().await;
+    let mut file = tenant.place.read(&later[0]).await;
+    file.reverse();
+    tenant.place.write(&later[0], file).await;
+    let (manifests, notes) = tenant.objects(&[]);
+    let manifests = manifests.expect(&notes);
+    assert!(manifests.contains("settings: last") && !manifests.contains("revoked"), "{manifests}{notes}");
+    assert!(notes.contains("the backups lack"), "{notes}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
