@@ -271,7 +271,7 @@ insight() {
     quoratectl put /registry/deployments/default/web "$map" && shows configmaps run docs/insight.md "quoratectl du$" &&
     shows WRITES/S run docs/insight.md "quoratectl top$" "s/$/ --count 1/" && shows ConfigMap run docs/insight.md "get --decode" &&
     shows created run docs/insight.md "quoratectl history" && quoratectl snapshot save backup.db &&
-    shows configmaps run docs/insight.md "du --file" && shows "namespace: web" run docs/insight.md "restore-object" && stop insight
+    shows configmaps run docs/insight.md "du --file" && shows "namespace: web" run docs/insight.md "restore-object backup.db" && stop insight
 }
 # A member with TLS on 127.0.0.1:2379 replaces the port that kubectl forwards.
 forwarded_port() {

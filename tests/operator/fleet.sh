@@ -2,7 +2,7 @@
 # fleet.sh     ten tenants under one operator: installation, paced rollouts, healing, and getting a deleted namespace back.
 #
 # To be sourced after tenants.sh.
-# shellcheck disable=SC2154 # run.sh sets these variables
+# shellcheck disable=SC2154,SC2015 # run.sh sets the variables, and show_fleet is meant to follow any failure
 
 FLEET=$(seq -f 't%g' 0 9)
 plugin() { lab exec "$BIN/kubectl-quorate" -n "$@"; }
