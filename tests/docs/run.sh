@@ -273,6 +273,12 @@ insight() {
     shows created run docs/insight.md "quoratectl history" && quoratectl snapshot save backup.db &&
     shows configmaps run docs/insight.md "du --file" && shows "namespace: web" run docs/insight.md "restore-object backup.db" && stop insight
 }
+deleted_object() {
+  local map='{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"settings","namespace":"web"}}' store="s#s3://my-backups/kv#file://$work/object-bucket#"
+  serve objects docs/backup.md "quorate --backup-url" "$store; s#\$# --data-dir objects#" &&
+    within 30 quoratectl put /registry/configmaps/web/settings "$map" && within 30 run docs/insight.md "restore-object s3" "$store; s/$/ --rev 2/" &&
+    quoratectl del /registry/configmaps/web/settings && within 30 shows "was deleted" run docs/insight.md "restore-object s3" "$store" && stop objects
+}
 # A member with TLS on 127.0.0.1:2379 replaces the port that kubectl forwards.
 forwarded_port() {
   local tls="--listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379"
@@ -369,6 +375,7 @@ check "traces" traced
 check "what fills a store, and who writes" insight
 check "etcdctl through a forwarded port" forwarded_port
 check "a snapshot is saved and restored" backup_and_restore
+check "a deleted object comes from the backups" deleted_object
 check "continuous backups are restored to a time" restore_to_a_time
 check "the README's backups are restored to a time" readme_restore
 check "the checks for faults of earlier releases" fault_checks
