@@ -9,13 +9,13 @@ use kube::runtime::events::Recorder;
 use crate::debounce::ErrorDebounce;
 use crate::error::Error;
 use crate::fleet::Fleet;
+use crate::idle::IdleObjects;
+use crate::idle::cluster::IdleCluster;
+use crate::idle::schedule::ScheduleInputs;
 use crate::kubernetes::apply;
 use crate::metrics::Metrics;
 use crate::observe::nodes::NodeCache;
 use crate::pki::secrets;
-use crate::resting::Rests;
-use crate::resting::cluster::RestingCluster;
-use crate::resting::schedule::ScheduleInputs;
 
 /// What all reconciles share.
 pub struct ReconcileContext {
@@ -47,10 +47,10 @@ pub struct ReconcileContext {
     pub partly_failing: ErrorDebounce,
     /// Since when the dry run of a changed spec has failed.
     pub admission_failing: ErrorDebounce,
-    /// Clusters that need no whole reconcile.
-    pub(crate) resting: Rests<RestingCluster>,
-    /// The same for schedules.
-    pub(crate) resting_schedules: Rests<Mutex<ScheduleInputs>>,
+    /// Clusters that need no full reconcile.
+    pub(crate) idle_clusters: IdleObjects<IdleCluster>,
+    /// Schedules that need no full reconcile.
+    pub(crate) idle_schedules: IdleObjects<tokio::sync::Mutex<ScheduleInputs>>,
     /// The rollouts of all clusters.
     pub fleet: Fleet,
     /// The schedulable nodes.
@@ -75,8 +75,8 @@ impl ReconcileContext {
             failing: ErrorDebounce::default(),
             partly_failing: ErrorDebounce::default(),
             admission_failing: ErrorDebounce::default(),
-            resting: Rests::default(),
-            resting_schedules: Rests::default(),
+            idle_clusters: IdleObjects::default(),
+            idle_schedules: IdleObjects::default(),
             fleet: Fleet::default(),
             nodes: NodeCache::default(),
         }

@@ -1,6 +1,7 @@
 //! What triggers reconciles: changes of clusters, of what they own, of their pods and volumes; and time.
 
 mod cleanup;
+mod queues;
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -27,18 +28,17 @@ use crate::access::{self, StoreObject};
 use crate::backup::{SCHEDULE_LABEL, reconcile, schedule, store};
 use crate::context::ReconcileContext;
 use crate::crd::{
-    QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole, QuorateTask, QuorateUser,
+    ClusterStatus, QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore, QuorateRole,
+    QuorateTask, QuorateUser,
 };
 use crate::kubernetes::write::{self};
 use crate::view::coverage;
 use crate::{cluster, restore, task};
 use cleanup::Cleanup;
+use queues::Queues;
 
-/// Objects of one kind that are reconciled at the same time.
+/// Objects of one kind that are reconciled at the same time. [`Queues`] limits the clusters instead.
 const PARALLEL: u16 = 16;
-/// The same for clusters. A broken one spends its reconciles waiting for members, which must not delay another's repair.
-/// Many more would exceed 128 MiB, and crowd the API server.
-const PARALLEL_CLUSTERS: u16 = 32;
 /// Changes within this time make one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(500);
 /// The first and the last pause after reconciles that failed.
@@ -57,11 +57,12 @@ type Failures = Mutex<HashMap<String, Backoff>>;
 struct Shared {
     context: ReconcileContext,
     failures: Failures,
+    queues: Queues,
 }
 
 /// Runs until `stop` says so. `namespace` None means all.
 pub async fn run(client: Client, context: ReconcileContext, namespaces: &[String], stop: watch::Receiver<bool>) {
-    let shared = Arc::new(Shared { context, failures: Failures::default() });
+    let shared = Arc::new(Shared { context, failures: Failures::default(), queues: Queues::default() });
     let scopes: Vec<Option<&str>> = match namespaces {
         [] => vec![None],
         some => some.iter().map(|namespace| Some(namespace.as_str())).collect(),
@@ -91,8 +92,9 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
     let mut is_listed = false;
     let cleanup = Cleanup::new(reader.clone(), move |namespace, name| {
         gone.context.metrics.without_cluster(namespace, name);
-        gone.context.resting.forget(namespace, name);
+        gone.context.idle_clusters.forget(namespace, name);
         gone.context.fleet.record(namespace, name, None);
+        gone.queues.forget(namespace, name);
     });
     let on_event = cleanup.clone();
     // Our own writes of the status are no reason for another reconcile.
@@ -101,19 +103,20 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
         // The fleet must know the previous operator's rollouts before the first reconcile, which waits for the listing.
         .inspect_ok(move |event| match event {
             watcher::Event::InitApply(DeserializeGuard(Ok(cluster))) if !is_listed => {
-                let state = cluster.status.as_ref().and_then(|status| status.rollout.as_ref()).map(|rollout| rollout.state);
+                let state = cluster.status.as_ref().and_then(ClusterStatus::rollout_state);
                 listed.context.fleet.record(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), state);
             }
             watcher::Event::InitDone => is_listed = true,
             _ => (),
         })
+        .modify(|object| object.meta_mut().managed_fields = None)
         .reflect(writer)
         .inspect(move |event| on_event.after_event(event))
         .applied_objects()
         .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default())
         .inspect(move |cluster| {
             if let Ok(cluster) = cluster {
-                changed.context.resting.disturb(&cluster.namespace().unwrap_or_default(), &cluster.name_any());
+                changed.context.idle_clusters.wake(&cluster.namespace().unwrap_or_default(), &cluster.name_any());
             }
         });
     let ours = || watcher::Config::default().labels("app.kubernetes.io/managed-by=quorate-operator");
@@ -122,14 +125,14 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
         cached.context.secrets.invalidate(secret);
         owner_of(secret)
     };
-    // The status of a schedule changes all the time, and must not end its cluster's rest.
+    // The status of a schedule changes all the time, and must not wake its cluster.
     let schedules = watcher(scoped::<Guarded<QuorateBackupSchedule>>(client, namespace), watcher::Config::default())
         .default_backoff()
         .try_filter(|event| std::future::ready(!matches!(event, watcher::Event::Apply(schedule) if is_observed(schedule))))
         .touched_objects();
     let of_schedule = |schedule: &Guarded<QuorateBackupSchedule>| Some(schedule.0.as_ref().ok()?.spec.cluster_ref.name.clone());
     let controller = Controller::for_stream(changes, reader)
-        .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL_CLUSTERS))
+        .with_config(Config::default().debounce(DEBOUNCE))
         .watches_stream(schedules, told(&shared, of_schedule))
         .watches(scoped::<StatefulSet>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<Service>(client, namespace), ours(), told(&shared, owner_of))
@@ -139,8 +142,8 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
         .watches(scoped::<PartialObjectMeta<ServiceAccount>>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<PartialObjectMeta<PodDisruptionBudget>>(client, namespace), ours(), told(&shared, owner_of))
         .watches(scoped::<PartialObjectMeta<NetworkPolicy>>(client, namespace), ours(), told(&shared, owner_of))
-        .watches(scoped::<Pod>(client, namespace), ours(), told(&shared, of_cluster))
-        .watches(scoped::<PersistentVolumeClaim>(client, namespace), ours(), told(&shared, of_cluster))
+        .watches(scoped::<Pod>(client, namespace), ours(), expedite(&shared))
+        .watches(scoped::<PersistentVolumeClaim>(client, namespace), ours(), expedite(&shared))
         .watches(
             scoped::<Guarded<QuorateBackup>>(client, namespace),
             watcher::Config::default(),
@@ -156,16 +159,36 @@ async fn run_in(client: &Client, namespace: Option<&str>, shared: Arc<Shared>, s
             watcher::Config::default(),
             told(&shared, |restore: &Guarded<QuorateRestore>| Some(restore.0.as_ref().ok()?.spec.cluster_ref.name.clone())),
         )
-        .graceful_shutdown_on(stopped(stop));
+        .graceful_shutdown_on(stopped(stop.clone()));
     let work = |object: Arc<Guarded<QuorateCluster>>, shared: Arc<Shared>| {
-        let (name, namespace, cleanup) = (object.name_any(), object.namespace().unwrap_or_default(), cleanup.clone());
+        let (cleanup, stop) = (cleanup.clone(), stop.clone());
         async move {
-            let result = timed(&shared, &*object, cluster::reconcile(&shared.context, &name, &namespace)).await;
+            let result = reconcile_cluster(&shared, &object, stop).await;
             cleanup.after_reconcile(&object);
             result
         }
     };
     drain(controller.run(work, again::<Guarded<QuorateCluster>>, shared)).await;
+}
+
+/// Checks an idle cluster, or waits for a permit and runs a full reconcile.
+async fn reconcile_cluster(
+    shared: &Shared,
+    object: &Guarded<QuorateCluster>,
+    stop: watch::Receiver<bool>,
+) -> Result<Action, crate::error::Error> {
+    let (name, namespace) = (object.name_any(), object.namespace().unwrap_or_default());
+    // The boxes keep the future of a waiting cluster small.
+    if let Some(pace) = Box::pin(cluster::check_idle(&shared.context, &namespace, &name)).await {
+        return timed(shared, object, std::future::ready(Ok(pace))).await;
+    }
+    let status = object.0.as_ref().ok().and_then(|cluster| cluster.status.as_ref());
+    let _permit = tokio::select! {
+        biased;
+        () = stopped(stop) => return Ok(Action::await_change()),
+        permit = shared.queues.acquire(&namespace, &name, status) => permit,
+    };
+    timed(shared, object, Box::pin(cluster::reconcile(&shared.context, &name, &namespace))).await
 }
 
 fn is_observed(schedule: &Guarded<QuorateBackupSchedule>) -> bool {
@@ -192,29 +215,30 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
         (shared.clone(), shared.clone(), shared.clone(), shared.clone(), reader.clone());
     let cleanup = Cleanup::new(reader.clone(), move |namespace, name| {
         gone.context.metrics.without_schedule(namespace, name);
-        gone.context.resting_schedules.forget(namespace, name);
+        gone.context.idle_schedules.forget(namespace, name);
     });
     let on_event = cleanup.clone();
     // What changes by itself is looked at in time; our own writes of it are no reason for another reconcile.
     let changes = watcher(scoped::<Guarded<QuorateBackupSchedule>>(client, namespace), watcher::Config::default())
         .default_backoff()
+        .modify(|object| object.meta_mut().managed_fields = None)
         .reflect(writer)
         .inspect(move |event| on_event.after_event(event))
         .applied_objects()
         .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default())
         // Another schedule may have to yield its incremental backups to this one.
-        .inspect_ok(move |schedule| changed.context.resting_schedules.disturb_all(&schedule.namespace().unwrap_or_default()));
+        .inspect_ok(move |schedule| changed.context.idle_schedules.wake_all(&schedule.namespace().unwrap_or_default()));
     let controller = Controller::for_stream(changes, reader)
         .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL))
         .watches(scoped::<Guarded<QuorateBackup>>(client, namespace), watcher::Config::default(), move |backup| {
             let (namespace, name) = (backup.namespace()?, backup.labels().get(SCHEDULE_LABEL)?);
-            of_backup.context.resting_schedules.disturb(&namespace, name);
+            of_backup.context.idle_schedules.wake(&namespace, name);
             Some(ObjectRef::new(name).within(&namespace))
         })
         .watches(scoped::<Guarded<QuorateCluster>>(client, namespace), watcher::Config::default(), move |cluster| {
             let (all, namespace, name) = (known.state(), cluster.namespace(), cluster.name_any());
             for own in matching(&all, namespace.clone(), |schedule| schedule.spec.cluster_ref.name == name) {
-                of_cluster.context.resting_schedules.disturb(&own.namespace.unwrap_or_default(), &own.name);
+                of_cluster.context.idle_schedules.wake(&own.namespace.unwrap_or_default(), &own.name);
             }
             let is_waiting = cluster.0.is_ok_and(|cluster| coverage::waiting_since(&cluster).is_some());
             matching(&all, namespace, |schedule| is_waiting && coverage::is_active(schedule, &name))
@@ -272,6 +296,7 @@ async fn access_in<K: StoreObject>(client: &Client, namespace: Option<&str>, sha
     let (known, of_role, of_secret) = (reader.clone(), reader.clone(), reader.clone());
     let changes = watcher(scoped::<Guarded<K>>(client, namespace), watcher::Config::default())
         .default_backoff()
+        .modify(|object| object.meta_mut().managed_fields = None)
         .reflect(writer)
         .applied_objects()
         .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default());
@@ -305,11 +330,11 @@ fn without_helm_releases() -> watcher::Config {
     watcher::Config::default().fields("type!=helm.sh/release.v1")
 }
 
-/// Ends the rest of the schedules in a changed object's namespace. Their next periodic reconcile reads it.
+/// Wakes the schedules in a changed object's namespace. Their next periodic reconcile reads it.
 fn wake_schedules<K: Resource>(shared: &Arc<Shared>) -> impl Fn(K) -> Option<ObjectRef<Guarded<QuorateBackupSchedule>>> + use<K> {
     let shared = shared.clone();
     move |object| {
-        shared.context.resting_schedules.disturb_all(&object.namespace()?);
+        shared.context.idle_schedules.wake_all(&object.namespace()?);
         None
     }
 }
@@ -367,7 +392,7 @@ where
     }
 }
 
-/// Leads from an object that changed to its cluster, whose rest is over.
+/// Maps a changed object to its cluster, and wakes that cluster.
 fn told<K: Resource>(
     shared: &Arc<Shared>,
     cluster: impl Fn(&K) -> Option<String> + Send + Sync + 'static,
@@ -375,7 +400,7 @@ fn told<K: Resource>(
     let shared = shared.clone();
     move |object| {
         let (namespace, name) = (object.namespace()?, cluster(&object)?);
-        shared.context.resting.disturb(&namespace, &name);
+        shared.context.idle_clusters.wake(&namespace, &name);
         Some(ObjectRef::new(&name).within(&namespace))
     }
 }
@@ -386,9 +411,17 @@ fn owner_of<K: Resource>(object: &K) -> Option<String> {
     Some(owner.name.clone())
 }
 
-/// The cluster that an object's labels name.
-fn of_cluster<K: Resource>(object: &K) -> Option<String> {
-    object.labels().get("app.kubernetes.io/instance").cloned()
+/// Works like [`told`] for a pod or claim. A change of a member's pod or claim may call for a repair, so it is urgent.
+fn expedite<K: Resource>(shared: &Arc<Shared>) -> impl Fn(K) -> Option<ObjectRef<Guarded<QuorateCluster>>> + use<K> {
+    let shared = shared.clone();
+    move |object| {
+        let (namespace, name) = (object.namespace()?, object.labels().get("app.kubernetes.io/instance")?);
+        shared.context.idle_clusters.wake(&namespace, name);
+        if object.labels().get("app.kubernetes.io/name").is_some_and(|program| program == "quorate") {
+            shared.queues.expedite(&namespace, name);
+        }
+        Some(ObjectRef::new(name).within(&namespace))
+    }
 }
 
 /// What the log and the failures know an object by.

@@ -1,6 +1,6 @@
 //! Limits how many clusters restart healthy members at once, and starts no rollout while one has failed.
 //!
-//! The clusters' `status.rollout` is the record. This is its copy in memory, with the turns that are not stored yet.
+//! The clusters' `status.rollout` is the record. This is its copy in memory, with the permits that are not stored yet.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -15,7 +15,7 @@ pub const DEFAULT_LIMIT: usize = 3;
 pub struct Fleet {
     limit: usize,
     /// The running and failed rollouts, by `NAMESPACE/NAME`.
-    turns: Mutex<BTreeMap<String, RolloutState>>,
+    permits: Mutex<BTreeMap<String, RolloutState>>,
 }
 
 impl Default for Fleet {
@@ -27,26 +27,26 @@ impl Default for Fleet {
 impl Fleet {
     /// Returns a fleet with at most `limit` rollouts at once. With 0, none starts.
     pub fn new(limit: usize) -> Self {
-        Self { limit, turns: Mutex::default() }
+        Self { limit, permits: Mutex::default() }
     }
 
-    fn turns(&self) -> MutexGuard<'_, BTreeMap<String, RolloutState>> {
-        self.turns.lock().expect("the lock is not poisoned")
+    fn permits(&self) -> MutexGuard<'_, BTreeMap<String, RolloutState>> {
+        self.permits.lock().expect("the lock is not poisoned")
     }
 
-    /// Gives the cluster a turn, or returns why it must wait.
+    /// Gives the cluster a permit, or returns why it must wait.
     pub fn request(&self, namespace: &str, name: &str) -> Option<String> {
-        let (key, mut turns) = (format!("{namespace}/{name}"), self.turns());
-        if turns.contains_key(&key) {
+        let (key, mut permits) = (format!("{namespace}/{name}"), self.permits());
+        if permits.contains_key(&key) {
             return None;
         }
-        if let Some((failed, _)) = turns.iter().find(|(_, state)| **state == RolloutState::Failed) {
+        if let Some((failed, _)) = permits.iter().find(|(_, state)| **state == RolloutState::Failed) {
             return Some(format!("rollouts are halted until {failed} is repaired, reverted or paused"));
         }
-        if turns.len() >= self.limit {
+        if permits.len() >= self.limit {
             return Some(format!("the operator's limit of {} concurrent rollouts is reached", self.limit));
         }
-        turns.insert(key, RolloutState::Running);
+        permits.insert(key, RolloutState::Running);
         None
     }
 
@@ -54,8 +54,8 @@ impl Fleet {
     pub fn record(&self, namespace: &str, name: &str, state: Option<RolloutState>) {
         let key = format!("{namespace}/{name}");
         match state {
-            None | Some(RolloutState::Waiting) => self.turns().remove(&key),
-            Some(state) => self.turns().insert(key, state),
+            None | Some(RolloutState::Waiting) => self.permits().remove(&key),
+            Some(state) => self.permits().insert(key, state),
         };
     }
 }

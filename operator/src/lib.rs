@@ -32,6 +32,7 @@ pub mod error;
 mod expiry;
 pub mod fleet;
 pub mod http;
+mod idle;
 pub mod kubernetes;
 pub mod leader_election;
 pub mod member_client;
@@ -46,7 +47,6 @@ pub mod prepare_member;
 mod quantity;
 #[cfg(test)]
 mod reference_tests;
-mod resting;
 pub mod restore;
 pub mod server_program;
 mod spec;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# cost.sh [MANY]     the operator's memory, CPU time and API calls with MANY resting clusters (default 100), each of one member and with
+# cost.sh [MANY]     the operator's memory, CPU time and API calls with MANY idle clusters (default 100), each of one member and with
 #                    continuous backups. Then a fifth of them freezes and the others roll, while one more cluster needs a repair.
 #
 # Brings up the lab with three nodes and an API server that keeps an audit log, from which the operator's calls are counted. Prints a
@@ -10,7 +10,7 @@
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 many=${1:-100} seconds=${COST_SECONDS:-120} tier=short
-# Bounds: resident MiB of the operator, its calls per second for each resting cluster, and milliseconds until a repair starts.
+# Bounds: resident MiB of the operator, its calls per second for each idle cluster, and milliseconds until a repair starts.
 most_memory=128 most_calls=0.1 most_delay=10000
 . "$here/../kubernetes/check.sh"
 BIN=$(realpath "${BIN:-$here/../../target/release}") E2E=$BIN/operator-load
@@ -59,8 +59,7 @@ disturb() {
 }
 repair_starts() {
   local began
-  # The member is lost once Kubernetes has stopped its pod and removed its claim.
-  k delete pvc/data-kv-1 --wait=false && k delete pod/kv-1 && began=$(milliseconds) && within 120 is Replace resource .status.operation.type || return 1
+  began=$(milliseconds) && k delete pvc/data-kv-1 pod/kv-1 --wait=false && within 120 is Replace resource .status.operation.type || return 1
   echo $(($(milliseconds) - began)) > "$work/delay"
   [ "$(<"$work/delay")" -le "$most_delay" ]
 }
@@ -91,13 +90,13 @@ check "the image is packed and imported" images
 check "namespaces" namespaces
 check "helm installs the operator" install_operator
 check "$many clusters have continuous backups" clusters
-check "at rest, they cause few calls" measure
+check "while idle, they cause few calls" measure
 cat "$work/calls"
 check "a fifth freezes, and all get a change" disturb
 check "a repair starts soon" repair_starts
 check "the peak memory is within its bound" memory_is_bounded
 echo
-echo '| Clusters | CPU at rest, % of one core | API calls per second and cluster | Peak memory, MiB | A repair starts after, ms |'
+echo '| Clusters | CPU while idle, % of one core | API calls per second and cluster | Peak memory, MiB | A repair starts after, ms |'
 echo '|---|---|---|---|---|'
 echo "| $(<"$work/row") | $(memory) | $(<"$work/delay") |"
 verdict

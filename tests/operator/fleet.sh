@@ -31,6 +31,7 @@ fleet_is_installed() {
   within 400 is 10 count quorateclusters "$(holds Ready)" &&
     within 300 is 10 count quoratebackupschedules "($(holds ContinuousBackup)) and ($(holds Verified))" || show_fleet || return 1
   refused 'the existing backups need' release t0 --set-string "backup.encryptionKey=$(openssl rand -hex 32)" || return 1
+  refused 'encryption cannot be removed' t t0 patch quoratebackupstore kv --type=merge -p '{"spec":{"encryption":null}}' || return 1
   [ "$(lab exec kubectl get quoratebackupschedules -A -o json | jq '[.items[].status.nextAt] | unique | length')" -gt 7 ]
 }
 
@@ -136,6 +137,16 @@ restore_object_needs_the_secret() {
   t t4 create role all-but-secrets --verb='*' --resource=quorateclusters,quoratebackupstores,quoratebackupschedules,jobs,pods,pods/portforward &&
     t t4 create rolebinding visitor --role=all-but-secrets --user=visitor && refused kv-client-tls restore_object --namespace web --as visitor
 }
+# The spec does not know of this authentication.
+restore_object_follows_the_members_authentication() {
+  t t6 create role client --verb='*' --resource=quorateclusters,quoratebackupstores,quoratebackupschedules,jobs,pods,pods/portforward &&
+    t t6 create role client-secret --verb=get --resource=secrets --resource-name=kv-client-tls &&
+    t t6 create rolebinding client --role=client --user=visitor && t t6 create rolebinding client-secret --role=client-secret --user=visitor &&
+    refused 'found no deleted object' plugin t6 restore-object kv --namespace web --as visitor &&
+    tenant_ctl t6 user add root --no-password && tenant_ctl t6 auth enable &&
+    refused kv-operator-tls plugin t6 restore-object kv --namespace web --as visitor &&
+    refused 'found no deleted object' plugin t6 restore-object kv --namespace web
+}
 
 fleet() {
   check "helm installs the operator" install_operator
@@ -143,6 +154,7 @@ fleet() {
   check "kubectl quorate ctl reaches every member" ctl_reaches_every_member
   check "a deleted namespace comes back while its API server serves" deleted_namespace_comes_back
   check "  only for someone who may read the client Secret" restore_object_needs_the_secret
+  check "  or the operator's, once someone has enabled authentication" restore_object_follows_the_members_authentication
   check "each member gets a Service of its own" members_have_own_services
   check "a failed rollout halts the others" failed_rollout_halts_the_fleet
   check "  but not a repair" repair_does_not_wait

@@ -11,6 +11,9 @@ use crate::kubernetes;
 /// The store's annotation that holds a [`Request`] of the plugin.
 pub const REQUEST: &str = "quorate.io/list";
 
+/// The volume of a `restore-object` Job with the Secret that its caller must be able to read.
+pub const KEY_VOLUME: &str = "client";
+
 /// The work of a Job that reads a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request<'a> {
@@ -37,13 +40,18 @@ impl<'a> Request<'a> {
 }
 
 /// Returns the Secret whose certificate may read all of the cluster's data. `None` without TLS.
-pub fn full_access_secret(cluster: &str, spec: &QuorateClusterSpec) -> Option<String> {
+pub fn full_access_secret(cluster: &str, spec: &QuorateClusterSpec, has_auth: bool) -> Option<String> {
     match &spec.tls.secret_refs {
         _ if spec.tls.mode == TlsMode::Disabled => None,
         Some(secrets) => Some(secrets.client.name.clone()),
-        None if spec.auth.is_some_and(|auth| auth.enabled) => Some(format!("{cluster}-operator-tls")),
+        None if has_auth => Some(format!("{cluster}-operator-tls")),
         None => Some(format!("{cluster}-client-tls")),
     }
+}
+
+/// Returns a cluster's directory in a store, with a slash at the end. It holds the UID, so that clusters of one name never meet.
+pub fn cluster_directory(store: &QuorateBackupStoreSpec, namespace: &str, name: &str, uid: &str) -> String {
+    object_name(store, &format!("{namespace}/{name}/{uid}/"))
 }
 
 /// The object's name in a store: what the store says all names begin with, then this.

@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use kube::{Api, ResourceExt};
-use quorate_api::crd::QuorateCluster;
-use quorate_api::store::full_access_secret;
+use kube::Api;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Failure, Place};
 
-/// Returns the entries of the Secret that may read all of the cluster's data. Empty without TLS.
-pub async fn credentials(place: &Place, cluster: &QuorateCluster) -> kube::Result<BTreeMap<String, ByteString>> {
-    let Some(secret) = full_access_secret(&cluster.name_any(), &cluster.spec) else { return Ok(BTreeMap::new()) };
+/// Returns the entries of `secret`. A cluster without TLS has none.
+pub async fn credentials(place: &Place, secret: Option<String>) -> kube::Result<BTreeMap<String, ByteString>> {
+    let Some(secret) = secret else { return Ok(BTreeMap::new()) };
     Ok(place.api::<Secret>().get(&secret).await?.data.unwrap_or_default())
 }
 

@@ -1,7 +1,7 @@
 //! `kubectl quorate ctl`: runs the local quoratectl with a cluster's endpoints and certificates.
 //!
 //! quoratectl connects through a proxy on loopback that forwards ports. It thus sees the members' real names, which their
-//! certificates and the member list also have.
+//! certificates and the member list also have. The proxy requires a random password, because other users can reach loopback too.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -9,10 +9,12 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt};
 use quorate_api::crd::QuorateCluster;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
+use quorate_api::store::full_access_secret;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -39,7 +41,8 @@ impl Ctl {
         // The handlers keep this process alive until it has deleted the key.
         let (mut terminate, mut hangup, _interrupt) =
             (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?, signal(SignalKind::interrupt())?);
-        let (credentials, directory) = (access::credentials(place, &cluster).await?, quorate_cli::private::temp_dir()?);
+        let secret = full_access_secret(&self.name, &cluster.spec, cluster.spec.auth.is_some_and(|auth| auth.enabled));
+        let (credentials, directory) = (access::credentials(place, secret).await?, quorate_cli::private::temp_dir()?);
         for (flag, entry) in [("cacert", "ca.crt"), ("cert", "tls.crt"), ("key", "tls.key")] {
             if let Some(content) = credentials.get(entry) {
                 std::fs::write(directory.path().join(entry), &content.0)?;
@@ -51,7 +54,8 @@ impl Ctl {
         for name in ["https_proxy", "NO_PROXY", "no_proxy"] {
             command.env_remove(name);
         }
-        command.args(&self.arguments).env("HTTPS_PROXY", format!("http://{}", listener.local_addr()?)).kill_on_drop(true);
+        let login = format!("ctl:{:032x}", rand::random::<u128>());
+        command.args(&self.arguments).env("HTTPS_PROXY", format!("http://{login}@{}", listener.local_addr()?)).kill_on_drop(true);
         for (flag, value) in variables {
             let name = format!("ETCDCTL_{}", flag.to_uppercase());
             // quoratectl rejects a flag together with its variable.
@@ -68,8 +72,10 @@ impl Ctl {
                 _ = terminate.recv() => return Err("terminated".into()),
                 _ = hangup.recv() => return Err("terminated".into()),
                 accepted = listener.accept() => {
-                    let (stream, pods, routes) = (accepted?.0, place.api(), routes.clone());
-                    tokio::spawn(async move { relay(stream, &pods, &routes).await.inspect_err(|error| eprintln!("warning: {error}")) });
+                    let (stream, pods, routes, login) = (accepted?.0, place.api(), routes.clone(), login.clone());
+                    tokio::spawn(async move {
+                        relay(stream, &login, &pods, &routes).await.inspect_err(|error| eprintln!("warning: {error}"))
+                    });
                 }
             }
         }
@@ -106,20 +112,45 @@ fn routes(cluster: &QuorateCluster) -> BTreeMap<String, String> {
     urls.filter_map(|(url, pod)| Some((url.split_once("://")?.1.to_owned(), pod))).collect()
 }
 
+/// Reads a request, and returns its HOST:PORT if it is a CONNECT with the credentials `login`.
+async fn read_connect(stream: impl AsyncBufRead + Unpin, login: &str) -> std::io::Result<Option<String>> {
+    let mut lines = stream.take(MAX_HEADER_BYTES).lines();
+    let request = lines.next_line().await?.unwrap_or_default();
+    let (expected, mut is_authorized) = (format!("Basic {}", BASE64_STANDARD.encode(login)), false);
+    while let Some((name, value)) = lines.next_line().await?.as_ref().and_then(|line| line.split_once(':')) {
+        is_authorized |= name.eq_ignore_ascii_case("proxy-authorization") && value.trim() == expected;
+    }
+    Ok(request.strip_prefix("CONNECT ").and_then(|rest| rest.split(' ').next()).filter(|_| is_authorized).map(Into::into))
+}
+
 /// Serves one CONNECT request.
-async fn relay(stream: TcpStream, pods: &Api<Pod>, routes: &BTreeMap<String, String>) -> Result<(), Failure> {
+async fn relay(stream: TcpStream, login: &str, pods: &Api<Pod>, routes: &BTreeMap<String, String>) -> Result<(), Failure> {
     stream.set_nodelay(true)?;
     let mut stream = BufReader::new(stream);
-    let mut lines = (&mut stream).take(MAX_HEADER_BYTES).lines();
-    let request = lines.next_line().await?.unwrap_or_default();
-    while lines.next_line().await?.is_some_and(|line| !line.is_empty()) {}
-    let Some(authority) = request.strip_prefix("CONNECT ").and_then(|rest| rest.split(' ').next()) else { return Ok(()) };
+    let Some(authority) = read_connect(&mut stream, login).await? else {
+        return Ok(stream.write_all(b"HTTP/1.1 407 Proxy Authentication Required\r\nProxy-Authenticate: Basic\r\n\r\n").await?);
+    };
     // The API server may take longer than quoratectl waits for a proxy.
     stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-    let _ = match routes.get(authority) {
+    let _ = match routes.get(&authority) {
         Some(pod) => copy_bidirectional(&mut stream, &mut access::forward(pods, pod, 2379).await?).await,
         // Such as a bucket, or a host of the command that `lock` runs.
         None => copy_bidirectional(&mut stream, &mut TcpStream::connect(authority).await?).await,
     };
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn proxy_accepts_only_its_own_password() {
+        let target = async |header: &str| {
+            read_connect(format!("CONNECT kv-0:2379 HTTP/1.1\r\nHost: kv-0\r\n{header}\r\n").as_bytes(), "ctl:a").await.unwrap()
+        };
+        assert_eq!(target("Proxy-Authorization: Basic Y3RsOmE=\r\n").await.as_deref(), Some("kv-0:2379"));
+        assert_eq!(target("Proxy-Authorization: Basic Y3RsOmI=\r\n").await, None);
+        assert_eq!(target("").await, None);
+    }
 }

@@ -7,7 +7,6 @@ use std::io::Write;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_api::container::{self, AGENT};
-use quorate_api::crd::QuorateCluster;
 use quorate_api::objects::{ObjectSelector, PORT, Reply, Request, SECRET_KEY, proof};
 use quorate_api::store;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
@@ -50,14 +49,14 @@ pub struct RestoreObject {
 
 impl RestoreObject {
     pub async fn run(self, place: &Place) -> Result<(), Failure> {
-        let cluster = place.api::<QuorateCluster>().get(&self.cluster_name).await?;
-        let proof = access::credentials(place, &cluster).await?.get(SECRET_KEY).map(|key| proof(&key.0)).unwrap_or_default();
+        let store = choose_store(place, self.store.as_deref(), &self.cluster_name).await?;
+        let mut job = StoreJob::start(place, &store, store::Request::Objects(&self.cluster_name)).await?;
+        let credentials = access::credentials(place, job.required_secret(place).await?).await?;
+        let proof = credentials.get(SECRET_KEY).map(|key| proof(&key.0)).unwrap_or_default();
         let [namespace, resource, name] = [self.object_namespace, self.resource, self.name].map(Option::unwrap_or_default);
         let selector = ObjectSelector { namespace, resource, name, etcd_prefix: self.etcd_prefix };
         let request =
             Request { proof, selector, time: self.time.map(|time| time.to_string()), accepts_loss: self.accept_data_loss };
-        let store = choose_store(place, self.store.as_deref(), &self.cluster_name).await?;
-        let mut job = StoreJob::start(place, &store, store::Request::Objects(&self.cluster_name)).await?;
         while !job.has_finished(place).await? {
             if let Some(pod) = job.pods(place).await?.iter().find(|pod| container::is_running(pod, AGENT))
                 && exchange(access::forward(&place.api(), &pod.name_any(), PORT).await?, &request).await?

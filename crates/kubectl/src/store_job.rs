@@ -8,7 +8,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use quorate_api::crd::QuorateBackupStore;
 use quorate_api::job::{self, Progress};
-use quorate_api::store::{REQUEST, Request, default_store};
+use quorate_api::store::{KEY_VOLUME, REQUEST, Request, default_store};
 use serde_json::json;
 
 use super::{Failure, Place};
@@ -47,6 +47,12 @@ impl StoreJob {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err("the operator did not start the Job: check that it is running, and that it and its CRDs are up to date".into())
+    }
+
+    /// Returns the Secret whose key the Job demands of its caller.
+    pub async fn required_secret(&self, place: &Place) -> kube::Result<Option<String>> {
+        let volumes = place.api::<Job>().get(&self.name).await?.spec.and_then(|spec| spec.template.spec?.volumes);
+        Ok(volumes.into_iter().flatten().find(|volume| volume.name == KEY_VOLUME).and_then(|volume| volume.secret?.secret_name))
     }
 
     pub async fn pods(&self, place: &Place) -> kube::Result<Vec<Pod>> {

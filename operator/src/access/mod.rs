@@ -16,6 +16,7 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::api::ListParams;
 use kube::core::object::HasStatus;
 use kube::{Api, Resource, ResourceExt};
+use quorate_client::proto::etcdserverpb::AuthStatusRequest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -271,6 +272,13 @@ async fn contact(context: &ReconcileContext, namespace: &str, name: &str) -> Res
     let extra_time = cluster.extra_election_time();
     let client = member_client::connect(&targets, identity.as_ref(), extra_time)?.timeout(Some(CHANGE_PATIENCE + extra_time));
     Ok(Contact::Open(Box::new(Store { client, cluster, id, identity })))
+}
+
+/// Returns true only if a member says so, because authentication can be enabled without the spec.
+pub(crate) async fn is_auth_disabled(context: &ReconcileContext, cluster: &ValidatedCluster) -> bool {
+    let Ok(Contact::Open(store)) = contact(context, &cluster.namespace, &cluster.name).await else { return false };
+    !cluster.spec.auth.is_some_and(|auth| auth.enabled)
+        && store.client.auth_status(AuthStatusRequest {}).await.is_ok_and(|status| !status.enabled)
 }
 
 /// The id of a cluster's store, or why nothing may be written to it now.

@@ -2,7 +2,7 @@
 
 use kube::api::{ListParams, PostParams};
 use kube::{Api, Client, ResourceExt};
-use quorate_api::store::object_name;
+use quorate_api::store::cluster_directory;
 use serde_json::json;
 
 use crate::build;
@@ -33,7 +33,7 @@ pub(super) async fn request(client: &Client, cluster: &ValidatedCluster, cluster
     }
     let store = Api::<QuorateBackupStore>::namespaced(client.clone(), &cluster.namespace).get(&auto.store_ref.name).await?;
     // The directory of its name may also hold the backups of another cluster.
-    let location = object_name(&store.spec, &format!("{}/{}/{}/", cluster.namespace, cluster.name, cluster.uid));
+    let location = cluster_directory(&store.spec, &cluster.namespace, &cluster.name, &cluster.uid);
     let mut metadata = json!({"name": name, "labels": build::labels(cluster), "ownerReferences": [build::owner(cluster, false)]});
     build::inherited::add(&cluster.spec.inherited_metadata, &mut metadata);
     let source = json!({"storeRef": auto.store_ref, "location": location, "acceptDataLoss": auto.accept_data_loss});

@@ -34,7 +34,7 @@ pub(crate) async fn update(
 ) -> Option<(Reason, String)> {
     let client = &context.client;
     // A later reconcile must follow up, although no watched object may change.
-    let retry = || context.resting.disturb(&cluster.namespace, &cluster.name);
+    let retry = || context.idle_clusters.wake(&cluster.namespace, &cluster.name);
     let wanted = build::member_template(cluster)["metadata"].take();
     let mut results = Vec::new();
     for pod in objects.pods.values().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {

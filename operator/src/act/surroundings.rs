@@ -173,8 +173,10 @@ async fn surround(
     let recover = recover.or_else(|| Some(build::Recovery { slot: known?.member.clone(), id: known?.id.clone() }));
     let ticket = build::BootstrapConfig { recover, ..ticket };
     let budget = plan::budget(observed);
-    for object in build::surroundings(cluster, &ticket, budget) {
-        let Err(error) = apply::apply(client, cluster, applied, &object).await else { continue };
+    let wanted = build::surroundings(cluster, &ticket, budget);
+    let results = futures::future::join_all(wanted.iter().map(|object| apply::apply(client, cluster, applied, object))).await;
+    for (object, result) in wanted.iter().zip(results) {
+        let Err(error) = result else { continue };
         let is_for_clients = object["metadata"]["name"] == cluster.named("client");
         let is_for_member_clients = !object["metadata"]["labels"][build::MEMBER_LABEL].is_null();
         let is_for_pods = object["kind"] != "PodDisruptionBudget" && !is_for_clients && !is_for_member_clients;
@@ -183,7 +185,7 @@ async fn surround(
             return Err(error.into());
         }
         failures.note::<()>(Err(error))?;
-        let exists = apply::exists(client, cluster, &object).await;
+        let exists = apply::exists(client, cluster, object).await;
         failures.lacks_pod_dependency |= is_for_pods && exists != Some(true);
         failures.lacks_client_service |= is_for_clients && exists == Some(false);
         if object["kind"] == "ConfigMap" {

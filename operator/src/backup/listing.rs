@@ -3,9 +3,10 @@
 use k8s_openapi::api::batch::v1::Job;
 use kube::api::ListParams;
 use kube::{Api, Resource, ResourceExt};
-use quorate_api::store::{Request, full_access_secret, object_name};
+use quorate_api::store::{KEY_VOLUME, Request, full_access_secret, object_name};
 use serde_json::{Value, json};
 
+use crate::access;
 use crate::agent::job;
 use crate::agent::job::pod::AgentJob;
 use crate::agent::job::references::ReferencedObjects;
@@ -62,12 +63,18 @@ pub(super) async fn start(
         (None, _) => Some("the QuorateCluster does not exist: run quoratectl restore-object with the backup URL".into()),
         (Some(Err(invalid)), _) => Some(invalid.to_string()),
         (Some(Ok(cluster)), None) => {
+            let has_auth = matches!(wanted, Request::Objects(_)) && !access::is_auth_disabled(context, &cluster).await;
+            let secret = full_access_secret(&cluster.name, &cluster.spec, has_auth);
+            if has_auth && secret.is_none() {
+                let error = "the cluster has no TLS, and may require a password: run quoratectl restore-object with the backup URL";
+                return Ok(ListingStatus { request: request.into(), job: None, error: Some(error.into()) });
+            }
             let cluster = job::image::with_proven(&context.client, cluster).await?;
             let owner = json!(store.controller_owner_ref(&()));
             let agent = AgentJob::new(&job, owner, &cluster, (&store.spec, inputs), vec![command.into()]);
             let mut object = job::job_of(&AgentJob { image, object: Some(&directory), ..agent }, 0);
             object["spec"]["ttlSecondsAfterFinished"] = TTL_SECONDS.into();
-            if let (Request::Objects(_), Some(secret)) = (wanted, full_access_secret(&cluster.name, &cluster.spec)) {
+            if let (Request::Objects(_), Some(secret)) = (wanted, secret) {
                 require_key(&mut object["spec"]["template"]["spec"], &secret);
             }
             job::create(&context.client, &namespace, &object).await?
@@ -80,8 +87,8 @@ pub(super) async fn start(
 fn require_key(pod: &mut Value, secret: &str) {
     const DIRECTORY: &str = "/etc/quorate/client";
     let push = |list: &mut Value, item: Value| list.as_array_mut().expect("an agent's pod has this list").push(item);
-    push(&mut pod["volumes"], json!({"name": "client", "secret": {"secretName": secret, "defaultMode": 0o440}}));
+    push(&mut pod["volumes"], json!({"name": KEY_VOLUME, "secret": {"secretName": secret, "defaultMode": 0o440}}));
     let agent = &mut pod["containers"][0];
-    push(&mut agent["volumeMounts"], json!({"name": "client", "mountPath": DIRECTORY, "readOnly": true}));
+    push(&mut agent["volumeMounts"], json!({"name": KEY_VOLUME, "mountPath": DIRECTORY, "readOnly": true}));
     push(&mut agent["args"], format!("--client-key={DIRECTORY}/{}", quorate_api::objects::SECRET_KEY).into());
 }

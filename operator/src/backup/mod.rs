@@ -13,7 +13,6 @@ pub mod verify;
 mod volume_snapshot;
 
 pub(crate) use crate::act::event::record;
-use crate::agent::job;
 use crate::spec::ValidatedCluster;
 use crate::view::coverage;
 
@@ -32,7 +31,6 @@ enum Outcome {
     Failed(String),
 }
 
-/// The cluster's folder in a store, with a slash at the end. It holds the cluster's UID, so that namesakes never meet.
 fn folder(store: &crate::crd::backup::QuorateBackupStoreSpec, cluster: &ValidatedCluster) -> String {
-    job::pod::object_name(store, &format!("{}/{}/{}/", cluster.namespace, cluster.name, cluster.uid))
+    quorate_api::store::cluster_directory(store, &cluster.namespace, &cluster.name, &cluster.uid)
 }

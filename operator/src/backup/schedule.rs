@@ -1,11 +1,11 @@
 //! Reconciles one QuorateBackupSchedule: reads its objects, and carries out the plan of `schedule_plan`.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
+use tokio::sync::Mutex;
 
 use super::schedule_plan::{Observed, PACE, Plan, plan};
 use super::{SCHEDULE_LABEL, coverage, incremental, record, verify};
@@ -15,21 +15,21 @@ use crate::context::ReconcileContext;
 use crate::crd::backup::ScheduleStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster};
 use crate::error::Error;
+use crate::idle::schedule::ScheduleInputs;
 use crate::kubernetes::write::Write;
 use crate::kubernetes::{self, list_readable};
 use crate::names::Reason;
-use crate::resting::schedule::ScheduleInputs;
 
 /// One reconcile.
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
     let client = || context.client.clone();
     let api: Api<QuorateBackupSchedule> = Api::namespaced(client(), namespace);
-    if let Some(rest) = context.resting_schedules.get(namespace, name)
-        && let Some(pace) = follow_agent(context, &api, &rest).await
+    if let Some(idle) = context.idle_schedules.get(namespace, name)
+        && let Some(pace) = follow_agent(context, &api, &idle).await
     {
         return Ok(pace);
     }
-    let token = context.resting_schedules.begin(namespace, name);
+    let token = context.idle_schedules.begin(namespace, name);
     let Some(schedule) = api.get_opt(name).await?.filter(|schedule| schedule.metadata.deletion_timestamp.is_none()) else {
         context.metrics.without_schedule(namespace, name);
         return Ok(PACE);
@@ -49,7 +49,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let (plan, status) = decide(context, &inputs, failure.is_none()).await;
     let (ScheduleInputs { schedule, cluster, .. }, requeue) = (&inputs, plan.requeue);
     let is_accepted = inputs.agent.as_ref().is_none_or(|agent| agent.rejection.is_none());
-    let can_rest = plan.is_idle() && failure.is_none() && is_accepted && incremental::is_settled(&status);
+    let is_idle = plan.is_idle() && failure.is_none() && is_accepted && incremental::is_settled(&status);
 
     let backups: Api<QuorateBackup> = Api::namespaced(client(), namespace);
     let report = async |action: &str, backup: &QuorateBackup, error: &kube::Error| {
@@ -82,11 +82,11 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
         record(context, schedule, true, reason, message).await;
     }
     let written = conditions::write(&api, schedule, status).await?;
-    if can_rest {
+    if is_idle {
         let mut inputs = ScheduleInputs { schedule: written.unwrap_or(inputs.schedule), ..inputs };
         inputs.backups.iter_mut().for_each(|backup| backup.metadata.managed_fields = None);
         inputs.cluster.iter_mut().for_each(|cluster| cluster.metadata.managed_fields = None);
-        context.resting_schedules.rest(namespace, name, token, Mutex::new(inputs), Duration::MAX);
+        context.idle_schedules.mark_idle(namespace, name, token, Mutex::new(inputs), Duration::MAX);
     }
     failure.map_or(Ok(requeue), Err)
 }
@@ -107,28 +107,52 @@ async fn decide<'a>(context: &ReconcileContext, inputs: &'a ScheduleInputs, know
     (plan, status)
 }
 
-/// Records the progress of a resting schedule. Returns `None` if it needs a full reconcile.
+/// Records the progress of an idle schedule. Returns `None` if it needs a full reconcile.
 async fn follow_agent(
     context: &ReconcileContext,
     api: &Api<QuorateBackupSchedule>,
-    rest: &Mutex<ScheduleInputs>,
+    idle: &Mutex<ScheduleInputs>,
 ) -> Option<Duration> {
-    let lock = || rest.lock().expect("the lock is not poisoned");
-    let inputs = lock().clone();
+    let mut inputs = idle.lock().await;
     let (plan, status) = decide(context, &inputs, true).await;
     if !plan.is_idle() || status.conditions != inputs.schedule.status.as_ref()?.conditions {
         return None;
     }
+    let requeue = plan.requeue;
     if let Some(written) = conditions::write(api, &inputs.schedule, status).await.ok()? {
-        lock().schedule = written;
+        inputs.schedule = written;
     }
-    Some(plan.requeue)
+    Some(requeue)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::kubernetes::fake::Fake;
+
+    #[tokio::test]
+    async fn idle_schedule_reads_nothing_until_it_is_woken() {
+        let fake = Fake::default();
+        let path = |rest: &str| format!("/apis/quorate.io/v1alpha1/namespaces/ns/quorate{rest}");
+        let put = |kind: &str, rest: &str, spec| {
+            let metadata =
+                json!({"name": rest.rsplit('/').next(), "namespace": "ns", "uid": "u", "creationTimestamp": crate::now()});
+            fake.put(&path(rest), json!({"apiVersion": "quorate.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}));
+        };
+        put("QuorateCluster", "clusters/kv", json!({"tls": {"mode": "Disabled"}}));
+        put("QuorateBackupStore", "backupstores/s", json!({"s3": {"bucket": "b"}}));
+        let spec = json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "@yearly", "suspend": true});
+        put("QuorateBackupSchedule", "backupschedules/n", spec);
+        fake.put(&path("backups"), json!({"metadata": {}, "items": []}));
+        let context = fake.context().await;
+        reconcile(&context, "n", "ns").await.unwrap();
+        let writes = fake.writes();
+        fake.fail_reads("/");
+        reconcile(&context, "n", "ns").await.unwrap();
+        assert_eq!(fake.writes(), writes);
+        context.idle_schedules.wake("ns", "n");
+        assert!(reconcile(&context, "n", "ns").await.is_err());
+    }
 
     #[tokio::test]
     async fn rejected_deployment_is_reported_and_full_backups_continue() {

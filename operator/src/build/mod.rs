@@ -87,7 +87,7 @@ fn metadata(cluster: &ValidatedCluster, name: &str) -> Value {
     metadata
 }
 
-/// Everything that has no life of its own, in the order in which it should be there; pods come last, with the StatefulSet.
+/// Returns the objects that precede the StatefulSet. They do not depend on each other.
 pub fn surroundings(cluster: &ValidatedCluster, ticket: &BootstrapConfig, budget: Option<Budget>) -> Vec<Value> {
     let mut objects = vec![services::peer(cluster), services::client(cluster), bootstrap_config::config_map(cluster, ticket)];
     objects.extend(account::service_account(cluster));

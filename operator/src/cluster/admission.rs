@@ -74,16 +74,16 @@ pub(crate) async fn resolve(
     if !build::has_server(&cluster) {
         return Err(ValidationError::NoServer.into());
     }
+    let mut objects = ObservedObjects::read(client, &cluster, &status.volumes).await?;
     if let Some(mut spec) = cluster.spec.bootstrap.clone().filter(|spec| spec.auto.is_some()) {
-        let objects = ObservedObjects::read(client, &cluster, &[]).await?;
         bootstrap::expand_auto(&mut spec, &status, objects.has_earlier_data(&cluster));
         cluster.spec.bootstrap = Some(spec);
     }
     let adopts = cluster.adopts_volumes();
     if adopts && !cluster.spec.paused && status.cluster_id.is_none() {
         adoption::adopt_pods(client, &cluster).await?;
+        objects = ObservedObjects::read(client, &cluster, &status.volumes).await?;
     }
-    let objects = ObservedObjects::read(client, &cluster, &status.volumes).await?;
     inherit::unset_fields(&mut cluster, &objects, status.cluster_id.is_some());
     check_supported(&version_of(&cluster.image))?;
     // A cluster that has data keeps the user that owns its files.

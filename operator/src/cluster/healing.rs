@@ -27,20 +27,21 @@ pub(super) async fn observe(
     observed: &mut ClusterView,
 ) -> Crowding {
     // A member that someone added outside Kubernetes may have the data.
-    observed.has_no_detached_volume = observed.are_all_empty()
+    observed.are_volumes_deleted = observed.are_all_empty()
         && status.members.iter().all(|member| member.slot.is_some())
-        && volumes::has_no_detached_volume(&context.client, &status.volumes, observed).await;
+        && volumes::are_deleted(&context.client, &status.volumes).await;
     let crowding = crowding::read((&context.client, &context.nodes), cluster, (objects, placement), observed).await;
-    if let Crowding::Crowded(now, movable) = &crowding {
-        // The scheduler may have put the last pod back, and would do so again.
-        let is_recent = |last: &MoveStatus| observed.now - seconds(&last.at) < RETRY_AFTER;
-        let is_same = |last: &MoveStatus| last.crowding <= now.crowding && (last.nodes == now.nodes || is_recent(last));
-        let was_tried = status.last_move.as_ref().is_some_and(is_same);
-        if !was_tried || is_move(observed.operation.as_ref()) {
-            observed.movable.clone_from(movable);
-        }
+    if let Crowding::Crowded(now, movable) = &crowding
+        && (is_move(observed.operation.as_ref()) || !status.last_move.as_ref().is_some_and(|last| would_repeat(last, now)))
+    {
+        observed.movable.clone_from(movable);
     }
     crowding
+}
+
+/// Returns true if the `last` move did not help, and too little has changed. The scheduler would put the pod back again.
+fn would_repeat(last: &MoveStatus, now: &MoveStatus) -> bool {
+    last.crowding <= now.crowding && (last.nodes == now.nodes || seconds(&now.at) - seconds(&last.at) < RETRY_AFTER)
 }
 
 /// Records the move in `plan`. Returns the hash of the nodes if a change of them could allow a move.
@@ -57,5 +58,18 @@ pub(super) fn record(status: &mut ClusterStatus, crowding: Crowding, plan: &Plan
             }
             Some(now.nodes)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn move_is_repeated_only_after_progress_or_with_other_nodes_after_an_hour() {
+        let state = |crowding, nodes: &str, at| MoveStatus { crowding, nodes: nodes.into(), at: crate::observe::time(at) };
+        let repeats = |crowding, nodes, at| would_repeat(&state(2, "a", 0), &state(crowding, nodes, at));
+        assert!(repeats(2, "a", 10 * RETRY_AFTER) && repeats(3, "a", 1) && repeats(2, "b", RETRY_AFTER - 1));
+        assert!(!repeats(1, "a", 1) && !repeats(2, "b", RETRY_AFTER));
     }
 }

@@ -8,7 +8,7 @@
 pub mod admission;
 mod deletion;
 mod healing;
-mod rest;
+mod idle;
 
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use crate::act::{self, claims, contents, metadata, restore, surroundings};
 use crate::context::ReconcileContext;
 use crate::crd::{ClusterStatus, QuorateCluster, QuorateClusterSpec};
 use crate::error::Error;
+use crate::idle::cluster::{IdleCluster, MemberSummary};
 use crate::kubernetes::has_finalizer;
 use crate::kubernetes::write::Write;
 use crate::member_client::{ClusterProbe, Members};
@@ -26,29 +27,27 @@ use crate::names::Reason;
 use crate::observe::{self, import, leader_zone, placement, requests, start_failure};
 use crate::pki::secrets;
 use crate::plan::Step;
-use crate::resting::cluster::{Glance, RestingCluster};
 use crate::spec::ValidatedCluster;
 use crate::status::{BUSY, QUIET};
 use crate::view::task::ExternalStep;
 use crate::view::{self, Seconds, import_state, maintenance};
 use crate::{build, error, plan, status};
 
+pub use idle::check_idle;
+
 /// How long pods on volumes that were taken up may be silent before the others' word is enough, seconds.
 const HEARD_WITHIN: Seconds = 60;
 
-/// One reconcile. Returns when to look again.
+/// Runs a full reconcile. Returns the time until the next one.
 pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
-    if let Some(pace) = rest::lasts(context, namespace, name).await {
-        return Ok(pace);
-    }
-    let token = context.resting.begin(namespace, name);
+    let token = context.idle_clusters.begin(namespace, name);
     let api: Api<QuorateCluster> = Api::namespaced(context.client.clone(), namespace);
     let Some(object) = api.get_opt(name).await? else {
-        context.resting.forget(namespace, name);
+        context.idle_clusters.forget(namespace, name);
         return Ok(QUIET);
     };
     let uid = object.uid().unwrap_or_default();
-    let rollout = object.status.as_ref().and_then(|status| status.rollout.as_ref()).map(|rollout| rollout.state);
+    let rollout = object.status.as_ref().and_then(ClusterStatus::rollout_state);
     if object.metadata.deletion_timestamp.is_some() {
         context.fleet.record(namespace, name, None);
     }
@@ -68,15 +67,15 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let (object, now) = (crate::migration::apply(&api, object).await?, now());
     let result = observe_plan_act(context, &api, &object, now).await;
     if result.is_err() {
-        // A cluster that cannot be reconciled must not keep a turn that its status does not show. Pausing it always ends its turn.
+        // A cluster that cannot be reconciled must not keep a permit that its status does not show. Pausing it always returns its permit.
         context.fleet.record(namespace, name, rollout.filter(|_| !object.spec.paused));
     }
     match result {
-        Ok((next, rest)) => {
+        Ok((next, idle)) => {
             context.failing.over(&uid);
-            let Some((rest, limit)) = rest else { return Ok(next) };
-            let pace = next.min(rest.pace());
-            context.resting.rest(namespace, name, token, rest, limit);
+            let Some((idle, limit)) = idle else { return Ok(next) };
+            let pace = next.min(idle.pace());
+            context.idle_clusters.mark_idle(namespace, name, token, idle, limit);
             Ok(pace)
         }
         Err(error) if error.is_conflict() => Err(error),
@@ -161,7 +160,7 @@ async fn observe_plan_act(
     api: &Api<QuorateCluster>,
     object: &QuorateCluster,
     now: Seconds,
-) -> Result<(Duration, Option<(RestingCluster, Duration)>), Error> {
+) -> Result<(Duration, Option<(IdleCluster, Duration)>), Error> {
     let client = &context.client;
     let admission::Admitted { mut cluster, mut objects, rejection } = admission::admit(context, object, now).await?;
     let old = object.status.clone().unwrap_or_default();
@@ -186,8 +185,12 @@ async fn observe_plan_act(
     let from_volumes = cluster.adopts_volumes();
     let (template, _) = build::hashes(&cluster);
     let members = Members::new(objects.targets(&cluster), identity.as_ref(), cluster.extra_election_time())?;
-    // Who asks costs a page of figures: only where somebody wants to know.
-    let asked = requests::read(client, (&cluster.namespace, &cluster.name), &old).await?;
+    let (asked, placement) = futures::join!(
+        requests::read(client, (&cluster.namespace, &cluster.name), &old),
+        placement::Placement::read(client, &objects.pods)
+    );
+    let asked = asked?;
+    // The sizes cost a page of metrics from each member.
     let space = has_maintenance_windows(&cluster) || !old.alarms.is_empty() || asked.request.is_some();
     let known = old.cluster_id.as_ref().filter(|_| old.active_task.is_none()).and_then(|id| u64::from_str_radix(id, 16).ok());
     let mut survey = members.survey(known, space).await;
@@ -197,7 +200,6 @@ async fn observe_plan_act(
     (old_now.import, data.import_agent) = import::observe(client, &importing).await?;
     errors.extend(contents::take_failure(context, &cluster, &mut old_now));
     cluster.awaits_import = crate::crd::import::is_open(old_now.import.as_ref());
-    let placement = placement::Placement::read(client, &objects.pods).await;
     cluster.preferred_leaders = leader_zone::preferred_pods(&cluster, &objects, &placement);
     let cluster = cluster;
     let mut stage = match from_volumes && !paused && old.origin.is_none() {
@@ -240,8 +242,7 @@ async fn observe_plan_act(
     trouble.extend(record_settings(&mut old_now, &cluster, is_admitted.then_some(&object.spec), &survey));
     let crowding = healing::observe(context, &cluster, (&objects, &placement), &old, &mut observed).await;
     let (namespace, name) = (&cluster.namespace, &cluster.name);
-    let previous = old.rollout.as_ref().map(|rollout| rollout.state);
-    let turn = plan::pacing::claim(&mut observed, previous, || context.fleet.request(namespace, name));
+    let permit = plan::pacing::claim(&mut observed, old.rollout_state(), || context.fleet.request(namespace, name));
     let plan = plan_for(&observed, stage, from_volumes);
     let seen = status::StatusInput {
         cluster: &cluster,
@@ -254,10 +255,10 @@ async fn observe_plan_act(
     };
     let mut status = status::report(&old_now, object.metadata.generation, &seen);
     status::fault_tolerance::record(&mut status, &observed, &placement);
-    status::rollout::record(&mut status, &seen, turn);
+    status::rollout::record(&mut status, &seen, permit);
     let nodes = healing::record(&mut status, crowding, &plan);
-    let (pace, limit) = (status::pace(&status, now), rest::limit(&status, &observed, standing.as_ref()));
-    let rollout = status.rollout.as_ref().map(|rollout| rollout.state);
+    let (pace, limit) = (status::pace(&status, now), idle::limit(&status, &observed, standing.as_ref()));
+    let rollout = status.rollout_state();
     // The journal and the cluster id are on record before anything is done because of them.
     let settled = status::is_settled(&status) && objects.nodes_off.is_empty() && !placement.needs_retry();
     write_status(context, api, object, &old, status).await?;
@@ -268,11 +269,11 @@ async fn observe_plan_act(
     let done = act::act(context, &cluster, &objects, &members, &survey, &plan).await;
     note_failure(context, &cluster, &plan, done);
     let is_idle = plan.step == Step::Nothing && plan.data_step.is_none() && asked.request.is_none() && errors.is_empty();
-    let rest = (settled && is_idle && rest::is_watched(&cluster, old_now.import.as_ref())).then(|| {
-        let (targets, seen) = (objects.targets(&cluster), Glance::of(&survey));
-        (RestingCluster { targets, identity, store: known, seen, waits_for_fleet: observed.wish.waits_for_fleet, nodes }, limit)
+    let idle = (settled && is_idle && idle::is_watched(&cluster, old_now.import.as_ref())).then(|| {
+        let (targets, seen) = (objects.targets(&cluster), MemberSummary::of(&survey));
+        (IdleCluster { targets, identity, store: known, seen, waits_for_fleet: observed.wish.waits_for_fleet, nodes }, limit)
     });
-    Ok((pace, rest))
+    Ok((pace, idle))
 }
 
 /// Records the settings in effect in `status`, and returns the problems that it and the spec show.

@@ -1,4 +1,4 @@
-//! Removes the gauges of deleted clusters and schedules, and their entries in `Rests`.
+//! Removes the gauges of deleted clusters and schedules, and their entries in `IdleObjects`.
 //!
 //! A `Delete` event alone is not enough: a reconcile in progress can write the state again, and a
 //! watch that restarts does not report the deletions that it missed.

@@ -194,7 +194,10 @@ impl ObservedObjects {
     pub fn has_earlier_data(&self, cluster: &ValidatedCluster) -> bool {
         self.claims.iter().filter(|(slot, _)| !self.abandoned.contains_key(slot)).any(|(_, claim)| {
             let has = |key: &str| claim.annotations().contains_key(key);
-            stamp_of(claim) != cluster.uid && (!has(build::RESTORE_ANNOTATION) || has(build::IMAGE_ANNOTATION))
+            // A claim without these labels is here only because the status lists it as this cluster's.
+            let is_selected =
+                build::selector(cluster).iter().all(|(key, value)| claim.labels().get(key).is_some_and(|own| value == own));
+            is_selected && stamp_of(claim) != cluster.uid && (!has(build::RESTORE_ANNOTATION) || has(build::IMAGE_ANNOTATION))
         })
     }
 

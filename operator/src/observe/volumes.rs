@@ -8,7 +8,6 @@ use kube::{Api, Client, ResourceExt};
 use crate::crd::cluster::RepairMode;
 use crate::crd::status::VolumeStatus;
 use crate::spec::ValidatedCluster;
-use crate::view::ClusterView;
 
 /// The label that every node has.
 const HOST: &str = "kubernetes.io/hostname";
@@ -150,13 +149,13 @@ pub fn untold(claim: &str, pod: &str, asked: &str) -> String {
     )
 }
 
-/// Returns true if each volume in `written` is known to be deleted, or is still bound to its slot's claim.
-pub async fn has_no_detached_volume(client: &Client, written: &[VolumeStatus], observed: &ClusterView) -> bool {
+/// Returns true if each PersistentVolume in `written` is known to be deleted.
+/// One that exists may hold data even if its pod finds it empty, because its disk may have failed to mount.
+pub async fn are_deleted(client: &Client, written: &[VolumeStatus]) -> bool {
     let api: Api<PersistentVolume> = Api::all(client.clone());
     for known in written {
         let Some(name) = &known.volume else { return false };
-        let is_attached = observed.volume(known.slot.unsigned_abs()).is_some_and(|volume| volume.name == *name);
-        if !is_attached && !matches!(api.get_opt(name).await, Ok(None)) {
+        if !matches!(api.get_opt(name).await, Ok(None)) {
             return false;
         }
     }
@@ -188,6 +187,19 @@ mod tests {
             claim["status"]["conditions"] = json!([told]);
         }
         serde_json::from_value(claim).unwrap()
+    }
+
+    #[tokio::test]
+    async fn volume_counts_as_deleted_only_if_the_api_server_says_so() {
+        let fake = Fake::default();
+        let client = fake.client().await;
+        fake.put("/api/v1/persistentvolumes/bound", json!({"metadata": {"name": "bound"}}));
+        fake.fail_reads("unreadable");
+        let written = |name: Option<&str>| VolumeStatus { volume: name.map(Into::into), ..VolumeStatus::default() };
+        assert!(are_deleted(&client, &[written(Some("gone"))]).await);
+        for other in [Some("bound"), Some("unreadable"), None] {
+            assert!(!are_deleted(&client, &[written(Some("gone")), written(other)]).await, "{other:?}");
+        }
     }
 
     /// A growth that the storage cannot do is told, is no size of the volume, and can be taken back.

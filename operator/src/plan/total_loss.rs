@@ -1,6 +1,7 @@
 //! Restores a cluster with `bootstrap.auto` that has lost all its data.
 //!
-//! A member that is silent, damaged or without a pod proves nothing, and neither does an empty claim whose earlier volume exists.
+//! A member that is silent, damaged or without a pod proves nothing, and neither does an empty member while the volume that it
+//! wrote to exists.
 
 use super::{Decision, Step};
 use crate::view::step_id::StepId;
@@ -9,7 +10,7 @@ use crate::view::{ClusterView, Kind};
 
 /// Returns true if the spec allows an automatic restore, and no copy of the data is left.
 pub(super) fn allows_restore(observed: &ClusterView) -> bool {
-    observed.wish.automatic_restore && observed.are_all_empty() && observed.has_no_detached_volume
+    observed.wish.automatic_restore && observed.are_all_empty() && observed.are_volumes_deleted
 }
 
 pub(super) fn request_restore(observed: &ClusterView) -> Option<Decision> {

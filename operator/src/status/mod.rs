@@ -173,9 +173,9 @@ fn with_object_names(text: &str, cluster: &ValidatedCluster) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Returns true if nothing is under way, and the cluster is as desired or only waits for its turn.
+/// Returns true if nothing is under way, and the cluster is as desired or only waits for a rollout permit.
 pub fn is_settled(status: &ClusterStatus) -> bool {
-    let is_queued = status.rollout.as_ref().is_some_and(|rollout| rollout.state == RolloutState::Waiting);
+    let is_queued = status.rollout_state() == Some(RolloutState::Waiting);
     let is_met = |known: &Condition| known.status == "True" || (is_queued && known.reason == Reason::UpdatePending.as_str());
     let unmet = |known: &Condition| known.type_ == "Ready" && !is_met(known);
     status.operation.is_none() && (status.rollout.is_none() || is_queued) && !status.conditions.iter().any(unmet)

@@ -88,8 +88,8 @@ pub struct ClusterView {
     pub final_revision: Option<i64>,
     /// The voters for which another node would make the quorum depend less on one node or zone.
     pub movable: Vec<Ordinal>,
-    /// Each PersistentVolume that a member wrote to is deleted, or is still its slot's. Observed only if all pods are empty.
-    pub has_no_detached_volume: bool,
+    /// Each PersistentVolume that a member wrote to is deleted. Observed only if all pods are empty.
+    pub are_volumes_deleted: bool,
 }
 
 /// How far a schedule has backed up the cluster.

@@ -43,6 +43,8 @@ use super::rules::{any_object, any_objects};
     .message("set exactly one of s3, gcs, azure, volume and volumeSnapshot"))]
 #[x_kube(validation = Rule::new("!has(self.volumeSnapshot) || !has(self.encryption)")
     .message("volume snapshots are encrypted by the storage provider, if at all: remove encryption"))]
+#[x_kube(validation = Rule::new("has(self.encryption) || !has(oldSelf.encryption)")
+    .message("encryption cannot be removed, because the existing backups need the key: for unencrypted backups, create another store"))]
 pub struct QuorateBackupStoreSpec {
     /// A bucket of Amazon S3 or an S3-compatible service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,7 +63,7 @@ pub struct QuorateBackupStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_snapshot: Option<VolumeSnapshotStore>,
     /// Encrypt new backups. Backups contain all data of the cluster, including Kubernetes Secrets.
-    /// Default: no encryption.
+    /// It cannot be removed later. Default: no encryption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
     /// Settings of the pods that take, verify and restore backups with this store.

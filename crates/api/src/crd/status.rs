@@ -192,6 +192,13 @@ pub struct MemberStatus {
     pub zone: Option<String>,
 }
 
+impl ClusterStatus {
+    /// Returns the state in `rollout`.
+    pub fn rollout_state(&self) -> Option<RolloutState> {
+        self.rollout.as_ref().map(|rollout| rollout.state)
+    }
+}
+
 impl MemberStatus {
     /// The `lag` of a healthy member is a multiple of this, so that writes do not change the status.
     pub const LAG_STEP: i64 = 1000;

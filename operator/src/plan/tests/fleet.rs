@@ -21,14 +21,14 @@ impl Model {
     /// Plans as the reconcile does, and checks the fleet's rules against the truth.
     pub(super) fn plan_in_fleet(&mut self, observed: &mut ClusterView) -> Plan {
         let Some((fleet, name)) = self.tenant.fleet.clone() else { return plan(observed) };
-        let turn = pacing::claim(observed, self.tenant.state, || fleet.request("ns", &name));
+        let permit = pacing::claim(observed, self.tenant.state, || fleet.request("ns", &name));
         let plan = plan(observed);
-        self.tenant.state = turn.state(observed, &plan, false);
+        self.tenant.state = permit.state(observed, &plan, false);
         fleet.record("ns", &name, self.tenant.state);
         let step_id = plan.operation.as_ref().and_then(|operation| operation.step_id);
         let disturbs = [StepId::RestartMember, StepId::RestartLeader, StepId::MoveMember, StepId::RemoveToMoveVolume];
         let is_disturbing = plan.step != Step::Nothing && step_id.is_some_and(|id| disturbs.contains(&id));
-        self.require(!is_disturbing || self.has_turn(), "a healthy member is disturbed only with a turn");
+        self.require(!is_disturbing || self.has_permit(), "a healthy member is disturbed only with a permit");
         if step_id == Some(StepId::MoveMember) {
             self.require(self.members.iter().all(|member| self.healthy(member)), "a voter moves only while all are healthy");
             self.tenant.movable.clear();
@@ -39,7 +39,7 @@ impl Model {
         plan
     }
 
-    fn has_turn(&self) -> bool {
+    fn has_permit(&self) -> bool {
         matches!(self.tenant.state, Some(RolloutState::Running | RolloutState::Failed))
     }
 
@@ -79,7 +79,7 @@ fn tenants(count: u64, limit: usize) -> Vec<Model> {
 fn run_all(models: &mut [Model], rounds: u32, limit: usize) {
     for _ in 0..rounds {
         models.iter_mut().for_each(|model| model.run(1));
-        assert!(models.iter().filter(|model| model.has_turn()).count() <= limit);
+        assert!(models.iter().filter(|model| model.has_permit()).count() <= limit);
     }
 }
 
@@ -105,9 +105,9 @@ fn hostile_fleet_keeps_its_limit_and_every_last_copy_and_converges() {
             for at in 0..models.len() {
                 let is_halted = models.iter().any(|model| model.tenant.state == Some(RolloutState::Failed));
                 let model = &mut models[at];
-                let (had_turn, dies) = (model.has_turn(), model.dice.one_in(8));
+                let (had_permit, dies) = (model.has_permit(), model.dice.one_in(8));
                 model.hostile_round(dies);
-                model.require(had_turn || !is_halted || !model.has_turn(), "no rollout starts after one has failed");
+                model.require(had_permit || !is_halted || !model.has_permit(), "no rollout starts after one has failed");
                 if model.dice.one_in(8) {
                     model.harass();
                 }
@@ -115,7 +115,7 @@ fn hostile_fleet_keeps_its_limit_and_every_last_copy_and_converges() {
                     model.tenant.movable = vec![0, 1];
                 }
             }
-            assert!(models.iter().filter(|model| model.has_turn()).count() <= LIMIT, "seed {seed}");
+            assert!(models.iter().filter(|model| model.has_permit()).count() <= LIMIT, "seed {seed}");
         }
         for model in &mut models {
             model.platform.relent();

@@ -507,7 +507,7 @@ impl Model {
             schedules: self.backups.schedules(),
             final_revision: self.backups.final_revision,
             movable: self.tenant.movable.clone(),
-            has_no_detached_volume: self.tenant.detached.is_empty(),
+            are_volumes_deleted: self.tenant.detached.is_empty(),
         }
     }
 

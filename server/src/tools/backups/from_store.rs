@@ -15,12 +15,22 @@ use crate::data_dir::{RestoreSource, StartError};
 use crate::snapshot::{self, RestoreOptions, SnapshotError};
 use crate::startup::limit_or_available;
 
-pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Returns a line that shows how much of `store` was read.
-pub(super) fn progress(store: &Store) -> String {
-    let (objects, bytes) = store.progress();
-    format!("listed {objects} objects, read {} MiB", bytes >> 20)
+/// Runs `work`, and passes its progress in `store` to `report` every few seconds.
+pub(super) async fn with_progress<T>(
+    store: &Store,
+    work: impl Future<Output = Result<T, Error>>,
+    report: impl Fn(String) -> Result<(), Error>,
+) -> Result<T, Error> {
+    let mut work = Box::pin(work);
+    loop {
+        if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
+            return result;
+        }
+        let (objects, bytes) = store.progress();
+        report(format!("listed {objects} objects, read {} MiB", bytes >> 20))?;
+    }
 }
 
 /// Runs the plan of `planner`. If one of its files is damaged, plans again without that file.

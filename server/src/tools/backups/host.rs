@@ -210,13 +210,12 @@ async fn with_progress(command: &BackupsCommand, flags: &StoreFlags, location: &
         // A restore that has all its files cannot be cancelled, so its result must be reported.
         if is_downloaded.get() { std::future::pending().await } else { Ok(()) }
     };
-    let mut work = Box::pin(unless_stopped(execute(command, &store, (flags, location), &is_downloaded), stop));
-    loop {
-        if let Ok(result) = tokio::time::timeout(from_store::PROGRESS_INTERVAL, &mut work).await {
-            return result;
-        }
-        eprintln!("{}", from_store::progress(&store));
-    }
+    let work = Box::pin(unless_stopped(execute(command, &store, (flags, location), &is_downloaded), stop));
+    let report = |text| {
+        eprintln!("{text}");
+        Ok(())
+    };
+    from_store::with_progress(&store, work, report).await
 }
 
 /// Returns the result as JSON and as text. A restore sets `is_downloaded` once it has all its files.

@@ -5,7 +5,6 @@
 //! because the earlier history may have been abandoned.
 
 use std::cell::RefCell;
-use std::pin::pin;
 
 use quorate_backup::catalog::{folder, format_time};
 use quorate_backup::download::DownloadError;
@@ -23,13 +22,7 @@ use crate::tools::objects::{Emit, Manifests, OtherKeys, Selection, service_key, 
 
 /// Emits the objects of the state that `source` names. If it names only a directory, emits the deleted objects.
 pub(super) async fn run(store: &Store, source: &Source, selection: Selection, emit: Emit<'_>) -> Result<(), Error> {
-    let mut work = pin!(search_and_emit(store, source, selection, emit));
-    loop {
-        if let Ok(result) = tokio::time::timeout(from_store::PROGRESS_INTERVAL, &mut work).await {
-            return result;
-        }
-        note(emit, from_store::progress(store))?;
-    }
+    from_store::with_progress(store, search_and_emit(store, source, selection, emit), |text| note(emit, text)).await
 }
 
 fn note(emit: Emit<'_>, text: String) -> Result<(), Error> {

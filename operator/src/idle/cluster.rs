@@ -1,4 +1,4 @@
-//! What a resting cluster is compared with: its members' responses, its place in the fleet, and the nodes.
+//! The state with which an idle cluster is compared: its members' responses, its place in the fleet, and the nodes.
 
 use std::time::Duration;
 
@@ -10,24 +10,24 @@ use crate::status::lag;
 use crate::types::Ordinal;
 
 /// A cluster for which the last full reconcile found nothing to do.
-pub struct RestingCluster {
+pub struct IdleCluster {
     pub targets: Vec<MemberAddress>,
     pub identity: Option<Identity>,
     /// The cluster ID.
     pub store: Option<u64>,
-    pub seen: Glance,
+    pub seen: MemberSummary,
     /// Why its rollout waits.
     pub waits_for_fleet: Option<String>,
     /// The hash of the schedulable nodes, if other nodes could let a voter move.
     pub nodes: Option<String>,
 }
 
-impl RestingCluster {
+impl IdleCluster {
     /// Returns true if the members respond as before.
     pub async fn has_same_members(&self) -> bool {
         // A timeout only causes a full reconcile, which waits longer.
         let Ok(members) = Members::new(self.targets.clone(), self.identity.as_ref(), Duration::ZERO) else { return false };
-        members.is_empty() || Glance::of(&members.survey(self.store, false).await) == self.seen
+        members.is_empty() || MemberSummary::of(&members.survey(self.store, false).await) == self.seen
     }
 
     /// Returns the time until the next comparison.
@@ -36,9 +36,9 @@ impl RestingCluster {
     }
 }
 
-/// What members say that makes a difference.
+/// The parts of the members' responses that affect the plan or the status.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Glance {
+pub struct MemberSummary {
     /// The number of errors in each status. A full disk changes nothing in Kubernetes.
     errors: Vec<usize>,
     /// The lag that the status shows for each member.
@@ -52,7 +52,7 @@ pub struct Glance {
     used: Option<i64>,
 }
 
-impl Glance {
+impl MemberSummary {
     pub fn of(survey: &ClusterProbe) -> Self {
         let answers = survey.answers.iter().map(|(slot, answer)| (*slot, answer.leader, is_up_to_date(answer, survey))).collect();
         let errors = survey.answers.values().map(|status| status.errors.len()).collect();
@@ -76,31 +76,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_status_error_ends_the_rest() {
-        let glance = |errors: Vec<String>| {
+    fn new_status_error_changes_the_summary() {
+        let summary = |errors: Vec<String>| {
             let status = quorate_client::proto::etcdserverpb::StatusResponse { errors, ..Default::default() };
-            Glance::of(&ClusterProbe { answers: [(0, status)].into(), ..ClusterProbe::default() })
+            MemberSummary::of(&ClusterProbe { answers: [(0, status)].into(), ..ClusterProbe::default() })
         };
-        assert!(glance(Vec::new()) != glance(vec![quorate_client::proto::DISK_FULL.into()]));
+        assert!(summary(Vec::new()) != summary(vec![quorate_client::proto::DISK_FULL.into()]));
     }
 
     #[test]
-    fn lag_ends_the_rest_and_writes_do_not() {
-        let glance = |applied: [u64; 2]| {
+    fn lag_changes_the_summary_and_writes_do_not() {
+        let summary = |applied: [u64; 2]| {
             let status = |index| quorate_client::proto::etcdserverpb::StatusResponse {
                 leader: 1,
                 raft_index: index,
                 raft_applied_index: index,
                 ..Default::default()
             };
-            Glance::of(&ClusterProbe {
+            MemberSummary::of(&ClusterProbe {
                 answers: (0..).zip(applied.map(status)).collect(),
                 members: Some(Vec::new()),
                 ..ClusterProbe::default()
             })
         };
-        assert_eq!(glance([10, 10]), glance([9000, 8990]));
-        assert_ne!(glance([10, 10]), glance([9000, 7000]));
+        assert_eq!(summary([10, 10]), summary([9000, 8990]));
+        assert_ne!(summary([10, 10]), summary([9000, 7000]));
     }
 
     /// A member that does not answer any more, or another leader, is a difference; another size is none.
@@ -109,7 +109,7 @@ mod tests {
         use quorate_client::proto::etcdserverpb::StatusResponse;
         let survey = |leader: u64, size: i64, slots: u32| {
             let answer = StatusResponse { leader, db_size: size, ..StatusResponse::default() };
-            Glance::of(&ClusterProbe {
+            MemberSummary::of(&ClusterProbe {
                 answers: (0..slots).map(|slot| (slot, answer.clone())).collect(),
                 ..ClusterProbe::default()
             })

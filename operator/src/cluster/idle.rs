@@ -15,13 +15,13 @@ use crate::view::{ClusterView, Seconds, import_state};
 /// The limit while certificates need attention, in seconds.
 const ROTATION_PACE: Seconds = 60;
 
-/// Returns the time until the next check if the cluster rests, and nothing has changed.
-pub(super) async fn lasts(context: &ReconcileContext, namespace: &str, name: &str) -> Option<Duration> {
-    let rest = context.resting.get(namespace, name)?;
-    let is_unchanged = (rest.waits_for_fleet.is_none() || rest.waits_for_fleet == context.fleet.request(namespace, name))
-        && (rest.nodes.is_none() || rest.nodes.as_ref() == Some(&context.nodes.get(&context.client).await.hash))
-        && rest.has_same_members().await;
-    (is_unchanged && context.resting.get(namespace, name).is_some()).then(|| rest.pace())
+/// Returns the time until the next check if the cluster is idle, and nothing has changed.
+pub async fn check_idle(context: &ReconcileContext, namespace: &str, name: &str) -> Option<Duration> {
+    let idle = context.idle_clusters.get(namespace, name)?;
+    let is_unchanged = (idle.waits_for_fleet.is_none() || idle.waits_for_fleet == context.fleet.request(namespace, name))
+        && (idle.nodes.is_none() || idle.nodes.as_ref() == Some(&context.nodes.get(&context.client).await.hash))
+        && idle.has_same_members().await;
+    (is_unchanged && context.idle_clusters.get(namespace, name).is_some()).then(|| idle.pace())
 }
 
 /// Returns false if the cluster depends on a user's Secrets or ConfigMap, or on an import, which no watch reports.

@@ -1,11 +1,10 @@
-//! What a schedule's reconcile reads from the API server. A resting schedule reuses it.
+//! The objects that a schedule's reconcile reads from the API server. An idle schedule reuses them.
 
 use std::net::SocketAddr;
 
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateCluster};
 use crate::names::Reason;
 
-#[derive(Clone)]
 pub struct ScheduleInputs {
     pub schedule: QuorateBackupSchedule,
     pub backups: Vec<QuorateBackup>,
@@ -16,7 +15,6 @@ pub struct ScheduleInputs {
 }
 
 /// The agent for incremental backups.
-#[derive(Clone)]
 pub struct Agent {
     /// The directory that it writes to and the address of its status page, or why it does not run.
     pub location: Result<(String, SocketAddr), (Reason, String)>,
