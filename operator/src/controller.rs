@@ -183,10 +183,12 @@ async fn reconcile_cluster(
         return timed(shared, object, std::future::ready(Ok(pace))).await;
     }
     let status = object.0.as_ref().ok().and_then(|cluster| cluster.status.as_ref());
+    // A cluster that is still marked idle has failed the check, so its status is outdated.
+    let is_settled = status.is_none_or(crate::status::is_settled) && shared.context.idle_clusters.get(&namespace, &name).is_none();
     let _permit = tokio::select! {
         biased;
         () = stopped(stop) => return Ok(Action::await_change()),
-        permit = shared.queues.acquire(&namespace, &name, status) => permit,
+        permit = shared.queues.acquire(&namespace, &name, is_settled) => permit,
     };
     timed(shared, object, Box::pin(cluster::reconcile(&shared.context, &name, &namespace))).await
 }

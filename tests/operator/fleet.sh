@@ -143,6 +143,7 @@ restore_object_follows_the_members_authentication() {
     t t6 create role client-secret --verb=get --resource=secrets --resource-name=kv-client-tls &&
     t t6 create rolebinding client --role=client --user=visitor && t t6 create rolebinding client-secret --role=client-secret --user=visitor &&
     refused 'found no deleted object' plugin t6 restore-object kv --namespace web --as visitor &&
+    refused kv-operator-tls plugin t6 restore-object kv --namespace web --time 2020-01-01T00:00:00Z --as visitor &&
     tenant_ctl t6 user add root --no-password && tenant_ctl t6 auth enable &&
     refused kv-operator-tls plugin t6 restore-object kv --namespace web --as visitor &&
     refused 'found no deleted object' plugin t6 restore-object kv --namespace web

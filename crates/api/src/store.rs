@@ -21,6 +21,8 @@ pub enum Request<'a> {
     Catalog(&'a str),
     /// Serve objects from the backups of this cluster.
     Objects(&'a str),
+    /// Serve objects from the backups of any cluster that has had this name.
+    EarlierObjects(&'a str),
 }
 
 impl<'a> Request<'a> {
@@ -29,13 +31,18 @@ impl<'a> Request<'a> {
         match self {
             Self::Catalog(directory) => format!("{token}:{directory}"),
             Self::Objects(cluster) => format!("objects/{token}:{cluster}"),
+            Self::EarlierObjects(name) => format!("earlier/{token}:{name}"),
         }
     }
 
     /// Reads the annotation's value.
     pub fn decode(text: &'a str) -> Self {
         let (token, subject) = text.split_once(':').unwrap_or_default();
-        if token.starts_with("objects/") { Self::Objects(subject) } else { Self::Catalog(subject) }
+        match token.split_once('/') {
+            Some(("objects", _)) => Self::Objects(subject),
+            Some(("earlier", _)) => Self::EarlierObjects(subject),
+            _ => Self::Catalog(subject),
+        }
     }
 }
 

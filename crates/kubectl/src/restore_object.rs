@@ -7,6 +7,7 @@ use std::io::Write;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_api::container::{self, AGENT};
+use quorate_api::crd::QuorateCluster;
 use quorate_api::objects::{ObjectSelector, PORT, Reply, Request, SECRET_KEY, proof};
 use quorate_api::store;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
@@ -50,8 +51,17 @@ pub struct RestoreObject {
 impl RestoreObject {
     pub async fn run(self, place: &Place) -> Result<(), Failure> {
         let store = choose_store(place, self.store.as_deref(), &self.cluster_name).await?;
-        let mut job = StoreJob::start(place, &store, store::Request::Objects(&self.cluster_name)).await?;
-        let credentials = access::credentials(place, job.required_secret(place).await?).await?;
+        let created = place.api::<QuorateCluster>().get(&self.cluster_name).await?.creation_timestamp();
+        let wanted = match self.time.zip(created) {
+            Some((time, created)) if time < created.0 => store::Request::EarlierObjects(&self.cluster_name),
+            _ => store::Request::Objects(&self.cluster_name),
+        };
+        let mut job = StoreJob::start(place, &store, wanted).await?;
+        let credentials = access::credentials(place, job.required_secret(place).await?).await.map_err(|error| {
+            format!(
+                "{error}. The client Secret suffices only for the cluster's own backups, while it serves without authentication"
+            )
+        })?;
         let proof = credentials.get(SECRET_KEY).map(|key| proof(&key.0)).unwrap_or_default();
         let [namespace, resource, name] = [self.object_namespace, self.resource, self.name].map(Option::unwrap_or_default);
         let selector = ObjectSelector { namespace, resource, name, etcd_prefix: self.etcd_prefix };

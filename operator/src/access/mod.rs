@@ -276,9 +276,11 @@ async fn contact(context: &ReconcileContext, namespace: &str, name: &str) -> Res
 
 /// Returns true only if a member says so, because authentication can be enabled without the spec.
 pub(crate) async fn is_auth_disabled(context: &ReconcileContext, cluster: &ValidatedCluster) -> bool {
+    if cluster.spec.auth.is_some_and(|auth| auth.enabled) {
+        return false;
+    }
     let Ok(Contact::Open(store)) = contact(context, &cluster.namespace, &cluster.name).await else { return false };
-    !cluster.spec.auth.is_some_and(|auth| auth.enabled)
-        && store.client.auth_status(AuthStatusRequest {}).await.is_ok_and(|status| !status.enabled)
+    store.client.auth_status(AuthStatusRequest {}).await.is_ok_and(|status| !status.enabled)
 }
 
 /// The id of a cluster's store, or why nothing may be written to it now.

@@ -121,7 +121,7 @@ impl StoreObject for QuorateUser {
         {
             let note =
                 format!("secret {name} was deleted or emptied, and now holds new credentials: restart the clients that use it");
-            crate::backup::record(context, self, true, EventReason::CredentialsReplaced.as_str(), &note).await;
+            crate::act::event::record(context, self, true, EventReason::CredentialsReplaced.as_str(), &note).await;
         }
         let has = store::keep_user(&store.client, &user, (&password, is_new)).await?;
         // Now it is not set again, whatever becomes of the roles: that would sign all clients out.

@@ -1,6 +1,7 @@
 //! What is kept up around the members at each reconcile, whatever the plan's step is: Services, ConfigMaps and the StatefulSet, pods'
 //! labels and volumes' sizes; and what fills or returns a volume while no pod is there.
 
+use futures::StreamExt;
 use k8s_openapi::api::core::v1::{Secret, Service};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
@@ -174,9 +175,11 @@ async fn surround(
     let ticket = build::BootstrapConfig { recover, ..ticket };
     let budget = plan::budget(observed);
     let wanted = build::surroundings(cluster, &ticket, budget);
-    let results = futures::future::join_all(wanted.iter().map(|object| apply::apply(client, cluster, applied, object))).await;
-    for (object, result) in wanted.iter().zip(results) {
-        let Err(error) = result else { continue };
+    let writes = Vec::from_iter(wanted.iter().map(|object| apply::apply(client, cluster, applied, object)));
+    // A new cluster must create nothing after a name collision, because its selectors would match another's pods.
+    let mut results = futures::stream::iter(writes).buffered(if observed.formed { wanted.len() } else { 1 });
+    for object in &wanted {
+        let Some(Err(error)) = results.next().await else { continue };
         let is_for_clients = object["metadata"]["name"] == cluster.named("client");
         let is_for_member_clients = !object["metadata"]["labels"][build::MEMBER_LABEL].is_null();
         let is_for_pods = object["kind"] != "PodDisruptionBudget" && !is_for_clients && !is_for_member_clients;

@@ -3,7 +3,7 @@
 use k8s_openapi::api::batch::v1::Job;
 use kube::api::ListParams;
 use kube::{Api, Resource, ResourceExt};
-use quorate_api::store::{KEY_VOLUME, Request, full_access_secret, object_name};
+use quorate_api::store::{KEY_VOLUME, Request, cluster_directory, full_access_secret, object_name};
 use serde_json::{Value, json};
 
 use crate::access;
@@ -49,9 +49,13 @@ pub(super) async fn start(
             let stand_in = QuorateCluster { metadata: store.metadata.clone(), spec, status: None };
             ("catalog", directory.to_owned(), named.or(Some(stand_in)))
         }
-        Request::Objects(name) => {
+        Request::Objects(name) | Request::EarlierObjects(name) => {
             let cluster = clusters.into_iter().find(|cluster| cluster.name_any() == name);
-            ("serve-objects", object_name(&store.spec, &format!("{namespace}/{name}/")), cluster)
+            let directory = match cluster.as_ref().and_then(ResourceExt::uid) {
+                Some(uid) if wanted == Request::Objects(name) => cluster_directory(&store.spec, &namespace, name, &uid),
+                _ => object_name(&store.spec, &format!("{namespace}/{name}/")),
+            };
+            ("serve-objects", directory, cluster)
         }
     };
     let job = format!("list-backups-{}", crate::short_hash(json!([store.uid(), request]).to_string().as_bytes()));
@@ -63,10 +67,16 @@ pub(super) async fn start(
         (None, _) => Some("the QuorateCluster does not exist: run quoratectl restore-object with the backup URL".into()),
         (Some(Err(invalid)), _) => Some(invalid.to_string()),
         (Some(Ok(cluster)), None) => {
-            let has_auth = matches!(wanted, Request::Objects(_)) && !access::is_auth_disabled(context, &cluster).await;
-            let secret = full_access_secret(&cluster.name, &cluster.spec, has_auth);
-            if has_auth && secret.is_none() {
-                let error = "the cluster has no TLS, and may require a password: run quoratectl restore-object with the backup URL";
+            let secret_with = |has_auth| full_access_secret(&cluster.name, &cluster.spec, has_auth);
+            let (secret, is_open) = match wanted {
+                Request::Catalog(_) => (None, true),
+                Request::Objects(_) if access::is_auth_disabled(context, &cluster).await => (secret_with(false), true),
+                // Nothing records whether an earlier cluster had authentication.
+                Request::Objects(_) | Request::EarlierObjects(_) => (secret_with(true), false),
+            };
+            if !is_open && secret.is_none() {
+                let error =
+                    "the cluster has no TLS, and these backups may need a password: run quoratectl restore-object with their URL";
                 return Ok(ListingStatus { request: request.into(), job: None, error: Some(error.into()) });
             }
             let cluster = job::image::with_proven(&context.client, cluster).await?;
@@ -74,7 +84,7 @@ pub(super) async fn start(
             let agent = AgentJob::new(&job, owner, &cluster, (&store.spec, inputs), vec![command.into()]);
             let mut object = job::job_of(&AgentJob { image, object: Some(&directory), ..agent }, 0);
             object["spec"]["ttlSecondsAfterFinished"] = TTL_SECONDS.into();
-            if let (Request::Objects(_), Some(secret)) = (wanted, secret) {
+            if let Some(secret) = secret {
                 require_key(&mut object["spec"]["template"]["spec"], &secret);
             }
             job::create(&context.client, &namespace, &object).await?

@@ -87,7 +87,7 @@ fn metadata(cluster: &ValidatedCluster, name: &str) -> Value {
     metadata
 }
 
-/// Returns the objects that precede the StatefulSet. They do not depend on each other.
+/// Returns the objects that precede the StatefulSet.
 pub fn surroundings(cluster: &ValidatedCluster, ticket: &BootstrapConfig, budget: Option<Budget>) -> Vec<Value> {
     let mut objects = vec![services::peer(cluster), services::client(cluster), bootstrap_config::config_map(cluster, ticket)];
     objects.extend(account::service_account(cluster));

@@ -29,6 +29,8 @@ pub struct ObservedObjects {
     pub pods: BTreeMap<Ordinal, Pod>,
     /// Volume claims by slot.
     pub claims: BTreeMap<Ordinal, PersistentVolumeClaim>,
+    /// Slots whose claim has lost the cluster's labels, and was found by its UID in the status.
+    pub relabeled: Vec<Ordinal>,
     /// The boot ticket as it stands.
     pub ticket: Option<BootstrapConfig>,
     /// False if the stored text is not in the form that this operator writes. A server may refuse to start with it.
@@ -74,11 +76,13 @@ impl ObservedObjects {
             .filter_map(|claim| Some((cluster.slot_of_pod(claim.name_any().strip_prefix("data-")?)?, claim)))
             .collect();
         // That a volume is gone costs its member the place in the store, so its labels, which anybody may have edited, do not decide.
+        let mut relabeled = Vec::new();
         for missing in known {
             let Some(slot) = u32::try_from(missing.slot).ok().filter(|slot| !claims.contains_key(slot)) else { continue };
             let found = claims_api.get_opt(&cluster.claim(slot)).await?;
             if let Some(claim) = found.filter(|claim| claim.uid().as_deref() == Some(&missing.uid)) {
                 claims.insert(slot, claim);
+                relabeled.push(slot);
             }
         }
         let stored =
@@ -121,6 +125,7 @@ impl ObservedObjects {
             set,
             pods,
             claims,
+            relabeled,
             ticket,
             is_ticket_current,
             nodes_lost,
@@ -192,12 +197,10 @@ impl ObservedObjects {
 
     /// Returns true if a claim holds the data of a deleted cluster. Those of an unfinished installation do not.
     pub fn has_earlier_data(&self, cluster: &ValidatedCluster) -> bool {
-        self.claims.iter().filter(|(slot, _)| !self.abandoned.contains_key(slot)).any(|(_, claim)| {
+        let is_accounted_for = |slot: &Ordinal| self.abandoned.contains_key(slot) || self.relabeled.contains(slot);
+        self.claims.iter().filter(|(slot, _)| !is_accounted_for(slot)).any(|(_, claim)| {
             let has = |key: &str| claim.annotations().contains_key(key);
-            // A claim without these labels is here only because the status lists it as this cluster's.
-            let is_selected =
-                build::selector(cluster).iter().all(|(key, value)| claim.labels().get(key).is_some_and(|own| value == own));
-            is_selected && stamp_of(claim) != cluster.uid && (!has(build::RESTORE_ANNOTATION) || has(build::IMAGE_ANNOTATION))
+            stamp_of(claim) != cluster.uid && (!has(build::RESTORE_ANNOTATION) || has(build::IMAGE_ANNOTATION))
         })
     }
 

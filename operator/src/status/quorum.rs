@@ -188,6 +188,15 @@ fn locked_out_text(ready: usize, seen: &StatusInput<'_>) -> String {
 /// Names who could bring the data back: of those that answer the one whose log reaches furthest, as a recovery would choose, and of the
 /// others the one that was seen furthest. What was seen of those is rough.
 fn lost_text(status: &ClusterStatus, seen: &StatusInput<'_>) -> String {
+    if seen.observed.wish.automatic_restore && seen.observed.are_all_empty() && !seen.observed.are_volumes_deleted {
+        let names: Vec<_> = status.volumes.iter().map(|written| written.volume.as_deref().unwrap_or("unknown")).collect();
+        return format!(
+            "all members are empty, but no backup is restored automatically while their PersistentVolumes ({}) may hold data. Mount or \
+                bind those again: see docs/troubleshooting.md#volume-claims-are-being-deleted. If their data is lost, restore a backup \
+                with a QuorateRestore",
+            names.join(", ")
+        );
+    }
     let positions = &seen.observed.positions;
     let needed = status.quorum.as_ref().map_or(0, |quorum| quorum.needed);
     let answering = seen.survey.answers.len();

@@ -89,7 +89,7 @@ spec:
               encryption:
                 description: |-
                   Encrypt new backups. Backups contain all data of the cluster, including Kubernetes Secrets.
-                  Default: no encryption.
+                  It cannot be removed later. Default: no encryption.
                 nullable: true
                 properties:
                   secretRef:
@@ -302,6 +302,8 @@ spec:
               rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.volume), has(self.volumeSnapshot)].filter(x, x).size() == 1'
             - message: 'volume snapshots are encrypted by the storage provider, if at all: remove encryption'
               rule: '!has(self.volumeSnapshot) || !has(self.encryption)'
+            - message: 'encryption cannot be removed, because the existing backups need the key: for unencrypted backups, create another store'
+              rule: has(self.encryption) || !has(oldSelf.encryption)
           status:
             default:
               observedGeneration: -1
