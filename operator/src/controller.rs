@@ -230,7 +230,7 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
         .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default())
         // Another schedule may have to yield its incremental backups to this one.
         .inspect_ok(move |schedule| changed.context.idle_schedules.wake_all(&schedule.namespace().unwrap_or_default()));
-    let controller = Controller::for_stream(changes, reader)
+    let controller = Controller::for_stream(changes, reader.clone())
         .with_config(Config::default().debounce(DEBOUNCE).concurrency(PARALLEL))
         .watches(scoped::<Guarded<QuorateBackup>>(client, namespace), watcher::Config::default(), move |backup| {
             let (namespace, name) = (backup.namespace()?, backup.labels().get(SCHEDULE_LABEL)?);
@@ -250,8 +250,11 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
         .graceful_shutdown_on(stopped(stop));
     let work = |object: Arc<Guarded<QuorateBackupSchedule>>, shared: Arc<Shared>| {
         let (name, namespace, cleanup) = (object.name_any(), object.namespace().unwrap_or_default(), cleanup.clone());
+        let all = reader.state();
         async move {
-            let result = timed(&shared, &*object, schedule::reconcile(&shared.context, &name, &namespace)).await;
+            let neighbors = all.iter().filter(|other| other.meta().namespace == object.meta().namespace);
+            let neighbors = Vec::from_iter(neighbors.filter_map(|other| other.0.as_ref().ok()));
+            let result = timed(&shared, &*object, schedule::reconcile(&shared.context, &name, &namespace, &neighbors)).await;
             cleanup.after_reconcile(&object);
             result
         }

@@ -6,10 +6,11 @@
 # table. The status is not 0 when the operator takes more than the bounds below. Needs what run.sh needs.
 #
 #   BIN            folder of the release programs (default target/release)
+#   COST_BACKUPS   0 omits the backups, for a machine that twice as many pods would saturate
 #   COST_SECONDS   how long is measured (default 120)
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-many=${1:-100} seconds=${COST_SECONDS:-120} tier=short
+many=${1:-100} seconds=${COST_SECONDS:-120} backups=${COST_BACKUPS:-1} tier=short
 # Bounds: resident MiB of the operator, its calls per second for each idle cluster, and milliseconds until a repair starts.
 most_memory=128 most_calls=0.1 most_delay=10000
 . "$here/../kubernetes/check.sh"
@@ -30,24 +31,28 @@ images() {
   "$here/../../scripts/dist.sh" "$BIN" "$work/dist" && "$here/../../scripts/pack-image.py" localhost/quorate:e2e "$work/dist" "$work/quorate.tar" || return 1
   for i in 1 2 3; do lab node "$i" exec ctr -n k8s.io images import "$work/quorate.tar" || return 1; done
 }
-# tenant NAME REPLICAS
+# tenant NAME REPLICAS CPU
 tenant() {
-  helm template "$1" "$here/../../charts/quorate-cluster" -n demo --set "replicas=$2,storage.size=1Gi,resources.requests.cpu=1m,resources.requests.memory=16Mi" \
-    --set backup.volume.claimName=backups,backup.pods.resources.requests.cpu=1m,backup.verify.schedule=@yearly,backup.schedule=@yearly | k apply -f - >/dev/null
+  local options=(--set "replicas=$2,storage.size=1Gi,resources.requests.cpu=$3,resources.requests.memory=16Mi")
+  [ "$backups" = 0 ] ||
+    options+=(--set "backup.volume.claimName=backups,backup.pods.resources.requests.cpu=1m,backup.verify.schedule=@yearly,backup.schedule=@yearly")
+  helm template "$1" "$here/../../charts/quorate-cluster" -n demo "${options[@]}" | k apply -f - >/dev/null
 }
 # The lab cannot start all their pods at once.
 clusters() {
   local i
-  store_here && tenant kv 3 || return 1
+  store_here && tenant kv 3 100m || return 1
   for i in $(seq 2 "$many"); do
-    tenant "idle-$i" 1 || return 1
-    ((i % 10)) || within 300 has_backups $((i - 10)) || return 1
+    tenant "idle-$i" 1 1m || return 1
+    ((i % 10)) || within 300 are_ready $((i - 10)) || return 1
   done
-  within 600 has_backups "$many"
+  within 600 are_ready "$many"
 }
-has_backups() {
+are_ready() {
+  local kind=quoratebackupschedules condition=ContinuousBackup
+  [ "$backups" != 0 ] || kind=quorateclusters condition=Ready
   sleep 3
-  [ "$(k get quoratebackupschedules -o json | jq '[.items[] | select(any(.status.conditions[]?; .type == "ContinuousBackup" and .status == "True"))] | length')" -ge "$1" ]
+  [ "$(k get $kind -o json | jq --arg type $condition '[.items[] | select(any(.status.conditions[]?; .type == $type and .status == "True"))] | length')" -ge "$1" ]
 }
 # A frozen member accepts connections, so each probe of it takes a whole timeout.
 disturb() {
@@ -89,7 +94,7 @@ check "up: three nodes, their API server on Quorate" lab up
 check "the image is packed and imported" images
 check "namespaces" namespaces
 check "helm installs the operator" install_operator
-check "$many clusters have continuous backups" clusters
+check "$many clusters are ready" clusters
 check "while idle, they cause few calls" measure
 cat "$work/calls"
 check "a fifth freezes, and all get a change" disturb
@@ -98,5 +103,5 @@ check "the peak memory is within its bound" memory_is_bounded
 echo
 echo '| Clusters | CPU while idle, % of one core | API calls per second and cluster | Peak memory, MiB | A repair starts after, ms |'
 echo '|---|---|---|---|---|'
-echo "| $(<"$work/row") | $(memory) | $(<"$work/delay") |"
+echo "| $(<"$work/row") | $(memory) | $(cat "$work/delay" 2>/dev/null) |"
 verdict

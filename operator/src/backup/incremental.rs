@@ -6,7 +6,7 @@
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
@@ -44,7 +44,11 @@ fn name(schedule: &str) -> String {
 }
 
 /// Keeps the Deployment as the schedule wants it, and finds its agent. `None` without incremental backups.
-pub(super) async fn deploy(context: &ReconcileContext, schedule: &QuorateBackupSchedule) -> Result<Option<Agent>, Error> {
+pub(super) async fn deploy(
+    context: &ReconcileContext,
+    schedule: &QuorateBackupSchedule,
+    neighbors: &[&QuorateBackupSchedule],
+) -> Result<Option<Agent>, Error> {
     let (namespace, own) = (schedule.namespace().unwrap_or_default(), schedule.name_any());
     let deployments: Api<Deployment> = Api::namespaced(context.client.clone(), &namespace);
     let Some(spec) = schedule.spec.incremental() else {
@@ -54,7 +58,7 @@ pub(super) async fn deploy(context: &ReconcileContext, schedule: &QuorateBackupS
         }
         return Ok(None);
     };
-    let (cluster, store, inputs) = match prepare(context, schedule, &namespace).await? {
+    let (cluster, store, inputs) = match prepare(context, schedule, neighbors, &namespace).await? {
         Ok(prepared) => prepared,
         Err(obstacle) => {
             if obstacle.0 == Reason::KeptByAnother {
@@ -159,10 +163,10 @@ fn reached(schedule: &QuorateBackupSchedule, told: Option<&IncrementalStatus>) -
 async fn prepare(
     context: &ReconcileContext,
     schedule: &QuorateBackupSchedule,
+    neighbors: &[&QuorateBackupSchedule],
     namespace: &str,
 ) -> Result<Result<(ValidatedCluster, QuorateBackupStoreSpec, ReferencedObjects), (Reason, String)>, Error> {
-    let all = kubernetes::list_readable(Api::namespaced(context.client.clone(), namespace), &ListParams::default()).await?;
-    if let Some(rival) = rival(schedule, &all) {
+    if let Some(rival) = rival(schedule, neighbors.iter().copied()) {
         return Ok(Err((
             Reason::KeptByAnother,
             format!("QuorateBackupSchedule {rival} already keeps incremental backups of this cluster in this store"),
@@ -234,10 +238,10 @@ fn tell(known: &mut Option<IncrementalStatus>, report: &Report) {
 }
 
 /// The schedule that keeps the same deltas already: of those that want to, the oldest does.
-fn rival(schedule: &QuorateBackupSchedule, all: &[QuorateBackupSchedule]) -> Option<String> {
+fn rival<'a>(schedule: &QuorateBackupSchedule, all: impl IntoIterator<Item = &'a QuorateBackupSchedule>) -> Option<String> {
     let place = |of: &QuorateBackupSchedule| (of.spec.cluster_ref.name.clone(), of.spec.store_ref.name.clone());
     let age = |of: &QuorateBackupSchedule| (of.metadata.creation_timestamp.clone(), of.name_any());
-    let same = all.iter().filter(|other| {
+    let same = all.into_iter().filter(|other| {
         let lives = other.metadata.deletion_timestamp.is_none() && other.spec.incremental().is_some();
         lives && other.uid() != schedule.uid() && place(other) == place(schedule) && age(other) < age(schedule)
     });

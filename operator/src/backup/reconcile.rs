@@ -7,6 +7,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
+use kube::core::DeserializeGuard;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
@@ -318,8 +319,18 @@ async fn schedule(
 /// Whether a restore, or a cluster that begins with a backup, of this namespace may still read from a store. Which objects it will read
 /// is known only to the agent that does, since a revision or time leads to others than the one that is named.
 async fn is_restored_from(context: &ReconcileContext, namespace: &str) -> Result<bool, Error> {
-    if list_readable(Api::namespaced(context.client.clone(), namespace), &ListParams::default()).await?.iter().any(begins) {
-        return Ok(true);
+    let clusters: Api<DeserializeGuard<QuorateCluster>> = Api::namespaced(context.client.clone(), namespace);
+    // Pages bound the memory while many backups of one namespace start together.
+    let mut params = ListParams::default().limit(20);
+    loop {
+        let page = clusters.list(&params).await?;
+        if page.iter().any(|cluster| cluster.0.as_ref().is_ok_and(begins)) {
+            return Ok(true);
+        }
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            break;
+        }
     }
     let now = now().0;
     match list_readable(Api::namespaced(context.client.clone(), namespace), &ListParams::default()).await {

@@ -20,8 +20,13 @@ use crate::kubernetes::write::Write;
 use crate::kubernetes::{self, list_readable};
 use crate::names::Reason;
 
-/// One reconcile.
-pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) -> Result<Duration, Error> {
+/// Runs one reconcile. `neighbors` are the namespace's schedules from the watch, because listing them for each is quadratic.
+pub async fn reconcile(
+    context: &ReconcileContext,
+    name: &str,
+    namespace: &str,
+    neighbors: &[&QuorateBackupSchedule],
+) -> Result<Duration, Error> {
     let client = || context.client.clone();
     let api: Api<QuorateBackupSchedule> = Api::namespaced(client(), namespace);
     if let Some(idle) = context.idle_schedules.get(namespace, name)
@@ -41,7 +46,7 @@ pub async fn reconcile(context: &ReconcileContext, name: &str, namespace: &str) 
     let has_store =
         Api::<QuorateBackupStore>::namespaced(client(), namespace).get_opt(&schedule.spec.store_ref.name).await?.is_some();
     // A failure to run the incremental agent must not stop the full backups.
-    let (agent, failure) = match incremental::deploy(context, &schedule).await {
+    let (agent, failure) = match incremental::deploy(context, &schedule, neighbors).await {
         Ok(agent) => (agent, None),
         Err(error) => (None, Some(error)),
     };
@@ -145,13 +150,13 @@ mod tests {
         put("QuorateBackupSchedule", "backupschedules/n", spec);
         fake.put(&path("backups"), json!({"metadata": {}, "items": []}));
         let context = fake.context().await;
-        reconcile(&context, "n", "ns").await.unwrap();
+        reconcile(&context, "n", "ns", &[]).await.unwrap();
         let writes = fake.writes();
         fake.fail_reads("/");
-        reconcile(&context, "n", "ns").await.unwrap();
+        reconcile(&context, "n", "ns", &[]).await.unwrap();
         assert_eq!(fake.writes(), writes);
         context.idle_schedules.wake("ns", "n");
-        assert!(reconcile(&context, "n", "ns").await.is_err());
+        assert!(reconcile(&context, "n", "ns", &[]).await.is_err());
     }
 
     #[tokio::test]
@@ -167,12 +172,12 @@ mod tests {
         put("QuorateBackupStore", "backupstores/s", json!({"s3": {"bucket": "b"}}));
         let spec = json!({"clusterRef": {"name": "kv"}, "storeRef": {"name": "s"}, "schedule": "0 3 1 1 *", "incremental": {}});
         put("QuorateBackupSchedule", "backupschedules/n", spec);
-        for list in [path("backups"), path("backupschedules"), "/api/v1/namespaces/ns/pods".into()] {
+        for list in [path("backups"), "/api/v1/namespaces/ns/pods".into()] {
             fake.put(&list, json!({"metadata": {}, "items": []}));
         }
         fake.reject("/deployments", 403);
         fake.reject("/events", 403);
-        reconcile(&fake.context().await, "n", "ns").await.unwrap();
+        reconcile(&fake.context().await, "n", "ns", &[]).await.unwrap();
         assert!(fake.writes().contains(&format!("POST {}", path("backups"))));
         let status = fake.get(&path("backupschedules/n")).unwrap()["status"].to_string();
         assert!(status.contains("cannot apply deployment n-deltas: denied by a policy"), "{status}");
