@@ -219,13 +219,19 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
         gone.context.metrics.without_schedule(namespace, name);
         gone.context.idle_schedules.forget(namespace, name);
     });
-    let on_event = cleanup.clone();
+    let (on_event, relisted, listed) = (cleanup.clone(), shared.clone(), reader.clone());
     // What changes by itself is looked at in time; our own writes of it are no reason for another reconcile.
     let changes = watcher(scoped::<Guarded<QuorateBackupSchedule>>(client, namespace), watcher::Config::default())
         .default_backoff()
         .modify(|object| object.meta_mut().managed_fields = None)
         .reflect(writer)
         .inspect(move |event| on_event.after_event(event))
+        // The store shows the changes of a new listing only at its end.
+        .inspect_ok(move |event| {
+            for schedule in matches!(event, watcher::Event::InitDone).then(|| listed.state()).into_iter().flatten() {
+                relisted.context.idle_schedules.wake(&schedule.namespace().unwrap_or_default(), &schedule.name_any());
+            }
+        })
         .applied_objects()
         .predicate_filter(predicates::generation.combine(predicates::annotations), Default::default())
         // Another schedule may have to yield its incremental backups to this one.
@@ -250,11 +256,16 @@ async fn schedules_in(client: &Client, namespace: Option<&str>, shared: Arc<Shar
         .graceful_shutdown_on(stopped(stop));
     let work = |object: Arc<Guarded<QuorateBackupSchedule>>, shared: Arc<Shared>| {
         let (name, namespace, cleanup) = (object.name_any(), object.namespace().unwrap_or_default(), cleanup.clone());
-        let all = reader.state();
+        let reader = reader.clone();
         async move {
-            let neighbors = all.iter().filter(|other| other.meta().namespace == object.meta().namespace);
-            let neighbors = Vec::from_iter(neighbors.filter_map(|other| other.0.as_ref().ok()));
-            let result = timed(&shared, &*object, schedule::reconcile(&shared.context, &name, &namespace, &neighbors)).await;
+            let cluster_of = |schedule: &Guarded<QuorateBackupSchedule>| {
+                schedule.0.as_ref().ok().map(|schedule| (schedule.namespace(), schedule.spec.cluster_ref.name.clone()))
+            };
+            let neighbors = || {
+                let all = reader.state().into_iter().filter(|other| cluster_of(other) == cluster_of(&object));
+                all.filter_map(|other| other.0.clone().ok()).collect()
+            };
+            let result = timed(&shared, &*object, schedule::reconcile(&shared.context, &name, &namespace, neighbors)).await;
             cleanup.after_reconcile(&object);
             result
         }

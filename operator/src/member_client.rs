@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::FutureExt;
+use futures::future::{join_all, maybe_done};
 use quorate_client::proto::etcdserverpb as pb;
 use quorate_client::{Client, Config, Error, EtcdError, Pem, TlsConfig};
 
@@ -159,13 +160,17 @@ impl Members {
         let mut survey = ClusterProbe::default();
         // Where no connection comes about, the time limit says less than what was in its way.
         let asked = self.clients.iter().map(|(target, client)| async move {
-            let answer = client.status(pb::StatusRequest {}).await;
-            (target.slot, answer.map_err(|error| (error, client.connect_error())))
+            let status = client.status(pb::StatusRequest {});
+            (target, client, or_probe_gate(status, (target.ip, PROBE_PORT).into()).await)
         });
-        for (slot, answer) in join_all(asked).await {
+        let mut unjoined = Vec::new();
+        for (target, client, answer) in join_all(asked).await {
             match answer {
-                Ok(answer) => drop(survey.answers.insert(slot, answer)),
-                Err((error, why)) => drop(survey.failures.insert(slot, why.unwrap_or_else(|| error.to_string()))),
+                Ok(answer) => drop(survey.answers.insert(target.slot, answer)),
+                Err((error, is_at_gate)) => {
+                    survey.failures.insert(target.slot, client.connect_error().unwrap_or_else(|| error.to_string()));
+                    unjoined.extend(is_at_gate.then_some(target));
+                }
             }
         }
         survey.choose(known);
@@ -217,10 +222,11 @@ impl Members {
         if survey.members.is_none() {
             survey.failures.extend(refusals);
         }
-        let silent = self.clients.iter().filter(|(target, _)| !survey.answers.contains_key(&target.slot));
-        let gates =
-            join_all(silent.map(|(target, _)| async move { (target.slot, waits_at_gate((target.ip, PROBE_PORT).into()).await) }))
-                .await;
+        let confirm = |target: &MemberAddress| {
+            let slot = target.slot;
+            waits_at_gate((target.ip, PROBE_PORT).into()).map(move |waits| (slot, waits))
+        };
+        let gates = join_all(unjoined.into_iter().map(confirm).collect::<Vec<_>>()).await;
         survey.at_gate = gates.into_iter().filter_map(|(slot, waits)| waits.then_some(slot)).collect();
         survey
     }
@@ -365,6 +371,23 @@ pub fn connect(targets: &[MemberAddress], identity: Option<&Identity>, extra_tim
     Client::new(config)
 }
 
+/// Returns the result of `call`, and with an error whether the member at `probe` has not joined.
+/// Both requests run at once, so that an unreachable member costs one timeout.
+async fn or_probe_gate<T>(call: impl Future<Output = Result<T, Error>>, probe: std::net::SocketAddr) -> Result<T, (Error, bool)> {
+    let mut gate = std::pin::pin!(maybe_done(waits_at_gate(probe)));
+    let result = tokio::select! {
+        result = call => result,
+        never = gate.as_mut().then(|()| std::future::pending()) => never,
+    };
+    match result {
+        Ok(response) => Ok(response),
+        Err(error) => {
+            gate.as_mut().await;
+            Err((error, gate.take_output() == Some(true)))
+        }
+    }
+}
+
 /// Whether the server at this address says that it has not joined a cluster.
 async fn waits_at_gate(address: std::net::SocketAddr) -> bool {
     let response = pod_page::get(address, "/readyz", PATIENCE).await;
@@ -451,6 +474,22 @@ mod tests {
             let response = (axum::http::StatusCode::SERVICE_UNAVAILABLE, [("quorate-state", state)], "not joined");
             assert_eq!(waits_at_gate(pod_page::serve(response).await).await, expected);
         }
+    }
+
+    #[tokio::test]
+    async fn gate_is_probed_while_the_call_waits_and_delays_no_response() {
+        let (probed, mut probes) = tokio::sync::mpsc::unbounded_channel();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let respond = move || {
+            probed.send(()).unwrap();
+            std::future::ready((axum::http::StatusCode::SERVICE_UNAVAILABLE, [("quorate-state", "unjoined")]))
+        };
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(respond)).into_future());
+        let fails_after_the_probe = async { probes.recv().await.map_or(Ok(()), |()| Err(super::Error::Connect("silent".into()))) };
+        assert!(matches!(super::or_probe_gate(fails_after_the_probe, address).await, Err((_, true))));
+        let response = futures::FutureExt::now_or_never(super::or_probe_gate(std::future::ready(Ok(7)), address));
+        assert!(matches!(response, Some(Ok(7))));
     }
 
     /// A figure is found by its whole name, and comments are none.

@@ -51,7 +51,8 @@ pub struct RestoreObject {
 impl RestoreObject {
     pub async fn run(self, place: &Place) -> Result<(), Failure> {
         let store = choose_store(place, self.store.as_deref(), &self.cluster_name).await?;
-        let created = place.api::<QuorateCluster>().get(&self.cluster_name).await?.creation_timestamp();
+        let created =
+            place.api::<QuorateCluster>().get_opt(&self.cluster_name).await?.and_then(|cluster| cluster.creation_timestamp());
         let wanted = match self.time.zip(created) {
             Some((time, created)) if time < created.0 => store::Request::EarlierObjects(&self.cluster_name),
             _ => store::Request::Objects(&self.cluster_name),

@@ -47,7 +47,7 @@ fn name(schedule: &str) -> String {
 pub(super) async fn deploy(
     context: &ReconcileContext,
     schedule: &QuorateBackupSchedule,
-    neighbors: &[&QuorateBackupSchedule],
+    neighbors: &[QuorateBackupSchedule],
 ) -> Result<Option<Agent>, Error> {
     let (namespace, own) = (schedule.namespace().unwrap_or_default(), schedule.name_any());
     let deployments: Api<Deployment> = Api::namespaced(context.client.clone(), &namespace);
@@ -163,10 +163,10 @@ fn reached(schedule: &QuorateBackupSchedule, told: Option<&IncrementalStatus>) -
 async fn prepare(
     context: &ReconcileContext,
     schedule: &QuorateBackupSchedule,
-    neighbors: &[&QuorateBackupSchedule],
+    neighbors: &[QuorateBackupSchedule],
     namespace: &str,
 ) -> Result<Result<(ValidatedCluster, QuorateBackupStoreSpec, ReferencedObjects), (Reason, String)>, Error> {
-    if let Some(rival) = rival(schedule, neighbors.iter().copied()) {
+    if let Some(rival) = rival(schedule, neighbors) {
         return Ok(Err((
             Reason::KeptByAnother,
             format!("QuorateBackupSchedule {rival} already keeps incremental backups of this cluster in this store"),
@@ -238,10 +238,10 @@ fn tell(known: &mut Option<IncrementalStatus>, report: &Report) {
 }
 
 /// The schedule that keeps the same deltas already: of those that want to, the oldest does.
-fn rival<'a>(schedule: &QuorateBackupSchedule, all: impl IntoIterator<Item = &'a QuorateBackupSchedule>) -> Option<String> {
+fn rival(schedule: &QuorateBackupSchedule, all: &[QuorateBackupSchedule]) -> Option<String> {
     let place = |of: &QuorateBackupSchedule| (of.spec.cluster_ref.name.clone(), of.spec.store_ref.name.clone());
     let age = |of: &QuorateBackupSchedule| (of.metadata.creation_timestamp.clone(), of.name_any());
-    let same = all.into_iter().filter(|other| {
+    let same = all.iter().filter(|other| {
         let lives = other.metadata.deletion_timestamp.is_none() && other.spec.incremental().is_some();
         lives && other.uid() != schedule.uid() && place(other) == place(schedule) && age(other) < age(schedule)
     });

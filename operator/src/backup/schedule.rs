@@ -20,12 +20,12 @@ use crate::kubernetes::write::Write;
 use crate::kubernetes::{self, list_readable};
 use crate::names::Reason;
 
-/// Runs one reconcile. `neighbors` are the namespace's schedules from the watch, because listing them for each is quadratic.
+/// Runs one reconcile. `neighbors` returns the cluster's schedules from the watch, because a list for each schedule is quadratic.
 pub async fn reconcile(
     context: &ReconcileContext,
     name: &str,
     namespace: &str,
-    neighbors: &[&QuorateBackupSchedule],
+    neighbors: impl FnOnce() -> Vec<QuorateBackupSchedule>,
 ) -> Result<Duration, Error> {
     let client = || context.client.clone();
     let api: Api<QuorateBackupSchedule> = Api::namespaced(client(), namespace);
@@ -46,7 +46,7 @@ pub async fn reconcile(
     let has_store =
         Api::<QuorateBackupStore>::namespaced(client(), namespace).get_opt(&schedule.spec.store_ref.name).await?.is_some();
     // A failure to run the incremental agent must not stop the full backups.
-    let (agent, failure) = match incremental::deploy(context, &schedule, neighbors).await {
+    let (agent, failure) = match incremental::deploy(context, &schedule, &neighbors()).await {
         Ok(agent) => (agent, None),
         Err(error) => (None, Some(error)),
     };
@@ -150,13 +150,13 @@ mod tests {
         put("QuorateBackupSchedule", "backupschedules/n", spec);
         fake.put(&path("backups"), json!({"metadata": {}, "items": []}));
         let context = fake.context().await;
-        reconcile(&context, "n", "ns", &[]).await.unwrap();
+        reconcile(&context, "n", "ns", Vec::new).await.unwrap();
         let writes = fake.writes();
         fake.fail_reads("/");
-        reconcile(&context, "n", "ns", &[]).await.unwrap();
+        reconcile(&context, "n", "ns", Vec::new).await.unwrap();
         assert_eq!(fake.writes(), writes);
         context.idle_schedules.wake("ns", "n");
-        assert!(reconcile(&context, "n", "ns", &[]).await.is_err());
+        assert!(reconcile(&context, "n", "ns", Vec::new).await.is_err());
     }
 
     #[tokio::test]
@@ -177,7 +177,7 @@ mod tests {
         }
         fake.reject("/deployments", 403);
         fake.reject("/events", 403);
-        reconcile(&fake.context().await, "n", "ns", &[]).await.unwrap();
+        reconcile(&fake.context().await, "n", "ns", Vec::new).await.unwrap();
         assert!(fake.writes().contains(&format!("POST {}", path("backups"))));
         let status = fake.get(&path("backupschedules/n")).unwrap()["status"].to_string();
         assert!(status.contains("cannot apply deployment n-deltas: denied by a policy"), "{status}");
