@@ -80,7 +80,7 @@ stages: python ## lists the stages with their tiers and prerequisites
 
 # The text of PAGE states these options.
 bench: export PAGE ?= docs/performance.md
-bench: ship ## measures the image's build alongside etcd, and rewrites the tables of docs/performance.md (root, Go, idle cores)
+bench: ship ## measures the image's build alongside etcd, and rewrites the tables of docs/performance.md and the README (root, Go, idle cores)
 	cargo build --bin member
 	@scripts/setup.sh curl jq openssl python3 util-linux iproute2 procps busybox-static e2fsprogs strace
 	@BIN=$(DIST) bench/failures.sh
@@ -92,11 +92,10 @@ bench: ship ## measures the image's build alongside etcd, and rewrites the table
 	@BIN=$(DIST) bench/large.sh --pairs 1
 	@BIN=$(DIST) bench/scale.sh
 	@BIN=$(DIST) bench/kubernetes.sh timings
-	@BIN=$(DIST) bench/kubernetes.sh requests
 	@BIN=$(DIST) bench/sizing.sh
 	@BIN=$(DIST) bench/shapes.sh --objects 10000 --pairs 3
 	@BIN=$(DIST) bench/steady.sh
-	@BIN=$(DIST) bench/run.sh --pairs 3 --only 'three members: put,three members: get,three members: watch,durability'
+	@python3 bench/readme.py $(PAGE) README.md
 
 dist: ship ## the image's root file system, in dist/
 	@scripts/dist.sh $(DIST) dist

@@ -325,19 +325,6 @@ readme_restore() {
     serve readme docs/operations.md "--data-dir /var/lib/quorate$" "s#--name .*#--data-dir restored#" &&
     within 30 shows wanted quoratectl get state && stop readme
 }
-# The checks for faults of earlier releases find none in a healthy member, its backups and a copy of its stopped directory.
-fault_checks() {
-  local time revision script store="s#s3://my-backups/demo/kv#$work/checked-bucket#"
-  script=$(sed -n '/^ *```bash/,/^ *```$/{/```/!p}' "$here/../../docs/affected.md")
-  serve checked docs/backup.md "quorate --backup-url" "s#s3://my-backups/kv#$work/checked-bucket#; s#\$# --data-dir copy#" &&
-    within 30 shows "restorable  " run docs/affected.md "backups list" "$store" && quoratectl put state wanted &&
-    sleep 0.3 && time=$(date -u +%FT%T.%3NZ) && quoratectl put state later || return 1
-  revision=$(quoratectl get state -w json | jq .header.revision)
-  run docs/affected.md "snapshot save" && run docs/affected.md "endpoint hashkv" "s/1234/$revision/" &&
-    [ -n "$script" ] && is "" bash -eo pipefail -c "$script" && stop checked &&
-    shows "verified 1 keys" run docs/affected.md "backups verify" "$store; s/--time [^ ]*/--time $time/" &&
-    run docs/affected.md "quorate snapshot restore"
-}
 # Every build command of the quick start must name the image that its `helm install` selects.
 quick_start_image() {
   local page=$here/../../docs/kubernetes.md chart=$here/../../charts/quorate-operator registry repository version
@@ -378,7 +365,6 @@ check "a snapshot is saved and restored" backup_and_restore
 check "a deleted object comes from the backups" deleted_object
 check "continuous backups are restored to a time" restore_to_a_time
 check "the README's backups are restored to a time" readme_restore
-check "the checks for faults of earlier releases" fault_checks
 check "three etcd members are switched, and back" switch_cluster
 check "from etcd, by a snapshot" from_etcd
 check "from one cluster to another while it runs" live

@@ -45,6 +45,14 @@ stores_key() {
   return $status
 }
 
+# Runs the manual's commands twice on one volume. This engine has no bridge, so no port is published.
+manual_container_keeps_its_data() {
+  local commands
+  commands=$(sed -n '/^docker run /,/^```/{/```/!p}' "$repo/docs/operations.md" | sed 's/--publish [^ ]*/--network none/; s/^docker exec/within 30 &/')
+  IMAGE=localhost/quorate:test eval "$commands" && docker rm --force quorate &&
+    IMAGE=localhost/quorate:test eval "${commands/put greeting hello/get greeting}" | grep -x hello && docker rm --force quorate
+}
+
 # Runs the manual's command on an image with the layout of etcd's. It leaves the program in ./etcd.
 extract_etcd() {
   local command
@@ -102,6 +110,7 @@ check "dist.sh collects the files" collect_files
 check "quorate: BuildKit and pack-image.py produce the same image" builders_agree quorate
 check "quorate: the user owns the data directory and nothing else" user_owns_only_data_directory
 check "quorate: the server stores a key as the image's user" stores_key quorate 65532 /var/lib/quorate
+check "quorate: the manual's container keeps its data in a volume" manual_container_keeps_its_data
 check "etcd: BuildKit and pack-image.py produce the same image" builders_agree etcd --target=etcd
 check "etcd: the server stores a key as root" stores_key etcd 0 /var/lib/etcd
 check "with-etcd: the manual's command extracts etcd from an image" extract_etcd
