@@ -46,6 +46,7 @@ stores_key() {
 }
 
 # Runs the manual's commands twice on one volume. This engine has no bridge, so no port is published.
+# shellcheck disable=SC2016 # The backticks are a code fence.
 manual_container_keeps_its_data() {
   local commands
   commands=$(sed -n '/^docker run /,/^```/{/```/!p}' "$repo/docs/operations.md" | sed 's/--publish [^ ]*/--network none/; s/^docker exec/within 30 &/')
