@@ -51,7 +51,8 @@ manual_container_keeps_its_data() {
   local commands
   commands=$(sed -n '/^docker run /,/^```/{/```/!p}' "$repo/docs/operations.md" | sed 's/--publish [^ ]*/--network none/; s/^docker exec/within 30 &/')
   IMAGE=localhost/quorate:test eval "$commands" && docker rm --force quorate &&
-    IMAGE=localhost/quorate:test eval "${commands/put greeting hello/get greeting}" | grep -x hello && docker rm --force quorate
+    IMAGE=localhost/quorate:test eval "${commands/put greeting hello/endpoint health}" &&
+    is hello docker exec quorate quoratectl get greeting --print-value-only && docker rm --force quorate
 }
 
 # Runs the manual's command on an image with the layout of etcd's. It leaves the program in ./etcd.
