@@ -428,16 +428,17 @@ fn owner_of<K: Resource>(object: &K) -> Option<String> {
 }
 
 /// Works like [`told`] for a pod or claim. A change of a member's pod or claim may call for a repair, so it is urgent.
-fn expedite<K: Resource>(shared: &Arc<Shared>) -> impl Fn(K) -> Option<ObjectRef<Guarded<QuorateCluster>>> + use<K> {
-    let shared = shared.clone();
-    move |object| {
-        let (namespace, name) = (object.namespace()?, object.labels().get("app.kubernetes.io/instance")?);
-        shared.context.idle_clusters.wake(&namespace, name);
+fn expedite<K: Resource + 'static>(
+    shared: &Arc<Shared>,
+) -> impl Fn(K) -> Option<ObjectRef<Guarded<QuorateCluster>>> + Send + Sync + 'static {
+    let own = shared.clone();
+    told(shared, move |object: &K| {
+        let name = object.labels().get("app.kubernetes.io/instance")?;
         if object.labels().get("app.kubernetes.io/name").is_some_and(|program| program == "quorate") {
-            shared.queues.expedite(&namespace, name);
+            own.queues.expedite(&object.namespace()?, name);
         }
-        Some(ObjectRef::new(name).within(&namespace))
-    }
+        Some(name.clone())
+    })
 }
 
 /// What the log and the failures know an object by.

@@ -173,7 +173,7 @@ fn with_object_names(text: &str, cluster: &ValidatedCluster) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Returns true if nothing is under way, and the cluster is as desired or only waits for a rollout permit.
+/// Returns true if no operation is in progress, and the cluster is as desired or only waits for a rollout permit.
 pub fn is_settled(status: &ClusterStatus) -> bool {
     let is_queued = status.rollout_state() == Some(RolloutState::Waiting);
     let is_met = |known: &Condition| known.status == "True" || (is_queued && known.reason == Reason::UpdatePending.as_str());
