@@ -22,7 +22,7 @@ use crate::crd::status::ClusterStatus;
 use crate::crd::{QuorateBackup, QuorateBackupSchedule, QuorateBackupStore, QuorateCluster, QuorateRestore};
 use crate::error::Error;
 use crate::kubernetes::write::Write;
-use crate::kubernetes::{self, list_readable};
+use crate::kubernetes::{self, list_readable, pages};
 use crate::names::{MemberPhase, MemberRole, Phase, Reason};
 use crate::spec::{ValidatedCluster, in_effect};
 use crate::{now, once};
@@ -321,16 +321,12 @@ async fn schedule(
 async fn is_restored_from(context: &ReconcileContext, namespace: &str) -> Result<bool, Error> {
     let clusters: Api<DeserializeGuard<QuorateCluster>> = Api::namespaced(context.client.clone(), namespace);
     // Pages bound the memory while many backups of one namespace start together.
-    let mut params = ListParams::default().limit(20);
-    loop {
-        let page = clusters.list(&params).await?;
-        if page.iter().any(|cluster| cluster.0.as_ref().is_ok_and(begins)) {
-            return Ok(true);
-        }
-        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-        if params.continue_token.is_none() {
-            break;
-        }
+    let params = ListParams::default().limit(20);
+    if !pages::filter_map(&clusters, params, |cluster| cluster.0.is_ok_and(|cluster| begins(&cluster)).then_some(()))
+        .await?
+        .is_empty()
+    {
+        return Ok(true);
     }
     let now = now().0;
     match list_readable(Api::namespaced(context.client.clone(), namespace), &ListParams::default()).await {

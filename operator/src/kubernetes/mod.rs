@@ -5,6 +5,7 @@ pub(crate) mod dry_run;
 pub(crate) mod eviction;
 #[cfg(test)]
 pub(crate) mod fake;
+pub(crate) mod pages;
 pub mod volume_snapshot;
 pub(crate) mod write;
 

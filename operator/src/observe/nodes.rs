@@ -12,6 +12,8 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use tokio::sync::Mutex;
 
+use crate::kubernetes::pages;
+
 /// How long all clusters share one listing.
 const TRUST: Duration = Duration::from_secs(60);
 /// A platform can have thousands of nodes.
@@ -50,21 +52,17 @@ impl NodeCache {
 }
 
 async fn list(client: &Client) -> kube::Result<Nodes> {
-    let (api, mut all) = (Api::<Node>::all(client.clone()), Vec::new());
-    let mut params = ListParams::default().fields("spec.unschedulable=false").limit(PAGE);
-    loop {
-        let page = api.list(&params).await?;
-        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-        all.extend(page.items.into_iter().filter(is_ready).map(|node| SchedulableNode {
+    let params = ListParams::default().fields("spec.unschedulable=false").limit(PAGE);
+    let schedulable = |node: Node| {
+        is_ready(&node).then(|| SchedulableNode {
             name: node.name_any(),
             labels: node.metadata.labels.unwrap_or_default(),
             taints: node.spec.and_then(|spec| spec.taints).unwrap_or_default(),
-        }));
-        if params.continue_token.is_none() {
-            let summary: Vec<_> = all.iter().map(|node| (&node.name, &node.taints)).collect();
-            return Ok(Nodes { hash: crate::short_hash(json!(summary).to_string().as_bytes()), all });
-        }
-    }
+        })
+    };
+    let all = pages::filter_map(&Api::all(client.clone()), params, schedulable).await?;
+    let summary: Vec<_> = all.iter().map(|node| (&node.name, &node.taints)).collect();
+    Ok(Nodes { hash: crate::short_hash(json!(summary).to_string().as_bytes()), all })
 }
 
 fn is_ready(node: &Node) -> bool {
