@@ -72,6 +72,15 @@ fn has_durable_quorum(observed: &ClusterView, except: Option<u64>) -> bool {
     durable.count() > voters(observed, except).count() / 2
 }
 
+/// Returns true if Kubernetes is deleting both the member's claim and its pod, and a quorum has other copies.
+pub(super) fn is_being_deleted(observed: &ClusterView, member: &Member) -> bool {
+    let is_deleted = |slot| {
+        observed.volume(slot).is_some_and(|volume| volume.terminating && !volume.unused)
+            && observed.pod(slot).is_none_or(|pod| pod.terminating)
+    };
+    member.started && member.slot.is_some_and(is_deleted) && has_durable_quorum(observed, None)
+}
+
 /// Returns true if the slot's pod can stop without destroying a last copy.
 pub(super) fn can_stop(observed: &ClusterView, slot: Ordinal) -> bool {
     // A task gives up this data on request. The retained PersistentVolume, if there is one, remains as the way back.

@@ -1,6 +1,6 @@
 //! Members that are incomplete: learners under way, members without their data, pods without a member, volumes without use.
 
-use super::{Decision, PlanInput, Step};
+use super::{Decision, PlanInput, Step, last_copy};
 use crate::names::Reason;
 use crate::view::step_id::StepId;
 use crate::view::{ClusterView, Kind, Member, Ordinal, Pod, Seconds, Volume};
@@ -74,7 +74,11 @@ pub(super) fn learner(view: &PlanInput<'_>) -> Option<Decision> {
 
 /// What the member knew is gone, of no use, or where nobody reaches it.
 fn is_lost(observed: &ClusterView, member: &Member) -> bool {
-    observed.lost_data(member) || observed.damaged(member) || is_off(observed, member) || member.needs_empty_volume
+    has_no_data(observed, member) || observed.damaged(member) || is_off(observed, member) || member.needs_empty_volume
+}
+
+fn has_no_data(observed: &ClusterView, member: &Member) -> bool {
+    observed.lost_data(member) || last_copy::is_being_deleted(observed, member)
 }
 
 fn is_off(observed: &ClusterView, member: &Member) -> bool {
@@ -86,10 +90,10 @@ pub(super) fn lost_member(view: &PlanInput<'_>) -> Option<Decision> {
     let observed = view.observed;
     let member = view.voters().find(|member| is_lost(observed, member))?;
     let slot = member.slot?;
-    let (id, what) = match observed.lost_data(member) {
+    let (id, what) = match has_no_data(observed, member) {
         _ if is_off(observed, member) => (StepId::RemoveSilentMember, "its node is permanently down"),
         _ if member.needs_empty_volume => (StepId::RemoveOutdatedMember, "it needs a snapshot that does not fit on its volume"),
-        true => (StepId::RemoveEmptyMember, "its volume is missing"),
+        true => (StepId::RemoveEmptyMember, "its volume is deleted or empty"),
         false if observed.pod(slot).is_some_and(|pod| pod.node_lost) => {
             (StepId::RemoveStrandedMember, "the node of its local volume no longer exists")
         }

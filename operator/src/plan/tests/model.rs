@@ -233,6 +233,12 @@ impl Model {
         member.started && !off && self.volumes.get(&member.slot).is_some_and(|volume| volume.disk == Disk::Of(member.id))
     }
 
+    /// Returns true if the member has its data, and Kubernetes is not deleting both its pod and its claim.
+    pub(super) fn keeps_data(&self, member: &ModelMember) -> bool {
+        let is_stopping = self.pods.get(&member.slot).is_none_or(|pod| pod.terminating);
+        self.holds_data(member) && !(self.volumes[&member.slot].terminating && is_stopping)
+    }
+
     pub(super) fn voters(&self) -> impl Iterator<Item = &ModelMember> {
         self.members.iter().filter(|member| !member.learner)
     }
@@ -653,8 +659,8 @@ impl Model {
     pub(super) fn judge_removal(&mut self, id: u64, kind: Option<Kind>) {
         let Some(at) = self.members.iter().position(|member| member.id == id) else { return };
         let member = self.members[at].clone();
-        let lost = !self.holds_data(&member) || (member.behind > NEVER_CATCHES_UP / 2 && !member.learner);
-        let makes_way = member.learner && !self.healthy(&member) && self.voters().any(|voter| !self.holds_data(voter));
+        let lost = !self.keeps_data(&member) || (member.behind > NEVER_CATCHES_UP / 2 && !member.learner);
+        let makes_way = member.learner && !self.healthy(&member) && self.voters().any(|voter| !self.keeps_data(voter));
         let moves = self.volumes.get(&member.slot).is_some_and(|volume| volume.class != self.class)
             && (self.voters().count() > self.wish.replicas as usize || !self.wish.spare_member)
             && self.members.iter().all(|one| self.healthy(one));

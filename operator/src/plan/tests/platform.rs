@@ -332,6 +332,21 @@ fn deleted_claims_block_hibernation_rollouts_and_scale_in() {
 }
 
 #[test]
+fn repair_waits_for_the_deletion_of_a_pod_and_its_claim_only_if_other_claims_are_deleted() {
+    for (deleted_claims, voters) in [(0..1, 2), (0..2, 3)] {
+        let mut model = settled(3);
+        model.prune(deleted_claims);
+        model.platform.held_pods.insert(0);
+        model.pods.get_mut(&0).unwrap().terminating = true;
+        model.run(2);
+        assert_eq!(model.voters().count(), voters);
+        model.platform.relent();
+        model.run(200);
+        assert_eq!(model.voters().filter(|member| model.healthy(member)).count(), 3);
+    }
+}
+
+#[test]
 fn scale_in_does_not_leave_the_last_copy_on_a_deleted_claim() {
     let mut model = settled(3);
     model.prune(0..1);
