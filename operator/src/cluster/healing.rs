@@ -27,9 +27,9 @@ pub(super) async fn observe(
     observed: &mut ClusterView,
 ) -> Crowding {
     // A member that someone added outside Kubernetes may have the data.
-    observed.are_volumes_deleted = observed.are_all_empty()
-        && status.members.iter().all(|member| member.slot.is_some())
-        && volumes::are_deleted(&context.client, &status.volumes).await;
+    if observed.are_all_empty() && status.members.iter().all(|member| member.slot.is_some()) {
+        observed.remaining_volumes = Some(volumes::remaining(&context.client, &status.volumes).await);
+    }
     let crowding = crowding::read((&context.client, &context.nodes), cluster, (objects, placement), observed).await;
     if let Crowding::Crowded(now, movable) = &crowding
         && (is_move(observed.operation.as_ref()) || !status.last_move.as_ref().is_some_and(|last| would_repeat(last, now)))

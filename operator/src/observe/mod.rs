@@ -204,7 +204,7 @@ pub fn observed(look: &ObserveInput<'_>) -> ClusterView {
         schedules: objects.schedule_progress(status, coverage::Since::new(status, None, look.now)),
         final_revision: status.final_revision.filter(|_| was_stopped_as_planned(status, objects)),
         movable: Vec::new(),
-        are_volumes_deleted: false,
+        remaining_volumes: None,
     }
 }
 

@@ -149,17 +149,18 @@ pub fn untold(claim: &str, pod: &str, asked: &str) -> String {
     )
 }
 
-/// Returns true if each PersistentVolume in `written` is known to be deleted.
+/// Returns the names of the PersistentVolumes in `written` that are not known to be deleted.
 /// One that exists may hold data even if its pod finds it empty, because its disk may have failed to mount.
-pub async fn are_deleted(client: &Client, written: &[VolumeStatus]) -> bool {
+pub async fn remaining(client: &Client, written: &[VolumeStatus]) -> Vec<String> {
     let api: Api<PersistentVolume> = Api::all(client.clone());
+    let mut names = Vec::new();
     for known in written {
-        let Some(name) = &known.volume else { return false };
-        if !matches!(api.get_opt(name).await, Ok(None)) {
-            return false;
+        match &known.volume {
+            Some(name) if matches!(api.get_opt(name).await, Ok(None)) => (),
+            name => names.push(name.as_deref().unwrap_or("unknown").into()),
         }
     }
-    true
+    names
 }
 
 /// Returns true if the claim's PersistentVolume is known to have the reclaim policy Retain.
@@ -196,10 +197,8 @@ mod tests {
         fake.put("/api/v1/persistentvolumes/bound", json!({"metadata": {"name": "bound"}}));
         fake.fail_reads("unreadable");
         let written = |name: Option<&str>| VolumeStatus { volume: name.map(Into::into), ..VolumeStatus::default() };
-        assert!(are_deleted(&client, &[written(Some("gone"))]).await);
-        for other in [Some("bound"), Some("unreadable"), None] {
-            assert!(!are_deleted(&client, &[written(Some("gone")), written(other)]).await, "{other:?}");
-        }
+        let all = [Some("gone"), Some("bound"), Some("unreadable"), None].map(written);
+        assert_eq!(remaining(&client, &all).await, ["bound", "unreadable", "unknown"]);
     }
 
     /// A growth that the storage cannot do is told, is no size of the volume, and can be taken back.

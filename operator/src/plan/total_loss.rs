@@ -10,7 +10,7 @@ use crate::view::{ClusterView, Kind};
 
 /// Returns true if the spec allows an automatic restore, and no copy of the data is left.
 pub(super) fn allows_restore(observed: &ClusterView) -> bool {
-    observed.wish.automatic_restore && observed.are_all_empty() && observed.are_volumes_deleted
+    observed.wish.automatic_restore && observed.are_all_empty() && observed.remaining_volumes.as_ref().is_some_and(Vec::is_empty)
 }
 
 pub(super) fn request_restore(observed: &ClusterView) -> Option<Decision> {

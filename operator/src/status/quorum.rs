@@ -188,12 +188,11 @@ fn locked_out_text(ready: usize, seen: &StatusInput<'_>) -> String {
 /// Names who could bring the data back: of those that answer the one whose log reaches furthest, as a recovery would choose, and of the
 /// others the one that was seen furthest. What was seen of those is rough.
 fn lost_text(status: &ClusterStatus, seen: &StatusInput<'_>) -> String {
-    let are_all_pods = status.members.iter().all(|member| member.slot.is_some());
-    if are_all_pods && seen.observed.wish.automatic_restore && seen.observed.are_all_empty() && !seen.observed.are_volumes_deleted {
-        let names: Vec<_> = status.volumes.iter().map(|written| written.volume.as_deref().unwrap_or("unknown")).collect();
+    let remaining = seen.observed.remaining_volumes.as_ref().filter(|_| seen.observed.wish.automatic_restore);
+    if let Some(names) = remaining.filter(|names| !names.is_empty()) {
         return format!(
-            "all members are empty, but no backup is restored automatically unless all their PersistentVolumes ({}) are known to be \
-                deleted. If one is still Bound, repair its mount and keep its claim. If it is Released, bind it again: see \
+            "all members are empty, but no backup is restored automatically while these PersistentVolumes may exist: {}. \
+                If one is still Bound, repair its mount and keep its claim. If it is Released, bind it again: see \
                 docs/troubleshooting.md#volume-claims-are-being-deleted. If their data is lost, restore a backup with a QuorateRestore",
             names.join(", ")
         );

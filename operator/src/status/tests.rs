@@ -142,6 +142,15 @@ fn the_furthest_is_named() {
     assert!(message.contains("of the others, kv-2 was the furthest when last seen, at entry 4000 or later"), "{message}");
 }
 
+#[test]
+fn empty_cluster_names_the_volumes_that_prevent_its_restore() {
+    let mut empty = ClusterView { members: None, leaderless: true, remaining_volumes: Some(vec!["pv-1".into()]), ..observed() };
+    empty.wish.automatic_restore = true;
+    let status = told(&ClusterStatus::default(), &empty, &ClusterProbe::default(), None);
+    let message = &status.conditions.iter().find(|known| known.type_ == "QuorumHealthy").unwrap().message;
+    assert!(message.contains("PersistentVolumes may exist: pv-1."), "{message}");
+}
+
 /// Pods that are ready read through a quorum. Where none answers the operator, that is what is told, with the reason, and not a loss;
 /// backups are taken meanwhile, and after a while people are called.
 #[test]

@@ -88,8 +88,8 @@ pub struct ClusterView {
     pub final_revision: Option<i64>,
     /// The voters for which another node would make the quorum depend less on one node or zone.
     pub movable: Vec<Ordinal>,
-    /// Each PersistentVolume that a member wrote to is deleted. Observed only if all pods are empty.
-    pub are_volumes_deleted: bool,
+    /// The PersistentVolumes that members wrote to, and that may still exist. None unless every member is an empty pod.
+    pub remaining_volumes: Option<Vec<String>>,
 }
 
 /// How far a schedule has backed up the cluster.

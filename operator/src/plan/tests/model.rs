@@ -513,7 +513,7 @@ impl Model {
             schedules: self.backups.schedules(),
             final_revision: self.backups.final_revision,
             movable: self.tenant.movable.clone(),
-            are_volumes_deleted: self.tenant.detached.is_empty(),
+            remaining_volumes: Some(self.tenant.detached.keys().map(Ordinal::to_string).collect()),
         }
     }
 
