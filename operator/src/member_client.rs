@@ -21,6 +21,8 @@ const PROBE_PORT: u16 = 2381;
 
 /// How long a member may take to answer. A slow one must not hold the others up for long.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// A healthy member responds within this time, and then needs no probe of its gate.
+const GATE_PROBE_DELAY: Duration = Duration::from_millis(200);
 /// Changes wait for a quorum's disks.
 pub const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
 /// A real etcd that stands in the place of a member rewrites its whole file, and answers afterwards.
@@ -372,9 +374,9 @@ pub fn connect(targets: &[MemberAddress], identity: Option<&Identity>, extra_tim
 }
 
 /// Returns the result of `call`, and with an error whether the member at `probe` has not joined.
-/// Both requests run at once, so that an unreachable member costs one timeout.
+/// The requests overlap, so that an unreachable member costs one timeout.
 async fn or_probe_gate<T>(call: impl Future<Output = Result<T, Error>>, probe: std::net::SocketAddr) -> Result<T, (Error, bool)> {
-    let mut gate = std::pin::pin!(maybe_done(waits_at_gate(probe)));
+    let mut gate = std::pin::pin!(maybe_done(tokio::time::sleep(GATE_PROBE_DELAY).then(|()| waits_at_gate(probe))));
     let result = tokio::select! {
         result = call => result,
         never = gate.as_mut().then(|()| std::future::pending()) => never,

@@ -72,13 +72,13 @@ fn has_durable_quorum(observed: &ClusterView, except: Option<u64>) -> bool {
     durable.count() > voters(observed, except).count() / 2
 }
 
-/// Returns true if Kubernetes is deleting both the member's claim and its pod, and a quorum has other copies.
+/// Returns true if the member has stopped responding while Kubernetes deletes its claim and its pod, and a quorum has other copies.
 pub(super) fn is_being_deleted(observed: &ClusterView, member: &Member) -> bool {
     let is_deleted = |slot| {
         observed.volume(slot).is_some_and(|volume| volume.terminating && !volume.unused)
             && observed.pod(slot).is_none_or(|pod| pod.terminating)
     };
-    member.started && member.slot.is_some_and(is_deleted) && has_durable_quorum(observed, None)
+    member.started && member.silent && member.slot.is_some_and(is_deleted) && has_durable_quorum(observed, None)
 }
 
 /// Returns true if the slot's pod can stop without destroying a last copy.

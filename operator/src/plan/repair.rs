@@ -143,7 +143,15 @@ pub(super) fn empty_slot(view: &PlanInput<'_>) -> Option<Decision> {
         let volume = observed.volume(*slot).is_some_and(|volume| volume.ours && !volume.terminating && !volume.lost);
         volume && observed.leftover(*slot, view.members).is_none()
     };
-    let slot = empty().find(|slot| at_gate(slot) && usable(slot)).or_else(|| empty().next())?;
+    // A slot that waits must not delay the deletion of another's pod or claim.
+    let needs_deletion = |slot: &Ordinal| !matches!(fill_slot(view, *slot).step, Step::Nothing | Step::AddLearner { .. });
+    let slot =
+        empty().find(|slot| at_gate(slot) && usable(slot)).or_else(|| empty().find(needs_deletion)).or_else(|| empty().next())?;
+    Some(fill_slot(view, slot))
+}
+
+fn fill_slot(view: &PlanInput<'_>, slot: Ordinal) -> Decision {
+    let observed = view.observed;
     let kind = kind_of_join(observed, slot);
     let stranded = observed.stranded(slot);
     // Where its member is out, a volume on a node that is off serves nobody.
@@ -153,21 +161,21 @@ pub(super) fn empty_slot(view: &PlanInput<'_>) -> Option<Decision> {
             let message = format!(
                 "volume claim {slot} holds the data of a removed member: delete it and the pod, or set spec.repair.mode to Auto"
             );
-            return Some(Decision::blocked(kind, Some(slot), Reason::RepairIsManual, message));
+            return Decision::blocked(kind, Some(slot), Reason::RepairIsManual, message);
         }
         if !volume.terminating {
-            return Some(delete_claim(observed, kind, slot, volume));
+            return delete_claim(observed, kind, slot, volume);
         }
     }
     if let Some(pod) = stranded {
-        return Some(forget(kind, slot, pod));
+        return forget(kind, slot, pod);
     }
     if let Some(volume) = observed.volume(slot) {
         if !volume.ours {
-            return Some(foreign(kind, slot));
+            return foreign(kind, slot);
         }
         if volume.terminating || volume.lost {
-            return Some(match observed.pod(slot).filter(|pod| !pod.terminating) {
+            return match observed.pod(slot).filter(|pod| !pod.terminating) {
                 // A volume goes when nobody uses it.
                 Some(pod) => {
                     let step = Step::DeletePod { slot, uid: pod.uid.clone(), evict: false };
@@ -182,22 +190,22 @@ pub(super) fn empty_slot(view: &PlanInput<'_>) -> Option<Decision> {
                 None => {
                     Decision::wait(kind, Some(slot), StepId::WaitForVolume, format!("wait for volume claim {slot} to be deleted"))
                 }
-            });
+            };
         }
     }
     let ready_to_join = observed.pod(slot).is_some_and(|pod| pod.running && !pod.is_server_ready && !pod.terminating)
         && observed.volume(slot).is_some();
     // Another learner, of somebody else's making, comes first. The server decides about an unstarted one, which may be a new voter.
     if ready_to_join && !view.members.iter().any(|member| member.learner && member.started) {
-        return Some(Decision::act(
+        return Decision::act(
             kind,
             Some(slot),
             StepId::AddLearner,
             Step::AddLearner { slot },
             format!("add member {slot} as a learner"),
-        ));
+        );
     }
-    Some(Decision::wait(kind, Some(slot), StepId::WaitForPod, format!("wait for pod {slot}: {}", state_of(observed, slot))))
+    Decision::wait(kind, Some(slot), StepId::WaitForPod, format!("wait for pod {slot}: {}", state_of(observed, slot)))
 }
 
 /// A pod beyond the set's size that its node does not end.

@@ -347,6 +347,27 @@ fn repair_waits_for_the_deletion_of_a_pod_and_its_claim_only_if_other_claims_are
 }
 
 #[test]
+fn member_that_responds_stays_although_its_pod_and_claim_are_deleted() {
+    let mut observed = settled(3).look();
+    let MemberResources { pod: Some(pod), volume: Some(volume) } = observed.slots.get_mut(&0).unwrap() else { panic!() };
+    (pod.terminating, volume.terminating) = (true, true);
+    assert_eq!(plan(&observed).operation, None);
+}
+
+#[test]
+fn held_claim_delays_no_other_repair() {
+    let mut model = settled(5);
+    model.prune(0..1);
+    model.platform.held_claims.insert(0);
+    model.pods.get_mut(&0).unwrap().terminating = true;
+    model.run(20);
+    let damaged = model.members.iter().find(|member| member.slot == 3).unwrap().id;
+    model.volumes.get_mut(&3).unwrap().disk = Disk::Damaged(damaged);
+    model.run(200);
+    assert_eq!(model.voters().filter(|member| model.healthy(member)).count(), 4);
+}
+
+#[test]
 fn scale_in_does_not_leave_the_last_copy_on_a_deleted_claim() {
     let mut model = settled(3);
     model.prune(0..1);
