@@ -86,7 +86,6 @@ bench: ship ## measures the image's build alongside etcd, and rewrites the table
 	@BIN=$(DIST) bench/failures.sh
 	@BIN=$(DIST) bench/full-store.sh
 	@BIN=$(DIST) bench/recovery.sh
-	@BIN=$(DIST) bench/headline.sh --objects 30000 --pairs 3
 	@BIN=$(DIST) bench/traffic.sh
 	@BIN=$(DIST) bench/memory-limit.sh --objects 30000
 	@BIN=$(DIST) bench/large.sh --pairs 1
@@ -94,7 +93,6 @@ bench: ship ## measures the image's build alongside etcd, and rewrites the table
 	@BIN=$(DIST) bench/kubernetes.sh timings
 	@BIN=$(DIST) bench/sizing.sh
 	@BIN=$(DIST) bench/shapes.sh --objects 10000 --pairs 3
-	@BIN=$(DIST) bench/steady.sh
 	@python3 bench/readme.py $(PAGE) README.md
 
 dist: ship ## the image's root file system, in dist/

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# confirm.sh     repeats the headline's write and get rows with etcd's own `benchmark` tool: three members, mutual TLS, 8 kB values.
+# confirm.sh     measures writes and gets with etcd's own `benchmark` tool: three members, mutual TLS, 8 kB values.
 #
 # Prints the members' CPU time per request. ETCD, BIN and DATA are as in lib.sh. PORT is the first of 12 loopback ports.
 set -euo pipefail

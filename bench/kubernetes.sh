@@ -23,4 +23,4 @@ python3 bench/pods.py 600 >"$data/pods.json"
 # Without a limit, Go lets the API server's heap grow to twice its live size.
 GOMEMLIMIT=${GOMEMLIMIT:-12GiB} "$bin/quorate-bench" kubernetes "$etcd/etcd" "$bin/quorate" --api-server "$kube/kube-apiserver" \
   --corpus "$data/corpus" --templates "$data/pods.json" --data "$data" "${options[@]}" "${@:2}" | tee "$data/$table.md"
-publish "$table"
+[ "$1" = requests ] || publish "$table"

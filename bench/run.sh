@@ -18,4 +18,4 @@ if command -v strace >/dev/null; then
   "$programs/quorate-bench" order "$programs/quorate" --data "$data" > "$data/order.txt" || { cat "$data/order.txt" >&2; exit 1; }
   head -n 1 "$data/order.txt"
 fi
-"$programs/quorate-bench" table --results "$results" ${page:+--into "$page"}
+"$programs/quorate-bench" table --results "$results"

@@ -7,4 +7,3 @@ cd "$(dirname "$0")/.."
 # shellcheck source=bench/lib.sh
 . bench/lib.sh
 on_own_volume "$bin/quorate-bench" steady "$etcd/etcd" "$bin/quorate" "$@" | tee "$data/steady.md"
-publish steady

@@ -12,9 +12,6 @@ pub struct Options {
     /// Results of `compare`
     #[arg(long, default_value = "bench.jsonl")]
     pub results: PathBuf,
-    /// Also put the table between the marks of this file
-    #[arg(long)]
-    pub into: Option<PathBuf>,
 }
 
 /// A number's name in results, its heading, its digits after the point.
@@ -33,20 +30,10 @@ const COLUMNS: &[(&str, &str, usize)] = &[
     ("switches_s", "idle switches/s", 0),
 ];
 
-const BEGIN: &str = "<!-- table: begin -->";
-const END: &str = "<!-- table: end -->";
-
-/// Prints the table, and writes it into a page.
+/// Prints the table.
 pub fn print(options: &Options) -> Result<(), Failure> {
     let runs = fs::read_to_string(&options.results)?.lines().map(serde_json::from_str).collect::<Result<Vec<Run>, _>>()?;
-    let table = format!("{}\n{}", setting(&runs), render(&runs));
-    println!("{table}");
-    if let Some(path) = &options.into {
-        let page = fs::read_to_string(path)?;
-        let (head, rest) = page.split_once(BEGIN).ok_or_else(|| format!("{} has no line {BEGIN}", path.display()))?;
-        let (_, tail) = rest.split_once(END).ok_or_else(|| format!("{} has no line {END}", path.display()))?;
-        fs::write(path, format!("{head}{BEGIN}\n{table}{END}{tail}"))?;
-    }
+    println!("{}\n{}", setting(&runs), render(&runs));
     Ok(())
 }
 
