@@ -7,7 +7,7 @@ nameOverride: ""
 # Additional labels and annotations for the objects of this chart.
 labels: {}
 annotations: {}
-# Keep the cluster running when the release is uninstalled.
+# Keep the cluster and its backups running when the release is uninstalled.
 keep: false
 
 # Number of members: 1, 3, 5 or 7. Set 0 to hibernate the cluster.
@@ -30,6 +30,7 @@ backup: {}
 
 # Examples of other fields:
 #
+# hibernated: true            # keeps replicas; false does not undo `kubectl quorate hibernate`
 # image: {repository: mirror.example.com/quorate/quorate, pullSecrets: [{name: mirror}]}
 # resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory: 4Gi}}
 # scheduling: {antiAffinity: Required}

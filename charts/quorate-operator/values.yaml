@@ -39,7 +39,8 @@ replicas: 1
 leaderElection: true
 
 # Assigns the operator's Lease requests to the API server's leader-election priority level, so that
-# the operator keeps its Lease when the API server is overloaded.
+# the operator keeps its Lease when the API server is overloaded. The installer must be able to
+# create FlowSchemas.
 flowSchema:
   enabled: false
 
@@ -60,8 +61,8 @@ serviceAccount:
   name: ""                    # defaults to the release's full name
   annotations: {}
 
-logLevel: info                # error, warn, info, debug, trace
-extraEnv: []
+logLevel: info                # error, warn, info, debug, trace, or a filter such as info,kube=warn
+extraEnv: []                  # cannot override the variables that the chart sets
 
 resources:
   requests: {cpu: 100m, memory: 48Mi}
@@ -69,6 +70,7 @@ resources:
 
 podLabels: {}
 podAnnotations: {}
+# On OpenShift, the default IDs are omitted.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -88,7 +90,8 @@ priorityClassName: ""
 metrics:
   port: 8080
 
-# podMonitor and prometheusRule require the CRDs of the Prometheus Operator.
+# podMonitor and prometheusRule require the CRDs of the Prometheus Operator. podMonitor scrapes the
+# operator and all members. Set the labels that your Prometheus selects.
 podMonitor:
   enabled: false
   interval: 30s

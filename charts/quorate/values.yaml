@@ -1,9 +1,9 @@
-# Values of the quorate chart. README.md describes them; values.schema.json rejects unknown ones.
+# Values of the quorate chart. values.schema.json rejects unknown values.
 # Free-form strings are templates, except auth.rootPassword.
 # replicaCount, tls.peer.enabled and auth.enabled cannot change after the first installation.
 
-nameOverride: ""
-fullnameOverride: ""
+nameOverride: ""              # suffix of the objects' names; defaults to the chart's name or alias
+fullnameOverride: ""          # name of the StatefulSet and the client Service, and the label app.kubernetes.io/name
 
 replicaCount: 3               # 1, 3 or 5
 
@@ -23,7 +23,7 @@ image:
 
 persistence:
   size: 8Gi                   # at least four times the quota, which is 2 GiB by default
-  storageClass: ""            # global.storageClass takes precedence; defaults to global.defaultStorageClass
+  storageClass: ""            # global.storageClass takes precedence; defaults to global.defaultStorageClass; "-" for none
   labels: {}
   annotations: {}
 
@@ -46,7 +46,7 @@ auth:
   existingSecretKey: password
 
 backup:
-  url: ""                     # s3://BUCKET/PREFIX, gs://..., az://..., or a shared directory
+  url: ""                     # s3://BUCKET/PREFIX, gs://..., az://..., or a ReadWriteMany volume of extraVolumes
   credentialsSecret: ""       # its keys become variables, such as AWS_ACCESS_KEY_ID
   encryptionSecret: ""        # its values are encryption keys
   retention: 168h
@@ -62,11 +62,12 @@ recovery:
     args: []                  # such as --time=2026-11-21T10:15:00Z
 
 extraArgs: []                 # server flags, as --name=value
-extraEnv: []
+extraEnv: []                  # for the server and the restore
 extraVolumes: []
-extraVolumeMounts: []
-initContainers: []
+extraVolumeMounts: []         # for the server and the restore
+initContainers: []            # or sidecars, with restartPolicy: Always
 
+# The server sizes its caches from the memory limit: see docs/sizing.md#memory.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 
@@ -87,9 +88,12 @@ readinessProbe:
   periodSeconds: 5
   timeoutSeconds: 5
   failureThreshold: 2
+# Pause between two restarts of a rollout. Kubernetes before 1.34 waits only for readiness.
 minReadySeconds: 5
+# Time to transfer leadership and finish requests.
 terminationGracePeriodSeconds: 30
 
+# On OpenShift, the default IDs are omitted.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -120,17 +124,20 @@ service:
   labels: {}
   annotations: {}
 
+# Do not share the account, because it can read the generated credentials.
 serviceAccount:
   create: true
   name: ""
   annotations: {}
 
 rbac:
-  create: true                # the Role of the init container
+  create: true                # the Role of the init container, as in templates/rbac.yaml
 
+# Allows one eviction at a time, and counts a pod with an unready sidecar as down. A single member has none.
 podDisruptionBudget:
   enabled: true
 
+# Needs the Prometheus Operator. The alert rules are in the chart quorate-operator.
 serviceMonitor:
   enabled: false
   interval: 30s

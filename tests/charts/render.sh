@@ -35,13 +35,6 @@ definitions_kept() {
     [ "$(helm template trial "$charts/quorate-operator" --set crds.keep=false | grep -c 'helm.sh/resource-policy: keep')" = 0 ] &&
     [ "$(definitions --set crds.enabled=false)" = 0 ]
 }
-# The README's table and values.yaml name the same values.
-readme_lists_values() {
-  local chart=$1 key
-  while read -r key; do
-    grep -qE "^\| \`$key[.\`]" "$charts/$chart/README.md" || { echo "README.md does not list $key"; return 1; }
-  done < <(sed -n 's/^\([a-zA-Z]*\):.*/\1/p' "$charts/$chart/values.yaml")
-}
 
 # By the status the operator is told which volumes to keep and to claim: whoever may edit a namespace must not write it.
 editors_leave_the_status() {
@@ -141,7 +134,6 @@ if [ "${1:-}" = --write ]; then
 fi
 for chart in quorate quorate-operator quorate-cluster; do
   check "$chart: lint" helm lint --strict "$charts/$chart"
-  check "$chart: the README lists its values" readme_lists_values "$chart"
 done
 for values in "$here"/renderings/*.values.yaml; do
   case=${values%.values.yaml}

@@ -1,7 +1,7 @@
 //! The bugs that etcd's own robustness tests know of, each asked of one real member: the ones that one member can show.
 //!
 //! In: `QUORATE_BIN`, the server program (default: `quorate` in the folder that cargo built the tests in). The numbers are etcd's
-//! issues; tests/robustness/README.md lists all, with the tests of those that need three members.
+//! issues; tests/robustness/README.md lists those that need three members.
 
 use harness::Member;
 use quorate_client::{Client, Config, Error, FROM_KEY_END, WatchStream};
