@@ -143,11 +143,14 @@ pub(super) fn empty_slot(view: &PlanInput<'_>) -> Option<Decision> {
         let volume = observed.volume(*slot).is_some_and(|volume| volume.ours && !volume.terminating && !volume.lost);
         volume && observed.leftover(*slot, view.members).is_none()
     };
-    // A slot that waits must not delay the deletion of another's pod or claim.
-    let needs_deletion = |slot: &Ordinal| !matches!(fill_slot(view, *slot).step, Step::Nothing | Step::AddLearner { .. });
-    let slot =
-        empty().find(|slot| at_gate(slot) && usable(slot)).or_else(|| empty().find(needs_deletion)).or_else(|| empty().next())?;
-    Some(fill_slot(view, slot))
+    let slot = empty().find(|slot| at_gate(slot) && usable(slot)).or_else(|| empty().next())?;
+    let decision = fill_slot(view, slot);
+    if decision.id != StepId::WaitForVolume {
+        return Some(decision);
+    }
+    // A pod that does not stop must not delay the deletion of another slot's pod or claim.
+    let is_deletion = |other: &Decision| !matches!(other.step, Step::Nothing | Step::AddLearner { .. });
+    empty().map(|slot| fill_slot(view, slot)).find(is_deletion).or(Some(decision))
 }
 
 fn fill_slot(view: &PlanInput<'_>, slot: Ordinal) -> Decision {

@@ -355,10 +355,10 @@ fn member_that_responds_stays_although_its_pod_and_claim_are_deleted() {
 }
 
 #[test]
-fn held_claim_delays_no_other_repair() {
+fn pod_that_does_not_stop_delays_no_other_repair() {
     let mut model = settled(5);
     model.prune(0..1);
-    model.platform.held_claims.insert(0);
+    model.platform.held_pods.insert(0);
     model.pods.get_mut(&0).unwrap().terminating = true;
     model.run(20);
     let damaged = model.members.iter().find(|member| member.slot == 3).unwrap().id;
