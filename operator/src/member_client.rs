@@ -21,8 +21,8 @@ const PROBE_PORT: u16 = 2381;
 
 /// How long a member may take to answer. A slow one must not hold the others up for long.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// A healthy member responds within this time, and then needs no probe of its gate.
-const GATE_PROBE_DELAY: Duration = Duration::from_millis(200);
+/// A healthy member responds within this time. Only then does a survey look for the cause of a silence.
+const PROMPT_RESPONSE: Duration = Duration::from_millis(200);
 /// Changes wait for a quorum's disks.
 pub const CHANGE_PATIENCE: Duration = Duration::from_secs(10);
 /// A real etcd that stands in the place of a member rewrites its whole file, and answers afterwards.
@@ -160,17 +160,15 @@ impl Members {
     /// waits at the gate has lost what it knew.
     pub async fn survey(&self, known: Option<u64>, space: bool) -> ClusterProbe {
         let mut survey = ClusterProbe::default();
-        // Where no connection comes about, the time limit says less than what was in its way.
         let asked = self.clients.iter().map(|(target, client)| async move {
-            let status = client.status(pb::StatusRequest {});
-            (target, client, or_probe_gate(status, (target.ip, PROBE_PORT).into()).await)
+            (target, or_probe_gate(status_of(client), (target.ip, PROBE_PORT).into()).await)
         });
         let mut unjoined = Vec::new();
-        for (target, client, answer) in join_all(asked).await {
+        for (target, answer) in join_all(asked).await {
             match answer {
                 Ok(answer) => drop(survey.answers.insert(target.slot, answer)),
                 Err((error, is_at_gate)) => {
-                    survey.failures.insert(target.slot, client.connect_error().unwrap_or_else(|| error.to_string()));
+                    survey.failures.insert(target.slot, error);
                     unjoined.extend(is_at_gate.then_some(target));
                 }
             }
@@ -373,10 +371,23 @@ pub fn connect(targets: &[MemberAddress], identity: Option<&Identity>, extra_tim
     Client::new(config)
 }
 
+/// Returns the member's status. Fails as soon as a connection does, which the client would retry until its timeout.
+async fn status_of(client: &Client) -> Result<pb::StatusResponse, String> {
+    let mut call = std::pin::pin!(client.status(pb::StatusRequest {}));
+    loop {
+        match (tokio::time::timeout(PROMPT_RESPONSE, &mut call).await, client.connect_error()) {
+            (Ok(Ok(status)), _) => return Ok(status),
+            (_, Some(error)) => return Err(error),
+            (Ok(Err(error)), None) => return Err(error.to_string()),
+            (Err(_), None) => (),
+        }
+    }
+}
+
 /// Returns the result of `call`, and with an error whether the member at `probe` has not joined.
 /// The requests overlap, so that an unreachable member costs one timeout.
-async fn or_probe_gate<T>(call: impl Future<Output = Result<T, Error>>, probe: std::net::SocketAddr) -> Result<T, (Error, bool)> {
-    let mut gate = std::pin::pin!(maybe_done(tokio::time::sleep(GATE_PROBE_DELAY).then(|()| waits_at_gate(probe))));
+async fn or_probe_gate<T>(call: impl Future<Output = Result<T, String>>, probe: std::net::SocketAddr) -> Result<T, (String, bool)> {
+    let mut gate = std::pin::pin!(maybe_done(tokio::time::sleep(PROMPT_RESPONSE).then(|()| waits_at_gate(probe))));
     let result = tokio::select! {
         result = call => result,
         never = gate.as_mut().then(|()| std::future::pending()) => never,
@@ -488,10 +499,19 @@ mod tests {
             std::future::ready((axum::http::StatusCode::SERVICE_UNAVAILABLE, [("quorate-state", "unjoined")]))
         };
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(respond)).into_future());
-        let fails_after_the_probe = async { probes.recv().await.map_or(Ok(()), |()| Err(super::Error::Connect("silent".into()))) };
+        let fails_after_the_probe = async { probes.recv().await.map_or(Ok(()), |()| Err("silent".into())) };
         assert!(matches!(super::or_probe_gate(fails_after_the_probe, address).await, Err((_, true))));
         let response = futures::FutureExt::now_or_never(super::or_probe_gate(std::future::ready(Ok(7)), address));
         assert!(matches!(response, Some(Ok(7))));
+    }
+
+    #[tokio::test]
+    async fn refused_connection_fails_without_the_timeout() {
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let config = super::Config { timeout: None, ..super::Config::new([format!("http://{}", closed.local_addr().unwrap())]) };
+        let error = super::status_of(&super::Client::new(config).unwrap()).await.unwrap_err();
+        assert!(error.contains("refused"), "{error}");
     }
 
     /// A figure is found by its whole name, and comments are none.

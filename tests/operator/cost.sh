@@ -20,7 +20,16 @@ LAB_BIN=${LAB_BIN:-$("$here/../kubernetes/build.sh")} || exit 1
 export LAB_BIN
 work=$(mktemp -d /var/tmp/quorate-cost-work.XXXXXX)
 audit=$work/audit.log
-printf 'apiVersion: audit.k8s.io/v1\nkind: Policy\nomitStages: [RequestReceived, ResponseStarted]\nrules: [{level: Metadata, users: ["system:serviceaccount:quorate-system:quorate-operator"]}, {level: None}]\n' > "$work/policy.yaml"
+cat > "$work/policy.yaml" <<EOF
+apiVersion: audit.k8s.io/v1
+kind: Policy
+omitStages: [RequestReceived, ResponseStarted]
+rules:
+  - {level: Request, verbs: [update], resources: [{group: quorate.io, resources: [quorateclusters/status], resourceNames: [kv]}]}
+  - {level: Metadata, verbs: [delete], resources: [{resources: [persistentvolumeclaims], resourceNames: [data-kv-1]}]}
+  - {level: Metadata, users: ["system:serviceaccount:quorate-system:quorate-operator"]}
+  - {level: None}
+EOF
 export LAB_API_FLAGS="--audit-policy-file=$work/policy.yaml --audit-log-path=$audit --audit-log-maxsize=100000"
 . "$here/ask.sh"
 . "$here/steps.sh"
@@ -62,11 +71,14 @@ disturb() {
   done
   for i in $(seq 2 "$many"); do k patch quoratecluster "idle-$i" --type=merge -p '{"spec":{"config":{"logLevel":"warn"}}}' >/dev/null || return 1; done
 }
+# The API server's clock times both ends, because each kubectl takes seconds under this load.
 repair_starts() {
-  local began
-  began=$(milliseconds) && k delete pvc/data-kv-1 pod/kv-1 --wait=false && within 120 is Replace resource .status.operation.type || return 1
-  echo $(($(milliseconds) - began)) > "$work/delay"
-  [ "$(<"$work/delay")" -le "$most_delay" ]
+  k delete pvc/data-kv-1 pod/kv-1 --wait=false && within 120 is Replace resource .status.operation.type || return 1
+  jq -n 'def ms: (.[:19] + "Z" | fromdate) * 1000 + (.[20:23] | tonumber);
+    [inputs | select(.responseStatus.code == 200)] as $calls
+    | first($calls[] | select(.verb == "delete" and .objectRef.name == "data-kv-1") | .requestReceivedTimestamp | ms) as $began
+    | first($calls[] | select(.objectRef.name == "kv" and .requestObject.status.operation.type == "Replace") | .stageTimestamp | ms) - $began' \
+    <(grep -E '"name":"(data-kv-1|kv)"' "$audit") > "$work/delay" && [ "$(<"$work/delay")" -le "$most_delay" ]
 }
 # The operator's process, as its node sees it.
 of_operator() {
