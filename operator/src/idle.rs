@@ -9,8 +9,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// The longest time without a full reconcile. It bounds the repair of anything that no watch reports.
-const LONGEST: Duration = Duration::from_secs(1800);
+/// The longest time without a full reconcile. It bounds the repair of anything that no watch reports,
+/// and twice this time that of a Secret.
+pub(crate) const LONGEST: Duration = Duration::from_secs(1800);
 
 struct Entry<T> {
     /// The number of changes so far.

@@ -19,10 +19,10 @@ use crate::kubernetes::apply::{self, Applied, put_secret};
 use crate::kubernetes::write::Write;
 use crate::member_client::Identity;
 use crate::names::Reason;
-use crate::pki::certificates::{self, Data, leaves};
+use crate::pki::certificates::{self, Data, Rotation, leaves};
 use crate::spec::ValidatedCluster;
 use crate::view::Seconds;
-use crate::{build, kubernetes};
+use crate::{build, idle, kubernetes};
 use self_signed::read_authority;
 use standing::{Shown, given};
 
@@ -84,7 +84,7 @@ impl Error {
     }
 }
 
-/// How long a result is reused, unless one of the cluster's Secrets changes.
+/// How long a result that is not [steady](SecretState::is_steady) is reused, unless one of the cluster's Secrets changes.
 const TRUST: Duration = Duration::from_secs(60);
 
 /// The result of [`ensure`].
@@ -96,6 +96,14 @@ pub struct SecretState {
     pub standing: Option<CertificateStatus>,
     /// The Secrets and Certificates that could not be maintained.
     pub problems: Vec<(Reason, String)>,
+}
+
+impl SecretState {
+    /// Returns true if the operator generates all the Secrets, and they need no attention.
+    fn is_steady(&self) -> bool {
+        self.problems.is_empty()
+            && matches!(self.standing, Some(CertificateStatus::Made { rotation: Rotation::Steady, overdue: false, flaw: None, .. }))
+    }
 }
 
 /// Recent results by the cluster's UID.
@@ -112,11 +120,20 @@ struct CacheEntry {
     state: Option<SecretState>,
 }
 
+impl CacheEntry {
+    /// A steady result lasts as long as an idle cluster, so that a repair need not read every Secret first.
+    fn is_fresh(&self, now: Instant) -> bool {
+        let is_steady = self.state.as_ref().is_some_and(SecretState::is_steady);
+        now - self.started < if is_steady { idle::LONGEST } else { TRUST }
+    }
+}
+
 impl SecretCache {
-    /// Drops the result of the cluster that owns `secret`.
+    /// Drops the result of the cluster that owns `secret`, or whose label it has.
     pub fn invalidate(&self, secret: &Secret) {
         let mut results = self.entries.lock().expect("no one panics in there");
-        secret.owner_references().iter().for_each(|owner| drop(results.remove(&owner.uid)));
+        let owners = secret.owner_references().iter().map(|owner| &owner.uid);
+        owners.chain(secret.labels().get(build::UID_LABEL)).for_each(|uid| drop(results.remove(uid)));
     }
 }
 
@@ -150,7 +167,7 @@ impl Failures {
     }
 }
 
-/// Maintains all Secrets, unless that was done with the same inputs a moment ago. Only reads those of a paused cluster.
+/// Maintains all Secrets, unless a result for the same inputs is fresh. Only reads those of a paused cluster.
 ///
 /// # Errors
 /// If the operator has no usable identity, a request must be retried, or a cluster that has not formed
@@ -171,7 +188,7 @@ pub async fn ensure(
     let (entries, started) = (|| known.entries.lock().expect("no one panics in there"), Instant::now());
     {
         let mut entries = entries();
-        entries.retain(|_, entry| entry.started.elapsed() < TRUST);
+        entries.retain(|_, entry| entry.is_fresh(started));
         if let Some(state) = entries.get(&cluster.uid).filter(|entry| entry.inputs == inputs).and_then(|entry| entry.state.clone())
         {
             return Ok(state);

@@ -145,10 +145,10 @@ pub(super) fn empty_slot(view: &PlanInput<'_>) -> Option<Decision> {
     };
     let slot = empty().find(|slot| at_gate(slot) && usable(slot)).or_else(|| empty().next())?;
     let decision = fill_slot(view, slot);
-    if decision.id != StepId::WaitForVolume {
+    if decision.step != Step::Nothing || decision.blocked.is_some() {
         return Some(decision);
     }
-    // A pod that does not stop must not delay the deletion of another slot's pod or claim.
+    // A pod that does not stop or start must not delay the deletion of another slot's pod or claim.
     let is_deletion = |other: &Decision| !matches!(other.step, Step::Nothing | Step::AddLearner { .. });
     empty().map(|slot| fill_slot(view, slot)).find(is_deletion).or(Some(decision))
 }

@@ -329,3 +329,24 @@ async fn secrets_gain_and_lose_inherited_labels() {
         assert!(labels["team"].is_null() && labels["tier"] == "a", "{ending}: {labels}");
     }
 }
+
+#[test]
+fn only_a_steady_result_is_reused_for_longer_than_a_minute() {
+    let started = Instant::now();
+    let is_fresh = |rotation, flaw, age| {
+        let standing = CertificateStatus::Made {
+            not_after: 0,
+            authority_not_after: 0,
+            rotation,
+            since: 0,
+            switch_at: None,
+            overdue: false,
+            flaw,
+        };
+        let state = Some(SecretState { standing: Some(standing), ..SecretState::default() });
+        CacheEntry { inputs: String::new(), started, state }.is_fresh(started + age)
+    };
+    assert!(is_fresh(Rotation::Steady, None, TRUST) && !is_fresh(Rotation::Steady, None, idle::LONGEST));
+    assert!(is_fresh(Rotation::Announcing, None, TRUST / 2) && !is_fresh(Rotation::Announcing, None, TRUST));
+    assert!(!is_fresh(Rotation::Steady, Some(Flaw::Unmaintained(String::new())), TRUST));
+}

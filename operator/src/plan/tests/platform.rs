@@ -355,16 +355,18 @@ fn member_that_responds_stays_although_its_pod_and_claim_are_deleted() {
 }
 
 #[test]
-fn pod_that_does_not_stop_delays_no_other_repair() {
-    let mut model = settled(5);
-    model.prune(0..1);
-    model.platform.held_pods.insert(0);
-    model.pods.get_mut(&0).unwrap().terminating = true;
-    model.run(20);
-    let damaged = model.members.iter().find(|member| member.slot == 3).unwrap().id;
-    model.volumes.get_mut(&3).unwrap().disk = Disk::Damaged(damaged);
-    model.run(200);
-    assert_eq!(model.voters().filter(|member| model.healthy(member)).count(), 4);
+fn pod_that_does_not_stop_or_start_delays_no_other_repair() {
+    for does_stop in [false, true] {
+        let mut model = settled(5);
+        model.prune(0..1);
+        model.pods.get_mut(&0).unwrap().terminating = true;
+        if does_stop { &mut model.platform.unschedulable } else { &mut model.platform.held_pods }.insert(0);
+        model.run(40);
+        let damaged = model.members.iter().find(|member| member.slot == 3).unwrap().id;
+        model.volumes.get_mut(&3).unwrap().disk = Disk::Damaged(damaged);
+        model.run(200);
+        assert_eq!(model.voters().filter(|member| model.healthy(member)).count(), 4, "{does_stop}");
+    }
 }
 
 #[test]
