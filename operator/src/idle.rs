@@ -9,9 +9,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// The longest time without a full reconcile. It bounds the repair of anything that no watch reports,
-/// and twice this time that of a Secret.
-pub(crate) const LONGEST: Duration = Duration::from_secs(1800);
+use crate::MAX_IDLE_TIME;
 
 struct Entry<T> {
     /// The number of changes so far.
@@ -70,7 +68,7 @@ impl<T> IdleObjects<T> {
     /// Marks the object idle for at most `limit`, unless it has changed since [`Self::begin`] returned `token`.
     pub fn mark_idle(&self, namespace: &str, name: &str, token: u64, state: T, limit: Duration) {
         // The objects of an operator that has just started should not all wake at once.
-        let until = Instant::now() + limit.min(LONGEST.mul_f64(rand::random_range(0.8..1.0)));
+        let until = Instant::now() + limit.min(MAX_IDLE_TIME.mul_f64(rand::random_range(0.8..1.0)));
         self.update(namespace, name, |entry| entry.idle = (entry.changes == token).then(|| (until, Arc::new(state))));
     }
 

@@ -60,6 +60,10 @@ pub use quorate_api::{api_server_proxy, crd};
 use quorate_api::{container, cut, names, now};
 use sha2::{Digest, Sha256};
 
+/// The longest time without a full reconcile. It bounds the repair of anything that no watch reports.
+/// For a Secret, the bound is twice as long.
+const MAX_IDLE_TIME: std::time::Duration = std::time::Duration::from_secs(1800);
+
 /// A short name for bytes: equal bytes have equal names.
 pub fn short_hash(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().take(6).map(|byte| format!("{byte:02x}")).collect()

@@ -22,7 +22,7 @@ use crate::names::Reason;
 use crate::pki::certificates::{self, Data, Rotation, leaves};
 use crate::spec::ValidatedCluster;
 use crate::view::Seconds;
-use crate::{build, idle, kubernetes};
+use crate::{build, kubernetes};
 use self_signed::read_authority;
 use standing::{Shown, given};
 
@@ -124,7 +124,7 @@ impl CacheEntry {
     /// A steady result lasts as long as an idle cluster, so that a repair need not read every Secret first.
     fn is_fresh(&self, now: Instant) -> bool {
         let is_steady = self.state.as_ref().is_some_and(SecretState::is_steady);
-        now - self.started < if is_steady { idle::LONGEST } else { TRUST }
+        now - self.started < if is_steady { crate::MAX_IDLE_TIME } else { TRUST }
     }
 }
 

@@ -346,7 +346,7 @@ fn only_a_steady_result_is_reused_for_longer_than_a_minute() {
         let state = Some(SecretState { standing: Some(standing), ..SecretState::default() });
         CacheEntry { inputs: String::new(), started, state }.is_fresh(started + age)
     };
-    assert!(is_fresh(Rotation::Steady, None, TRUST) && !is_fresh(Rotation::Steady, None, idle::LONGEST));
+    assert!(is_fresh(Rotation::Steady, None, TRUST) && !is_fresh(Rotation::Steady, None, crate::MAX_IDLE_TIME));
     assert!(is_fresh(Rotation::Announcing, None, TRUST / 2) && !is_fresh(Rotation::Announcing, None, TRUST));
     assert!(!is_fresh(Rotation::Steady, Some(Flaw::Unmaintained(String::new())), TRUST));
 }
