@@ -4,7 +4,7 @@
 
 # quick_start_commands STEP: prints the shell blocks of that numbered step.
 quick_start_commands() {
-  sed -n '/^## Quick start/,/^## Connect/p' "$here/../../docs/kubernetes.md" | awk -v wanted="$1." '
+  sed -n '/^## Quick start/,/^Without Docker/p' "$here/../../docs/kubernetes.md" | awk -v wanted="$1." '
     /^[0-9]+[.] / { step = $1 }
     /^   ```/ { is_code = $1 == "```sh"; next }
     is_code && step == wanted { print substr($0, 4) }'
