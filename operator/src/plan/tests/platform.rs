@@ -117,9 +117,8 @@ impl Model {
 
     /// Returns the number of voters whose data survives the pods that are stopping, and those in `stopped`.
     fn surviving_copies(&self, stopped: &[Ordinal]) -> usize {
-        let is_stopping = |slot| stopped.contains(&slot) || self.pods.get(&slot).is_none_or(|pod| pod.terminating);
-        let survives = |member: &&ModelMember| !(self.volumes[&member.slot].terminating && is_stopping(member.slot));
-        self.voters().filter(|member| self.holds_data(member)).filter(survives).count()
+        let would_lose = |slot| stopped.contains(&slot) && self.volumes[&slot].terminating;
+        self.voters().filter(|member| self.keeps_data(member) && !would_lose(member.slot)).count()
     }
 
     fn has_enough_copies(&self, stopped: &[Ordinal]) -> bool {
