@@ -13,7 +13,7 @@ HEADLINES = [
     ("Median latency of those writes", "kubernetes", "Workload: API write p50", " ms"),
     ("Restart of kube-apiserver with 100,000 pods", "kubernetes", "API server restart: time until ready", " s"),
     ("Successful Lease renewals at the quota", "full-store", "Live objects | Lease renewals", ""),
-    ("Failed requests to all members, as the leader's disk stalls for 20 s", "failures", "`disk-stall-leader`", ""),
+    ("Failed requests when the leader's disk stalls for 20 s, with all members listed", "failures", "`disk-stall-leader`", ""),
 ]
 
 
